@@ -1,4 +1,4 @@
-//! Why a replica does not start, and why a backup fails.
+//! The errors of starting a replica, of writing a backup, and of proposing a transaction.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,9 +12,10 @@ use crate::format::raft_types::ReplicaId;
 /// Why a backup failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// No leader confirmed that the state is the newest one; retry.
+    /// No leader confirmed that the state is current. The caller may retry.
     #[error(transparent)]
     Unconfirmed(#[from] store::ReadError),
+    /// The backup file could not be written.
     #[error("could not write the backup: {0}")]
     Unwritten(#[from] io::Error),
 }
@@ -22,13 +23,13 @@ pub enum BackupError {
 /// Why a data directory could not be opened. The message says what the operator can do.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Another process, or another store of this process, uses it.
+    /// Another process, or another store in this process, has locked the directory.
     #[error("data directory {} is in use by another process", path.display())]
     Locked {
         /// The data directory.
         path: PathBuf,
     },
-    /// The operating system denied access.
+    /// The operating system reported an error for a file of the directory.
     #[error("data directory {}: cannot read or write {}: {source}", path.display(), file.display())]
     Unreadable {
         /// The data directory.
@@ -37,15 +38,15 @@ pub enum OpenError {
         file: PathBuf,
         source: io::Error,
     },
-    /// A newer version wrote it; nothing was changed.
+    /// A newer version wrote the data. Nothing was changed.
     #[error("data directory {} is from a newer version: {detail}; run that version or restore a backup", path.display())]
     Newer {
         /// The data directory.
         path: PathBuf,
-        /// What was found.
+        /// A description of the data that could not be read.
         detail: String,
     },
-    /// It is damaged; nothing was changed.
+    /// The data is corrupted. Nothing was changed.
     #[error(
         "data directory {} is corrupted: {detail}; move it away and join again, or restore a backup",
         path.display()
@@ -53,15 +54,15 @@ pub enum OpenError {
     Corrupted {
         /// The data directory.
         path: PathBuf,
-        /// What was found.
+        /// A description of the data that could not be read.
         detail: String,
     },
-    /// The key for the secrets in it is missing.
+    /// The key that decrypts the stored secrets is missing.
     #[error("data directory {}: sealing key is missing: {detail}; put the key file back", path.display())]
     KeyLost {
         /// The data directory.
         path: PathBuf,
-        /// Which key.
+        /// Names the missing key or key file.
         detail: String,
     },
     /// The group removed this replica.
@@ -74,7 +75,7 @@ pub enum OpenError {
         path: PathBuf,
         id: u64,
     },
-    /// An import into it did not finish.
+    /// An import into the directory did not finish.
     #[error("data directory {}: an import was interrupted; run `kuma-cp import` again", path.display())]
     ImportInterrupted {
         /// The data directory.
@@ -95,12 +96,14 @@ pub enum OpenError {
     /// The [`crate::StartCheck`] failed. The replica has not joined or voted.
     #[error("{0}")]
     Refused(String),
+    /// Any other failure, with its cause.
     #[error("replica did not start: {0}")]
     Start(String),
 }
 
 impl OpenError {
-    /// Chooses the error that tells the operator what to do. `file` is what was accessed in `path`.
+    /// Converts an I/O error into the variant that tells the operator what to do. `path` is the data directory, and
+    /// `file` is the file that was accessed.
     pub(crate) fn from_io(path: &Path, file: &Path, error: io::Error) -> Self {
         let path = path.to_owned();
         if let Some(codec) = error.get_ref().and_then(|inner| inner.downcast_ref::<CodecError>()) {
@@ -124,11 +127,13 @@ impl OpenError {
 /// Why a transaction was not committed by this replica, or why that is unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ProposeError {
-    /// This replica does not lead; nothing was written.
+    /// This replica is not the leader, and nothing was written. Holds the leader, if it is known.
     NotLeader(Option<ReplicaId>),
-    /// No majority confirmed it in time.
+    /// No majority confirmed the log entry in time. The entry may still be committed.
     Unknown,
+    /// The replica has stopped for this reason.
     Stopped(String),
+    /// The log entry would exceed the size limit of a record.
     TooLarge(String),
 }
 

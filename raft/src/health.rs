@@ -1,6 +1,6 @@
 //! Whether a replica can do its job. Readiness, checks, redundancy and changes of the voters all use this definition.
 //!
-//! A replica that only lacks a quorum is healthy: it has the newest state that it can get, and serves it.
+//! A replica that only lacks a quorum is healthy: it still serves the newest state that it can get.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -10,29 +10,31 @@ use tokio::time::Instant;
 /// A disk has stalled if a sync takes this long. By default, a write has timed out by then.
 pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(5);
 
-/// A replica lags if it lacks an entry that another one had applied this long ago. A time, because the number of missing
-/// entries depends on the load.
+/// A replica lags if it lacks an entry that another replica had applied this long ago. The limit is a duration, because
+/// the number of missing entries depends on the load.
 const LAG_MAX: Duration = Duration::from_secs(10);
 
-/// A disk with less free space is full.
+/// A disk with fewer free bytes counts as full.
 pub(crate) const DISK_FREE_BYTES_MIN: u64 = 1 << 20;
 
 /// Why a running replica does not count as redundancy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplicaProblem {
+    /// The current or the last sync of the disk took five seconds or more.
     #[error("its disk has stalled for {seconds} s")]
     DiskStalled { seconds: u64 },
-    /// With the error of the operating system.
+    /// The last sync or probe of the disk failed with this error of the operating system.
     #[error("its disk cannot be written: {0}")]
     DiskFailed(String),
-    /// It still has the current state, but may exit at any write.
+    /// The disk has less than 1 MiB free. The replica still has the current state, but may exit at any write.
     #[error("its disk is full")]
     DiskFull,
+    /// The replica has not applied entries that another replica applied ten seconds ago.
     #[error("it lags more than {} s behind the other replicas", LAG_MAX.as_secs())]
     Lagging,
 }
 
-/// What a replica has seen of its disk and of the others. Clones share it.
+/// Tracks the disk of this replica and the progress of the other replicas. Clones share the observations.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HealthTracker(Arc<Mutex<Observations>>);
 
@@ -62,10 +64,10 @@ impl HealthTracker {
         self.lock().others.push((Instant::now(), applied_index));
     }
 
-    /// The problem of this replica, which has applied the log up to this index.
+    /// Returns the problem of this replica, if any, given the index of its last applied entry.
     pub(crate) fn problem(&self, applied_index: u64) -> Option<ReplicaProblem> {
         let mut seen = self.lock();
-        // When the others are gone, nobody has a newer state to serve.
+        // Old reports expire: if the other replicas are gone, none of them can serve a newer state.
         seen.others.retain(|(at, _)| at.elapsed() < LAG_MAX * 2);
         let sync = seen.syncing_since.map(|since| since.elapsed()).unwrap_or_default().max(seen.last_sync);
         if sync >= STALLED_AFTER {

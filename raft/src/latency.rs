@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 const SAMPLES_MAX: usize = 1024;
 
-/// The latest samples. Clones share them.
+/// A sliding window of the latest latency samples. Clones share the window.
 #[derive(Clone, Debug)]
 pub(crate) struct Latency {
     metric: &'static str,
@@ -20,7 +20,7 @@ pub(crate) struct Latency {
 pub struct Percentiles {
     /// The median.
     pub p50: Duration,
-    /// 99 of 100 samples are at most this.
+    /// The 99th percentile.
     pub p99: Duration,
 }
 

@@ -1,20 +1,57 @@
-//! [`RaftStore`]: a [`::store::Store`] that a group of replicas keeps in agreement with Raft.
+//! The control plane's built-in replicated store, which needs no external database.
 //!
-//! Only this crate uses openraft, sled and bincode. The way of a write: [`::store::Store::commit`] encodes
-//! the transaction, the leader proposes it together with other waiting ones, a majority stores it, and
-//! every replica applies it to its [`::store::State`].
+//! [`RaftStore`] implements [`::store::Store`]. Each control plane process runs one *replica*, and the replicas form a
+//! *group* that agrees on a log of transactions with the [Raft](https://raft.github.io) consensus algorithm. Every
+//! replica keeps all resources in memory, and the log and a snapshot in its data directory. The group accepts writes
+//! while a majority of its voters is reachable. A single replica is a group of one.
 //!
-//! | directory | what it contains |
+//! openraft implements the algorithm. This crate adds the storage, the network, the election timers, and the
+//! operator's commands. It is the only crate that uses openraft, sled and bincode.
+//!
+//! # The path of a write
+//!
+//! 1. A client calls [`::store::Store::commit`] on any replica. That replica encodes the transaction, encrypts the
+//!    secrets in it, and forwards it to the leader (`consensus/forward.rs`).
+//! 2. The leader batches all waiting transactions into one log entry (`consensus/proposer.rs`).
+//! 3. The leader appends the entry to its log (`storage/log.rs`), and sends it to the followers while its own disk is
+//!    still syncing (`pipeline.rs`). The entry is committed when a majority of the voters has synced it.
+//! 4. Every replica applies the entry to its [`::store::State`], and publishes the changes to its watchers
+//!    (`consensus/state_machine.rs`). A transaction whose preconditions do not hold fails here, on all replicas alike.
+//! 5. The first replica waits until it has applied the entry itself, so that the client can read its own write there,
+//!    and returns the new revision.
+//!
+//! [`::store::Store::snapshot`] and watches read the local state, which may lag behind the leader's.
+//! [`::store::Store::consistent`] first asks the leader which entry this replica must have applied, and waits for it.
+//!
+//! # Where things are
+//!
+//! Start with `store.rs`, which defines [`RaftStore`], and `open.rs`, which starts a replica and its background tasks.
+//! The first five directories below add their own methods to [`RaftStore`], and call each other through it.
+//!
+//! | path | what it contains |
 //! |---|---|
-//! | `consensus` | the steps of a write: forward to the leader, propose, replicate, apply |
-//! | `election` | when a follower stands for election, and when a leader steps down |
-//! | `membership` | how a group is created, and how replicas join, move and leave |
-//! | `admin` | commands of the operator: change members, rotate secrets and the certificate authority, back up and restore |
-//! | `rpc` | calls between replicas: messages, client, server, gossip |
-//! | `security` | certificate authority, join token, sealing keys |
-//! | `storage` | the log, the vote, snapshots and the data directory |
-//! | `format` | encoding of records, and encryption of secrets |
-//! | `sim` | tests: a simulated group with random faults, which checks every answer that clients got |
+//! | `admin/` | the operator's commands: change members, rotate keys and the CA, back up, restore, recover a lost group |
+//! | `membership/` | how a group is created, and how replicas join it, change their address, and leave it |
+//! | `consensus/` | the path of a write: forward to the leader, propose, replicate, apply; and log compaction |
+//! | `election/` | election timeouts, pre-vote, stepping down without a quorum, and leadership transfer |
+//! | `rpc/` | gRPC with mutual TLS between replicas: messages, client, server, and the periodic exchange of reports |
+//! | `security/` | the group's certificate authority (CA), the join token, and the file with the sealing keys |
+//! | `storage/` | the data directory: the log, the vote, snapshots, and the IDs of this replica and of removed ones |
+//! | `format/` | the encoding of records on disk and on the wire, and the encryption of secrets |
+//! | `sim/` | tests only: a simulated group with random faults, and a check of every response that its clients got |
+//! | `pipeline.rs` | connects the log to the network, so that the leader and its followers sync an entry in parallel |
+//! | `status.rs`, `health.rs`, `latency.rs` | what a replica reports about itself |
+//! | `settings.rs`, `errors.rs`, `runtime.rs` | the settings, the shared error types, and the async runtime for openraft |
+//!
+//! # Terms
+//!
+//! - A *voter* counts towards the majority (the *quorum*). A *learner* only receives the log. A new replica joins as a
+//!   learner, and is normally promoted when it has caught up.
+//! - The *leader lease* is the time after a heartbeat during which a follower rejects all candidates.
+//! - The *replica listener* is the port on which a replica serves the other replicas.
+//! - The *join token* is the secret with which a new replica joins a group.
+//! - To *seal* a secret is to encrypt it with a *sealing key*, which all replicas share.
+//! - A *report* ([`ReplicaReport`]) is the status that each replica sends to all others every two seconds.
 
 mod admin;
 mod consensus;

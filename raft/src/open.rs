@@ -40,10 +40,10 @@ use crate::storage::snapshot::SnapshotDir;
 use crate::storage::wal::Wal;
 use crate::store::Inner;
 
-/// How long a group of one may take to start, or a new replica to catch up.
+/// How long a single-replica group may take to elect itself, or a new replica to catch up.
 const READY_WAIT: Duration = Duration::from_secs(60);
 
-/// The content of the data directory, before anything runs.
+/// Everything that was loaded from the data directory, before Raft starts.
 pub(crate) struct OpenedDir {
     pub(crate) dir: DataDir,
     pub(crate) id: ReplicaId,
@@ -55,32 +55,37 @@ pub(crate) struct OpenedDir {
     pub(crate) feed: Arc<store::Feed>,
     fsync: Latency,
     health: HealthTracker,
+    /// Whether the log has never been written to.
     pristine: bool,
 }
 
 impl RaftStore {
-    /// Starts the replica in `settings.data_dir`. With a new directory it creates a group or joins one. It
-    /// returns when the replica can serve. A group of one then leads and has applied its log. A new member
-    /// has caught up. Any other replica is running and looks for its group.
+    /// Starts the replica in `settings.data_dir`. With a new directory, it creates a group or joins one.
+    ///
+    /// Returns when the replica can serve. By then the only voter of a group is the leader and has applied its log, and
+    /// a new member has caught up. Any other replica is running, but may not have found a leader yet.
     ///
     /// # Errors
-    /// The message says what the operator can do.
+    /// See [`OpenError`]. Its message says what the operator can do.
     pub async fn open(settings: RaftSettings) -> Result<Self, OpenError> {
         let config = Arc::new(settings.openraft()?);
         let start = |error: &dyn std::fmt::Display| OpenError::Start(error.to_string());
         let (dir, entry) = prepare_entry(&settings).await?;
-        let (key_file, listens) = (settings.key_file.clone(), settings.listen.is_some());
+        let key_file = settings.key_file.clone();
+        let listens = settings.listen.is_some();
         let taken = entry.clone();
         let disk = blocking(move || read_disk(dir, key_file.as_deref(), &taken, listens, None)).await?;
         let (listener, address) = bind(&settings, disk.pki.is_some())?;
         let certificates = disk.pki.clone().map(|pki| Certificates::new(pki, disk.id, settings.certificate_renewal));
         let certificates = certificates.transpose().map_err(|e| start(&e))?;
         let peers = certificates.as_ref().map(Certificates::peers);
-        let (removed, growth) = (disk.machine.removed(), disk.machine.growth());
+        let removed = disk.machine.removed();
+        let growth = disk.machine.growth();
         let notifier = disk.log.notifier();
         let network = Network { peers: peers.clone(), notifier: notifier.clone() };
         let raft = Raft::new(disk.id, config, network, disk.log, disk.machine).await.map_err(|e| start(&e))?;
-        let ((stop, stopped), commit) = (watch::channel(false), Latency::new("raft_commit_seconds"));
+        let (stop, stopped) = watch::channel(false);
+        let commit = Latency::new("raft_commit_seconds");
         let election_timeouts = ElectionTimeouts::from_settings(&settings);
         let Watches { leadership, contact } = leadership::start(&raft, election_timeouts.clone(), notifier);
         let proposer = Proposer {
@@ -133,7 +138,8 @@ impl RaftStore {
         Ok(store)
     }
 
-    /// Stops this replica if its start check fails. So far it answers no calls and starts no elections.
+    /// Runs the start check, and stops this replica if it fails. At this point the replica does not yet answer calls or
+    /// start elections.
     async fn check_entry(&self, settings: &RaftSettings, entry: &GroupEntry) -> Result<(), OpenError> {
         let Some(check) = &settings.start_check else { return Ok(()) };
         let joined = entry.accepted.as_ref().map(|accepted| accepted.addresses.clone());
@@ -148,13 +154,13 @@ impl RaftStore {
     async fn enter_group(&self, entry: &GroupEntry, replaces: bool, pristine: bool) -> Result<(), OpenError> {
         let inner = self.inner();
         match (self.dir().admitted(), &entry.join, &entry.accepted, &inner.peers) {
-            (true, ..) => self.found_or_resume(pristine, &inner.address).await,
+            (true, ..) => self.create_or_resume_group(pristine, &inner.address).await,
             (false, Some(wanted), Some(accepted), Some(peers)) => {
                 join::request_admission(peers, accepted, wanted, inner.id, &inner.address, replaces).await?;
                 let others =
                     accepted.addresses.iter().chain(&wanted.addresses).filter(|other| **other != inner.address);
-                let again = Join { addresses: others.cloned().collect(), token: wanted.token.clone() };
-                self.adopt_pki(&join::present_token(&again).await?)?;
+                let rejoin = Join { addresses: others.cloned().collect(), token: wanted.token.clone() };
+                self.adopt_pki(&join::present_token(&rejoin).await?)?;
                 self.catch_up().await?;
                 Ok(self.dir().admit()?)
             }
@@ -165,13 +171,13 @@ impl RaftStore {
         }
     }
 
-    /// Takes over the certificate authority of the group. A rotation may have started after the join token
-    /// was accepted; from now on this replica takes part in it.
+    /// Adopts the current CA of the group. A rotation may have started after the join token was first accepted; from
+    /// now on this replica takes part in it.
     fn adopt_pki(&self, accepted: &JoinAccepted) -> Result<(), OpenError> {
         let Some((pki, certificates)) = self.pki().zip(self.certificates()) else { return Ok(()) };
         let is_usable = pki.adopt(&accepted.pki, &self.dir().pki()).map_err(|e| OpenError::Start(e.to_string()))?;
         if !is_usable {
-            return Err(unusable_authority());
+            return Err(damaged_ca_error());
         }
         certificates.present(self).map_err(|error| OpenError::Start(error.to_string()))
     }
@@ -193,8 +199,8 @@ impl RaftStore {
     fn start_tasks(&self, settings: &RaftSettings, growth: watch::Receiver<Growth>, stopped: &watch::Receiver<bool>) {
         self.start_election_tasks(stopped);
         Self::spawn("Raft learner promotion", stopped, self.clone().promote_learners());
-        Self::spawn("Raft removed members", stopped, self.clone().remember_removed());
-        Self::spawn("Raft own removal", stopped, self.clone().obey_removal());
+        Self::spawn("Raft removed members", stopped, self.clone().persist_removed_replicas());
+        Self::spawn("Raft own removal", stopped, self.clone().stop_when_removed());
         Self::spawn("Raft discovery", stopped, self.clone().discover_members(settings.seeds()));
         Self::spawn("Raft gossip", stopped, self.clone().gossip());
         Self::spawn(
@@ -209,21 +215,22 @@ impl RaftStore {
         Self::spawn("Raft quorum check", stopped, self.clone().step_down_without_quorum());
         let store = self.clone();
         let ask = move |id, last| store.clone().ask_for_pre_vote(id, last);
-        let (granted, timeouts) = (self.inner().granted.clone(), self.inner().election_timeouts.clone());
+        let granted = self.inner().granted.clone();
+        let timeouts = self.inner().election_timeouts.clone();
         let silence = campaign_on_silence(self.raft().clone(), timeouts.clone(), ask);
         Self::spawn("Raft election", stopped, async move { silence.await.unwrap_or_default() });
         let store = self.clone();
-        let hands_over = move || store.proposal_lock().try_read().is_err();
-        let standing = reelection::campaign_when_deposed(self.raft().clone(), granted, timeouts, hands_over);
-        Self::spawn("Raft re-election", stopped, standing);
+        let is_transferring = move || store.proposal_lock().try_read().is_err();
+        let campaign = reelection::campaign_when_deposed(self.raft().clone(), granted, timeouts, is_transferring);
+        Self::spawn("Raft re-election", stopped, campaign);
     }
 
-    async fn found_or_resume(&self, pristine: bool, address: &str) -> Result<(), OpenError> {
+    async fn create_or_resume_group(&self, pristine: bool, address: &str) -> Result<(), OpenError> {
         if pristine {
             let group = BTreeMap::from([(self.id(), Replica { address: address.to_owned() })]);
             self.raft().initialize(group).await.map_err(|e| OpenError::Start(e.to_string()))?;
         }
-        // Read from the core: the metrics may be behind.
+        // Ask openraft's core task, because its metrics may be out of date.
         let voters =
             self.raft().with_raft_state(|state| state.membership_state.effective().voter_ids().collect::<Vec<_>>());
         if voters.await.map_err(|e| OpenError::Start(e.to_string()))? != [self.id()] {
@@ -257,6 +264,7 @@ impl RaftStore {
     }
 }
 
+/// Runs `work` on a thread for blocking calls.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, OpenError> + Send + 'static,
 ) -> Result<T, OpenError> {
@@ -276,19 +284,19 @@ fn bind(settings: &RaftSettings, has_ca: bool) -> Result<(Option<Listener>, Stri
     Ok((Some(listener), address))
 }
 
-/// How a replica gets into its group; empty if it is a member already.
+/// How a replica enters its group: by joining it or by creating it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GroupEntry {
     /// The group to join.
     join: Option<Join>,
-    /// What the group sent when it accepted the join token.
+    /// The response of the group to the join token.
     accepted: Option<JoinAccepted>,
-    /// The certificate authority of the group to create.
-    founds: Option<Pki>,
+    /// The CA for a new group, derived from the shared secret of the peers.
+    new_group_pki: Option<Pki>,
     non_voting: bool,
 }
 
-/// Locks the directory. With a new one, decides whether to create a group or to join one.
+/// Locks the data directory. If the replica is not a member yet, decides whether to create a group or to join one.
 async fn prepare_entry(settings: &RaftSettings) -> Result<(DataDir, GroupEntry), OpenError> {
     let path = settings.data_dir.clone();
     let dir = blocking(move || DataDir::open(&path)?.into_served()).await?;
@@ -308,7 +316,8 @@ async fn prepare_entry(settings: &RaftSettings) -> Result<(DataDir, GroupEntry),
         let secret = peers.secret.trim().to_owned();
         let derived = blocking(move || Pki::from_shared_secret(&secret).map_err(|e| OpenError::Start(e.to_string())));
         let pki = derived.await?;
-        // After a CA rotation the secret no longer gives the token of the group.
+        // After a CA rotation, the join token can no longer be derived from the shared secret, so a configured token
+        // takes precedence.
         let token = settings.join.as_ref().map_or_else(|| pki.token(), |join| join.token.clone());
         // A replica that has started to join continues to do so.
         let decision = match dir.joined() {
@@ -319,7 +328,7 @@ async fn prepare_entry(settings: &RaftSettings) -> Result<(DataDir, GroupEntry),
             let addresses = bootstrap::others(peers)?;
             entry.join = Some(Join { addresses, token });
         } else {
-            entry = GroupEntry { founds: Some(pki), ..GroupEntry::default() };
+            entry = GroupEntry { new_group_pki: Some(pki), ..GroupEntry::default() };
         }
     }
     match &entry.join {
@@ -332,7 +341,8 @@ async fn prepare_entry(settings: &RaftSettings) -> Result<(DataDir, GroupEntry),
     Ok((dir, entry))
 }
 
-/// Reads the data directory. A new one gets its identity, unless `provisional` is given.
+/// Loads the data directory. A new directory gets a random replica ID. If `provisional` is given, that ID is used
+/// instead, and the caller must store it.
 pub(crate) fn read_disk(
     mut dir: DataDir,
     key_file: Option<&Path>,
@@ -342,7 +352,8 @@ pub(crate) fn read_disk(
 ) -> Result<OpenedDir, OpenError> {
     let path = dir.path().to_owned();
     let failed = |file: &Path| {
-        let (path, file) = (path.clone(), file.to_owned());
+        let path = path.clone();
+        let file = file.to_owned();
         move |error| OpenError::from_io(&path, &file, error)
     };
     let key_path = key_file.map_or_else(|| dir.keys(), Path::to_owned);
@@ -356,7 +367,8 @@ pub(crate) fn read_disk(
             id
         }
     };
-    let (fsync, health) = (Latency::new("raft_fsync_seconds"), HealthTracker::default());
+    let fsync = Latency::new("raft_fsync_seconds");
+    let health = HealthTracker::default();
     let log_dir = dir.log();
     let backend: Arc<dyn LogBackend> = Arc::new(Wal::open(&log_dir).map_err(failed(&log_dir))?);
     let flusher = Flusher::start(Arc::clone(&backend), fsync.clone(), health.clone()).map_err(failed(&log_dir))?;
@@ -368,14 +380,14 @@ pub(crate) fn read_disk(
     let removed = dir.removed();
     machine.removed().load(&removed).map_err(failed(&removed))?;
     if log.purged().map_err(failed(&log_dir))? > machine.applied() {
-        return Err(OpenError::Corrupted { path, detail: "the snapshot before the log is missing".to_owned() });
+        return Err(OpenError::Corrupted { path, detail: "the snapshot that precedes the log is missing".to_owned() });
     }
     let pristine = log.is_pristine().map_err(failed(&log_dir))?;
     Ok(OpenedDir { dir, id, keys, pki, snapshots, log, machine, feed, fsync, health, pristine })
 }
 
-/// The sealing keys: from the group to join, from the key file, or new ones for a new directory. An
-/// existing directory never gets new keys, because its secrets would be lost.
+/// Returns the sealing keys: those of the group that is being joined, those in the key file, or new ones for a new
+/// directory. An existing directory never gets new keys, because they could not decrypt its secrets.
 pub(crate) fn read_keys(dir: &DataDir, path: &Path, accepted: Option<&JoinAccepted>) -> Result<ClusterKeys, OpenError> {
     let failed = |error| OpenError::from_io(dir.path(), path, error);
     if let Some(accepted) = accepted {
@@ -398,15 +410,17 @@ pub(crate) fn read_keys(dir: &DataDir, path: &Path, accepted: Option<&JoinAccept
     ClusterKeys::create(path, Keyring::generate()).map_err(failed)
 }
 
-fn unusable_authority() -> OpenError {
+fn damaged_ca_error() -> OpenError {
     OpenError::Start("the certificate authority that the group sent is damaged".to_owned())
 }
 
+/// Returns the CA and the join secret: those of the group that is being joined, the stored ones, or new ones. `None` if
+/// there are none and the replica has no listener.
 fn read_pki(dir: &DataDir, entry: &GroupEntry, listens: bool) -> Result<Option<Pki>, OpenError> {
     let path = dir.pki();
     let failed = |error| OpenError::from_io(dir.path(), &path, error);
     if let Some(accepted) = &entry.accepted {
-        let pki = Pki::parse(&accepted.pki).ok_or_else(unusable_authority)?;
+        let pki = Pki::parse(&accepted.pki).ok_or_else(damaged_ca_error)?;
         pki.save(&path).map_err(failed)?;
         return Ok(Some(pki));
     }
@@ -420,7 +434,7 @@ fn read_pki(dir: &DataDir, entry: &GroupEntry, listens: bool) -> Result<Option<P
         let detail = format!("{} is missing", path.display());
         return Err(OpenError::Corrupted { path: dir.path().to_owned(), detail });
     }
-    let pki = match &entry.founds {
+    let pki = match &entry.new_group_pki {
         Some(pki) => pki.clone(),
         None => Pki::generate().map_err(|e| OpenError::Start(e.to_string()))?,
     };

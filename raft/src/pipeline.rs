@@ -1,9 +1,9 @@
-//! Sends new entries to a follower while the leader still writes them to its own disk.
+//! Sends new log entries to the followers while the leader is still writing them to its own disk.
 //!
-//! openraft sends an entry only after the leader has synced it, so every write would wait for two disks in
-//! turn. Here the log announces new entries at once, and a follower that is ready for them gets them
-//! immediately. When openraft sends the same entries later, it receives the answer to the first sending. An
-//! entry still counts as stored on a replica only after that replica has synced it.
+//! openraft sends an entry only after the leader has synced it, so every write would wait for two disks in turn. To
+//! avoid that, the log announces new entries to the [`AppendNotifier`], which sends them at once to every follower that
+//! is up to date. When openraft later sends the same entries through the [`Pipeline`], it gets the response to that
+//! early request. An entry still counts as stored on a replica only after that replica has synced it.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -17,51 +17,53 @@ use tokio::time::Instant;
 
 use crate::format::raft_types::{Entry, LogId, Replica, ReplicaId, TypeConfig, Vote};
 
-/// The answer of a follower, or why there is none.
-pub(crate) type Answer = Result<AppendEntriesResponse<ReplicaId>, RPCError<ReplicaId, Replica, RaftError<ReplicaId>>>;
+/// A follower's response to log entries, or why there is none.
+pub(crate) type AppendResult =
+    Result<AppendEntriesResponse<ReplicaId>, RPCError<ReplicaId, Replica, RaftError<ReplicaId>>>;
 
 /// A connection to one follower.
 pub(crate) trait FollowerLink: Clone + Send + Sync + 'static {
-    /// Sends entries and waits for the answer.
-    fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> impl Future<Output = Answer> + Send + 'static;
+    /// Sends log entries and waits for the response.
+    fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> impl Future<Output = AppendResult> + Send + 'static;
 }
 
-/// Vote, the entry before the first one, the last entry.
+/// Identifies a request: the leader's vote, the entry before the first one, and the last entry (`None` in a heartbeat).
 type Span = (Vote, Option<LogId>, Option<LogId>);
 
 fn span(rpc: &AppendEntriesRequest<TypeConfig>) -> Span {
     (rpc.vote, rpc.prev_log_id, rpc.entries.last().map(|entry| entry.log_id))
 }
 
+/// A request that was sent early, with the task that waits for its response.
 #[derive(Debug)]
 struct InFlight {
     span: Span,
-    answer: JoinHandle<Answer>,
+    answer: JoinHandle<AppendResult>,
 }
 
-type Sender = Arc<dyn Fn(AppendEntriesRequest<TypeConfig>) -> JoinHandle<Answer> + Send + Sync>;
+type Sender = Arc<dyn Fn(AppendEntriesRequest<TypeConfig>) -> JoinHandle<AppendResult> + Send + Sync>;
 
 /// A follower that has all entries up to `last`.
-struct Ready {
+struct ReadyFollower {
     vote: Vote,
     last: LogId,
     send: Sender,
-    /// Entries that were sent before openraft asked for it.
+    /// The request that was sent before openraft asked for it, if any.
     early: Option<InFlight>,
 }
 
 #[derive(Default)]
 struct Followers {
-    ready: BTreeMap<ReplicaId, Ready>,
+    ready: BTreeMap<ReplicaId, ReadyFollower>,
     committed: Option<LogId>,
-    /// While the leader has no quorum: the pause between two messages.
-    held: Option<Duration>,
+    /// The minimum time between two messages to a follower. Set only while the leader has no quorum.
+    min_interval: Option<Duration>,
 }
 
-/// Why a leader without a quorum sends nothing.
+/// The error for a message that is not sent because the leader has no quorum.
 #[derive(Debug, thiserror::Error)]
 #[error("this leader has no quorum")]
-struct CutOff;
+struct NoQuorum;
 
 /// Whether the leader with this vote proposed these entries.
 fn proposed_under(vote: &Vote, first: &Entry, last: &Entry) -> bool {
@@ -70,7 +72,7 @@ fn proposed_under(vote: &Vote, first: &Entry, last: &Entry) -> bool {
     vote.committed && made(first) && made(last)
 }
 
-/// Connects the log with the pipelines to the followers. Clones share it.
+/// Connects the log with the pipelines to the followers. Clones share the state.
 #[derive(Clone, Default)]
 pub(crate) struct AppendNotifier {
     followers: Arc<Mutex<Followers>>,
@@ -92,10 +94,10 @@ impl AppendNotifier {
         self.lock().committed = last;
     }
 
-    /// Limits a leader without a quorum to one message per `pause`. Followers that still hear it would
-    /// never elect another one.
+    /// Limits a leader without a quorum to one message per `pause`; `None` lifts the limit. Followers that kept
+    /// receiving its heartbeats would never elect another leader.
     pub(crate) fn hold(&self, pause: Option<Duration>) {
-        self.lock().held = pause;
+        self.lock().min_interval = pause;
     }
 
     /// Called when entries are added to the log. Entries of this leader are sent to the followers that are
@@ -103,7 +105,7 @@ impl AppendNotifier {
     pub(crate) fn appended(&self, entries: &[Entry]) {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
         let mut followers = self.lock();
-        if followers.held.is_some() {
+        if followers.min_interval.is_some() {
             return;
         }
         let committed = followers.committed;
@@ -122,7 +124,8 @@ impl AppendNotifier {
         }
     }
 
-    /// The early sending, if it matches the request of openraft. A heartbeat leaves it in place.
+    /// Takes the request that was sent early, and returns it if it matches the one that openraft wants to send. A
+    /// heartbeat leaves the early request in place.
     fn take(&self, target: ReplicaId, asked: &Span) -> Option<InFlight> {
         asked.2?;
         self.lock().ready.get_mut(&target)?.early.take().filter(|early| early.span == *asked)
@@ -148,10 +151,10 @@ impl<W: FollowerLink> Pipeline<W> {
     }
 
     /// Sends entries, unless they were sent already.
-    pub(crate) async fn send(&mut self, rpc: AppendEntriesRequest<TypeConfig>) -> Answer {
-        let held = self.notifier.lock().held;
-        if held.is_some_and(|pause| self.sent.is_some_and(|sent| sent.elapsed() < pause)) {
-            return Err(Unreachable::new(&CutOff).into());
+    pub(crate) async fn send(&mut self, rpc: AppendEntriesRequest<TypeConfig>) -> AppendResult {
+        let min_interval = self.notifier.lock().min_interval;
+        if min_interval.is_some_and(|pause| self.sent.is_some_and(|sent| sent.elapsed() < pause)) {
+            return Err(Unreachable::new(&NoQuorum).into());
         }
         self.sent = Some(Instant::now());
         let asked = span(&rpc);
@@ -176,7 +179,7 @@ impl<W: FollowerLink> Pipeline<W> {
             _ => {
                 let link = self.link.clone();
                 let send: Sender = Arc::new(move |rpc| spawn(&link, rpc));
-                followers.ready.insert(self.target, Ready { vote, last, send, early: None });
+                followers.ready.insert(self.target, ReadyFollower { vote, last, send, early: None });
             }
         }
     }
@@ -194,7 +197,7 @@ impl<W: FollowerLink> Drop for Pipeline<W> {
     }
 }
 
-fn spawn<W: FollowerLink>(link: &W, rpc: AppendEntriesRequest<TypeConfig>) -> JoinHandle<Answer> {
+fn spawn<W: FollowerLink>(link: &W, rpc: AppendEntriesRequest<TypeConfig>) -> JoinHandle<AppendResult> {
     tokio::spawn(link.append(rpc))
 }
 
@@ -214,7 +217,7 @@ mod tests {
     struct Agreeing(UnboundedSender<Span>);
 
     impl FollowerLink for Agreeing {
-        fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> impl Future<Output = Answer> + Send + 'static {
+        fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> impl Future<Output = AppendResult> + Send + 'static {
             self.0.send(span(&rpc)).unwrap();
             std::future::ready(Ok(AppendEntriesResponse::Success))
         }

@@ -1,13 +1,14 @@
-//! Tokio for openraft, with timeouts that fit any distance.
+//! The Tokio runtime for openraft, with timeouts that are long enough for distant replicas.
 //!
-//! openraft waits one heartbeat interval for a follower, also when it confirms a read, and one election timeout for a vote.
-//! It has no other settings for these timeouts, and both are shorter than a round trip between continents.
+//! openraft waits one heartbeat interval for a follower's response, also when it confirms a read, and one election
+//! timeout for a vote. Both waits can be shorter than a round trip between continents, and openraft has no separate
+//! settings for them.
 
 use std::time::Duration;
 
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
 
-/// How long a replica may take to answer a vote or entries before the message counts as lost.
+/// The timeout for the response to a vote request or to log entries.
 pub(crate) const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Differs from [`TokioRuntime`] only in that no timeout is shorter than [`RPC_TIMEOUT`].

@@ -26,15 +26,16 @@ pub struct Join {
 pub struct Peers {
     /// `host:port` of all replica listeners. The first replica creates the group when all are running.
     pub addresses: Vec<String>,
-    /// The entry of this replica.
+    /// The address of this replica, exactly as it appears in `addresses`.
     pub own: String,
-    /// A secret that all of them share. Whoever knows it can become a replica.
+    /// A secret that all peers share. Anyone who knows it can become a replica.
     pub secret: String,
 }
 
 type Check = Arc<dyn Fn(&str) -> Result<(), Box<dyn std::error::Error>> + Send + Sync>;
 
-/// A condition on a `Config` resource of the group. It holds if no replica that answers has the resource.
+/// A condition on a `Config` resource of the group, which is checked before the replica starts. The check passes if no
+/// reachable replica has the resource.
 #[derive(Clone)]
 pub struct StartCheck {
     /// The name of the resource.
@@ -61,7 +62,7 @@ pub struct RaftSettings {
     pub listen: Option<SocketAddr>,
     /// `host:port` at which other replicas reach this one, if it differs from `listen`.
     pub advertise: Option<String>,
-    /// What clients get that have not shown the certificate of a replica.
+    /// The limits for clients that have not presented the certificate of a replica.
     pub limits: GateLimits,
     /// How long a client may take for its TLS handshake.
     pub tls_timeout: Duration,
@@ -70,17 +71,17 @@ pub struct RaftSettings {
     pub join: Option<Join>,
     /// Join as a replica that is never promoted automatically.
     pub non_voting: bool,
-    /// Create a group with these replicas, or join them if they are in a group. A member uses only their
-    /// addresses, as with `join`.
+    /// The replicas with which to create a group, or to join if they already have one. A replica that is already a
+    /// member uses only their addresses, as with `join`.
     pub peers: Option<Peers>,
-    /// What must hold before this replica takes part in its group.
+    /// A condition that must hold before this replica takes part in its group.
     pub start_check: Option<StartCheck>,
-    /// How often the certificate of this replica is renewed. It is valid three times as long.
+    /// How often the certificate of this replica is renewed. A certificate is valid for three such intervals.
     pub certificate_renewal: Duration,
     /// The interval of heartbeats from the leader.
     pub heartbeat: Duration,
-    /// A follower starts an election after `election_timeout_max` without a heartbeat, plus a random time
-    /// between min and max. In the first part, the lease, it rejects all candidates. So a disk may stall
+    /// A follower starts an election when it has had no heartbeat for `election_timeout_max` plus a random time between
+    /// min and max. During the first part, the leader lease, it rejects all candidates. So the leader's disk may stall
     /// for max + min before the leadership is lost. Both parts grow with the round-trip time between the voters.
     pub election_timeout_min: Duration,
     /// See `election_timeout_min`.
@@ -90,7 +91,8 @@ pub struct RaftSettings {
     pub commit_timeout: Duration,
     /// A snapshot is written after this many log entries.
     pub snapshot_after_entries: u64,
-    /// And after this many bytes of entries, unless the last snapshot was larger.
+    /// A snapshot is also written after this many bytes of log entries, or after as many as the last snapshot had, if
+    /// that is more.
     pub snapshot_after_bytes: u64,
     /// How many log entries before the snapshot are kept for slow followers.
     pub entries_kept: u64,
@@ -128,13 +130,14 @@ impl RaftSettings {
         peers.or(self.join.as_ref().map(|join| &join.addresses)).cloned().unwrap_or_default()
     }
 
+    /// Builds and validates the configuration of openraft.
     pub(crate) fn openraft(&self) -> Result<openraft::Config, OpenError> {
         let config = openraft::Config {
             cluster_name: "kuma-cp".to_owned(),
             heartbeat_interval: millis(self.heartbeat),
             election_timeout_min: millis(self.election_timeout_min),
             election_timeout_max: millis(self.election_timeout_max),
-            // See `election::election_timeout`.
+            // `election::election_timeout` replaces the election timer of openraft.
             enable_elect: false,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_after_entries),
             max_in_snapshot_log_to_keep: self.entries_kept,

@@ -1,4 +1,4 @@
-//! The status of a replica, from openraft's metrics.
+//! The status of a replica: its role, its leader, the members of its group, and the progress of its log.
 
 use openraft::{Membership, ServerState};
 use tokio::time::Instant;
@@ -10,13 +10,15 @@ use crate::storage::data_dir::NON_VOTING;
 /// The role of a replica in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
+    /// The elected leader, while a majority responds to it.
     Leader,
-    /// It votes. An elected leader without a majority is shown as a voter, too.
+    /// A follower that votes. An elected leader that has lost its quorum also has this role.
     Voter,
-    /// It has started an election.
+    /// A voter that has started an election.
     Candidate,
-    /// It receives the log but does not vote.
+    /// A replica that receives the log but does not vote.
     Learner,
+    /// Raft has shut down or failed on this replica.
     Stopped,
 }
 
@@ -24,16 +26,16 @@ pub enum Role {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub id: ReplicaId,
-    /// Its address; empty without a replica listener.
+    /// `host:port` of the member; empty if it has no replica listener.
     pub address: String,
-    /// Whether it votes. A learner that is being promoted does not count yet.
+    /// Whether the member votes. A learner that is being promoted does not count yet.
     pub voter: bool,
-    /// The last log entry that it is known to have. Only the leader knows this.
+    /// The index of the last log entry that the member is known to have. Only the leader knows this.
     pub replicated: Option<u64>,
 }
 
 impl Member {
-    /// Whether it stays a learner until an operator promotes it.
+    /// Whether the member stays a learner until an operator promotes it.
     pub fn is_non_voting(&self) -> bool {
         !self.voter && self.id & NON_VOTING != 0
     }
@@ -44,34 +46,36 @@ impl Member {
 pub struct Status {
     pub id: ReplicaId,
     pub role: Role,
-    /// The current term, as far as it knows.
+    /// The current term, as far as this replica knows.
     pub term: u64,
-    /// The leader, as far as it knows.
+    /// The leader, as far as this replica knows.
     pub leader: Option<ReplicaId>,
-    /// All members, ordered by id.
+    /// All members, ordered by ID.
     pub members: Vec<Member>,
-    /// Index of its last log entry.
+    /// Index of the last log entry.
     pub last_log_index: u64,
     /// Index of the last applied log entry.
     pub applied_index: u64,
-    /// Index of the last log entry in its snapshot.
+    /// Index of the last log entry in the newest snapshot.
     pub snapshot_index: u64,
-    /// The revision of its state.
+    /// The revision of the applied state.
     pub revision: store::Revision,
     /// How long entries take from proposal to application, on the leader.
     pub commit: Percentiles,
-    /// How long its disk takes to sync the log.
+    /// How long the disk takes to sync the log.
     pub fsync: Percentiles,
 }
 
-/// The leader as this replica knows it.
+/// Whether this replica is in contact with a leader, or as the leader with a majority. [`crate::election::leadership`]
+/// publishes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Contact {
-    /// The leader. A replica names itself only while a majority answers it, and another one only while it hears it.
+    /// The current leader. It is this replica only while a majority responds, and another replica only while its
+    /// heartbeats arrive.
     pub(crate) leader: Option<ReplicaId>,
-    /// Since when `leader` has this value.
+    /// When `leader` last changed.
     pub(crate) since: Instant,
-    /// This replica was elected but no majority answers it. The outcome of its proposals is unknown.
+    /// Whether this replica was elected but no majority responds. The outcome of its pending proposals is then unknown.
     pub(crate) lost_quorum: bool,
 }
 
@@ -81,6 +85,7 @@ impl Contact {
     }
 }
 
+/// Builds the status from openraft's metrics.
 pub(crate) fn collect(
     raft: &Raft,
     contact: &Contact,
@@ -125,8 +130,9 @@ pub(crate) fn collect(
     }
 }
 
-/// During joint consensus an election needs a quorum of the old voters too. A group that grows from two voters to three
-/// cannot lose one of the two yet, so it must not be shown as a group of three.
+/// Whether a replica is in every set of voters. During joint consensus, an election also needs a quorum of the previous
+/// voters. A group that is growing from two voters to three cannot yet lose one of the two, so it must not be shown as
+/// a group of three.
 fn is_voter(group: &Membership<ReplicaId, Replica>, id: ReplicaId) -> bool {
     let voter_sets = group.get_joint_config();
     !voter_sets.is_empty() && voter_sets.iter().all(|voters| voters.contains(&id))

@@ -33,6 +33,7 @@ pub struct RaftStore {
     inner: Arc<Inner>,
 }
 
+/// The state of a running replica, which all clones of a [`RaftStore`] share.
 pub(crate) struct Inner {
     pub(crate) id: ReplicaId,
     pub(crate) address: String,
@@ -40,32 +41,36 @@ pub(crate) struct Inner {
     pub(crate) feed: Arc<Feed>,
     pub(crate) keys: ClusterKeys,
     pub(crate) pki: Option<Pki>,
+    /// The client for calls to other replicas.
     pub(crate) peers: Option<Peers>,
     pub(crate) certificates: Option<Certificates>,
+    /// The queue of the proposer.
     pub(crate) queue: mpsc::Sender<Proposal>,
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) contact: watch::Receiver<Contact>,
     pub(crate) granted: LastGrantedVote,
+    /// How long log entries take from proposal to application.
     pub(crate) commit: Latency,
     pub(crate) fsync: Latency,
     pub(crate) health: HealthTracker,
+    /// The commit timeout, which also limits most calls to other replicas.
     pub(crate) timeout: Duration,
     pub(crate) election_timeouts: ElectionTimeouts,
     pub(crate) tls_timeout: Duration,
     pub(crate) removed: Removed,
     pub(crate) app_exchange: AppExchange,
-    /// Why this replica must stop, for reasons that openraft does not know.
+    /// Set to a message for the operator when the group has removed this replica, which must then stop.
     pub(crate) expelled: watch::Sender<Option<String>>,
     /// Locked while this replica changes the group: openraft makes one change at a time.
     pub(crate) membership_lock: tokio::sync::Mutex<()>,
-    /// Every proposal holds a read lock, a transfer of the leadership the write lock. A write during the
-    /// transfer would be missing on the new leader, which then could not be elected.
+    /// Every proposal holds the read lock, and a leadership transfer holds the write lock. A write during the transfer
+    /// would be missing from the log of the target, which then could not be elected.
     pub(crate) proposal_lock: tokio::sync::RwLock<()>,
-    /// How many elections in a row this replica started on request and did not win.
+    /// How many consecutive elections this replica has lost as part of a leadership transfer.
     pub(crate) failed_campaigns: AtomicU32,
     /// Stops the listener and the background tasks.
     pub(crate) stop: watch::Sender<bool>,
-    /// Kept for its lock.
+    /// The data directory, which stays locked until this value is dropped.
     pub(crate) dir: DataDir,
 }
 
@@ -111,8 +116,8 @@ impl RaftStore {
         Some((bytes(disk.blocks_available()), bytes(disk.blocks())))
     }
 
-    /// The token with which another replica can join; `None` without a replica listener. It is a secret:
-    /// whoever has it can become a replica and read everything.
+    /// The token with which another replica can join; `None` without a replica listener. The token is a secret: anyone
+    /// who has it can become a replica and read all data.
     pub fn join_token(&self) -> Option<String> {
         self.inner.pki.as_ref().map(Pki::token)
     }
@@ -139,7 +144,7 @@ impl RaftStore {
         let mut expelled = self.inner.expelled.subscribe();
         tokio::select! {
             stopped = metrics.wait_for(|metrics| metrics.running_state.is_err()) => {
-                if stopped.is_ok() { self.stop_reason() } else { "replica is gone".to_owned() }
+                if stopped.is_ok() { self.stop_reason() } else { "the Raft task of the replica has ended".to_owned() }
             }
             why = expelled.wait_for(Option::is_some) => why.ok().and_then(|why| why.clone()).unwrap_or_default(),
         }
@@ -225,7 +230,7 @@ impl RaftStore {
         self.inner.timeout
     }
 
-    /// Id and address of all members, learners included.
+    /// ID and address of all members, learners included.
     pub(crate) fn members(&self) -> BTreeMap<ReplicaId, String> {
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow();
@@ -241,7 +246,7 @@ impl RaftStore {
         self.peers()?.call(None, address, request, timeout).await
     }
 
-    /// Calls a replica. Fails if another one has its address now.
+    /// Calls the replica with this ID. Fails if another replica now has its address.
     pub(crate) async fn call_replica(
         &self,
         id: ReplicaId,

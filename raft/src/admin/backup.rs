@@ -20,7 +20,8 @@ impl RaftStore {
     /// If no leader confirms the state, or the file cannot be written.
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<Revision, BackupError> {
         let state = self.consistent().await?;
-        let (path, keys) = (path.into(), self.keys());
+        let path = path.into();
+        let keys = self.keys();
         let work = move || {
             let meta = SnapshotMeta { snapshot_id: "backup".to_owned(), ..SnapshotMeta::default() };
             snapshot::write_file(&path, &meta, &state, &keys)?;
@@ -32,9 +33,11 @@ impl RaftStore {
     /// Reads a backup of this group, or of another one with the same sealing keys.
     ///
     /// # Errors
-    /// If it cannot be read; [`OpenError::KeyLost`] if this group has not the key for its secrets.
+    /// If the file cannot be read; [`OpenError::KeyLost`] if this group lacks the key for its secrets.
     pub async fn read_backup(&self, path: impl Into<PathBuf>) -> Result<State, OpenError> {
-        let (path, keys, dir) = (path.into(), self.keys(), self.dir().path().to_owned());
+        let path = path.into();
+        let keys = self.keys();
+        let dir = self.dir().path().to_owned();
         blocking(move || {
             let failed = |error| OpenError::from_io(&dir, &path, error);
             let file = SnapshotFile::open(&path).map_err(failed)?;

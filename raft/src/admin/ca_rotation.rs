@@ -1,9 +1,9 @@
 //! Replaces the certificate authority (CA) of the replicas while the group keeps running.
 //!
-//! The leader makes all replicas take the same three steps, see [`crate::security::trust`]. A step starts
-//! only after every replica has confirmed the step before it, so every certificate in use is trusted by
-//! everybody, also after a crash. If a rotation is interrupted, the next one continues it from what the
-//! replicas report. The old CA stays trusted until the last step.
+//! The leader takes all replicas through the same three steps, see [`crate::security::trust`]. A step starts only after
+//! every replica has confirmed the previous one, so all replicas trust every certificate in use, even after a crash. If
+//! a rotation is interrupted, the next one resumes it from the state that the replicas report. The old CA stays trusted
+//! until the last step.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use crate::security::trust_state::{CaRotationStep, CaStepError};
 const STEP_MAX: Duration = Duration::from_secs(4);
 
 /// How long to wait for another change of the group to finish.
-const QUIET_WAIT: Duration = Duration::from_secs(1);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The kind of a [`CaRotationStep`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ enum Stage {
     DropOld,
 }
 
-const WHOLE: [Stage; 3] = [Stage::TrustNew, Stage::UseNew, Stage::DropOld];
+const ALL_STAGES: [Stage; 3] = [Stage::TrustNew, Stage::UseNew, Stage::DropOld];
 
 /// Why a rotation did not start or finish. The operator reads the message.
 #[derive(Debug, thiserror::Error)]
@@ -40,7 +40,7 @@ enum RotationError {
     #[error("replica {id} does not answer, bring it back or remove it: {source}; nothing was changed")]
     Unreachable { id: ReplicaId, source: CallError },
     #[error(
-        "replica {id} uses another certificate authority: remove it and let it join again with an empty directory; \
+        "replica {id} uses a different certificate authority: remove it and let it join again with an empty directory; \
          nothing was changed"
     )]
     ForeignCa { id: ReplicaId },
@@ -70,15 +70,15 @@ enum StepFailure {
 }
 
 impl RaftStore {
-    /// Starts or continues a rotation; only the leader does.
+    /// Starts or resumes a rotation. Runs on the leader.
     pub(crate) async fn rotate_ca_as_leader(&self) -> Reply {
         let Some(pki) = self.pki() else {
             return Reply::Refused(
                 "this replica has no replica listener, so it has no certificate to rotate".to_owned(),
             );
         };
-        // No replica may join meanwhile: it would miss a step.
-        let Ok(_alone) = tokio::time::timeout(QUIET_WAIT, self.membership_lock().lock()).await else {
+        // No replica may join during the rotation, because it would miss a step.
+        let Ok(_guard) = tokio::time::timeout(LOCK_TIMEOUT, self.membership_lock().lock()).await else {
             return Reply::Refused(
                 "another change of the group is in progress; nothing was changed, try again".to_owned(),
             );
@@ -90,7 +90,7 @@ impl RaftStore {
     /// Makes all replicas take the remaining steps, one step after the other.
     async fn rotate_ca_in_term(&self, pki: &Pki, term: u64) -> Result<Reply, RotationError> {
         let others = self.collect_reports().await?;
-        let stages = stages(&pki.trust(), &others)?;
+        let stages = remaining_stages(&pki.trust(), &others)?;
         let (authority, trust) = pki.trust_step()?;
         let generations = others.values().map(|(_, report)| report.join_secret);
         let generation = generation_after(generations.fold(pki.generation(), u64::max))?;
@@ -167,29 +167,29 @@ impl RaftStore {
     }
 }
 
-/// The steps that are still to be taken.
-fn stages(
+/// Determines from the reports which steps remain.
+fn remaining_stages(
     own: &CaStatus,
     others: &BTreeMap<ReplicaId, (String, ReplicaReport)>,
 ) -> Result<&'static [Stage], RotationError> {
     let known =
         |shown: &String| *shown == own.shown || Some(shown) == own.next.as_ref() || Some(shown) == own.former.as_ref();
-    let mut all_show = true;
+    let mut all_use_same_ca = true;
     let mut is_unfinished = own.former.is_some();
     for (id, (_, report)) in others {
         let trust = &report.trust;
         if !known(&trust.shown) {
             return Err(RotationError::ForeignCa { id: *id });
         }
-        all_show &= trust.shown == own.shown;
+        all_use_same_ca &= trust.shown == own.shown;
         is_unfinished |= trust.former.is_some();
     }
-    // If one replica has dropped the old CA already, all have used the new one before.
-    let only_the_end = own.next.is_none() && all_show && is_unfinished;
-    Ok(if only_the_end { &WHOLE[2..] } else { &WHOLE })
+    // Only the last step remains if all replicas use the new CA, and some still trust the old one.
+    let only_last_step_remains = own.next.is_none() && all_use_same_ca && is_unfinished;
+    Ok(if only_last_step_remains { &ALL_STAGES[2..] } else { &ALL_STAGES })
 }
 
-/// The state of the group after a replica did not take a step.
+/// Describes the state of the group after the replica `id` has missed a step.
 fn describe_missed(stage: Stage, id: ReplicaId) -> String {
     match stage {
         Stage::TrustNew => {
@@ -233,7 +233,7 @@ mod tests {
             (&done, [&done, &showing], 1),
             (&done, [&done, &done], 3),
         ] {
-            assert_eq!(to_do(own, others).unwrap(), &WHOLE[3 - left..], "{own:?} {others:?}");
+            assert_eq!(to_do(own, others).unwrap(), &ALL_STAGES[3 - left..], "{own:?} {others:?}");
         }
         let untrusted = trust("c", "", "");
         assert!(to_do(&trusting, [&trusting, &untrusted]).unwrap_err().to_string().contains("replica 2"));

@@ -14,7 +14,7 @@ use crate::rpc::client::CallError;
 use crate::rpc::message::{Change, Reply, Request};
 use crate::storage::data_dir::NON_VOTING;
 
-/// Learners become voters automatically up to this number.
+/// Learners are promoted automatically until the group has this many voters.
 const VOTERS_MAX: usize = 5;
 
 /// How many entries a learner may lag behind when it becomes a voter.
@@ -23,7 +23,8 @@ const PROMOTION_LAG_MAX: u64 = 100;
 /// Pause after a promotion has failed.
 const PROMOTION_PAUSE: Duration = Duration::from_secs(2);
 
-/// The round trips of the longest change: a rotation of the CA, which replaces all connections three times.
+/// How many round trips the timeout of a change allows for. The longest change is a CA rotation, which replaces all
+/// connections three times.
 const ROUND_TRIPS_MAX: u32 = 30;
 
 /// Pause before a request is retried after the leader was lost.
@@ -41,7 +42,7 @@ pub enum ChangeError {
     /// The change is not possible; nothing was changed.
     #[error("{0}")]
     Refused(String),
-    /// The leader was lost meanwhile. Check the status before a retry.
+    /// The change was sent, but no result arrived. Check the status before a retry.
     #[error("outcome of the change is unknown: {0}")]
     Unknown(String),
 }
@@ -55,7 +56,7 @@ impl RaftStore {
         self.change(Change::Promote(id)).await
     }
 
-    /// Removes a replica from the group. Its id is never used again; to come back it must join with an
+    /// Removes a replica from the group. Its ID is never used again; to come back it must join with an
     /// empty data directory.
     ///
     /// # Errors
@@ -126,7 +127,7 @@ impl RaftStore {
         Err(ChangeError::NoLeader { waited_ms: u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX) })
     }
 
-    /// Makes a change; only the leader does.
+    /// Carries out a change. Runs on the leader.
     pub(crate) async fn change_as_leader(&self, change: Change) -> Reply {
         if let Err(error) = self.check_change(&change).await {
             return Reply::Refused(error.to_string());
@@ -138,7 +139,7 @@ impl RaftStore {
                 let change = if known { ChangeMembers::SetNodes(node) } else { ChangeMembers::AddNodes(node) };
                 self.change_members(change).await
             }
-            Change::Promote(id) if !self.members().contains_key(&id) => no_replica(id),
+            Change::Promote(id) if !self.members().contains_key(&id) => unknown_replica(id),
             Change::Promote(id) => self.change_members(ChangeMembers::AddVoterIds(BTreeSet::from([id]))).await,
             Change::Remove(id) => self.remove_as_leader(id).await,
             Change::TransferLeadership(id) => self.transfer_as_leader(id).await,
@@ -152,8 +153,8 @@ impl RaftStore {
     /// Changes the members. openraft makes one change at a time, so this waits for another one to finish.
     async fn change_members(&self, change: ChangeMembers<ReplicaId, Replica>) -> Reply {
         let mut metrics = self.raft().metrics();
-        let made = async {
-            let _alone = self.membership_lock().lock().await;
+        let changed = async {
+            let _guard = self.membership_lock().lock().await;
             loop {
                 metrics.mark_unchanged();
                 match self.raft().change_membership(change.clone(), false).await {
@@ -164,8 +165,8 @@ impl RaftStore {
                     Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
                         ChangeMembershipError::InProgress(_),
                     ))) => {
-                        // A former leader started that change. It ends with a log entry, which updates the
-                        // metrics.
+                        // A previous leader started the change that is in progress. That change ends with a log entry,
+                        // which updates the metrics.
                         if metrics.changed().await.is_err() {
                             return Reply::Unknown;
                         }
@@ -177,27 +178,27 @@ impl RaftStore {
                 }
             }
         };
-        tokio::time::timeout(self.timeout(), made).await.unwrap_or(Reply::Unknown)
+        tokio::time::timeout(self.timeout(), changed).await.unwrap_or(Reply::Unknown)
     }
 
-    /// Completes a membership change that a former leader left half done. Until then both the old and the
-    /// new voters must agree to every entry.
+    /// Completes a membership change that a previous leader left unfinished. Until then, every log entry needs a
+    /// majority of both the old and the new voters.
     async fn finish_change(&self) {
-        // A change that this replica makes completes by itself.
+        // Wait for any change that this replica is making, because that one completes without help.
         drop(self.membership_lock().lock().await);
         if self.raft().metrics().borrow().membership_config.membership().get_joint_config().len() > 1 {
             let reply = self.change_members(ChangeMembers::AddVoterIds(BTreeSet::new())).await;
-            tracing::info!(?reply, "completed a membership change that a former leader had started");
+            tracing::info!(?reply, "completed a membership change that a previous leader had started");
         }
     }
 
-    /// Replaces a replica that lost its disk: the new one has another id and the same address.
+    /// Replaces a replica that lost its disk: the new one has another ID and the same address.
     async fn replace_as_leader(&self, id: ReplicaId, address: String) -> Reply {
-        let former = self.members().into_iter().find(|(other, known)| *other != id && *known == address);
-        if let Some((former, _)) = former {
-            match self.remove_as_leader(former).await {
+        let previous = self.members().into_iter().find(|(other, known)| *other != id && *known == address);
+        if let Some((previous, _)) = previous {
+            match self.remove_as_leader(previous).await {
                 Reply::Done => {
-                    tracing::warn!(replica = former, by = id, address, "replica lost its disk and is replaced")
+                    tracing::warn!(replica = previous, by = id, address, "replica lost its disk and is replaced")
                 }
                 other => return other,
             }
@@ -207,7 +208,7 @@ impl RaftStore {
 
     async fn remove_as_leader(&self, id: ReplicaId) -> Reply {
         if !self.members().contains_key(&id) {
-            return no_replica(id);
+            return unknown_replica(id);
         }
         if id == self.id() {
             return Reply::Refused(format!(
@@ -230,7 +231,7 @@ impl RaftStore {
     /// Makes learners voters once they have caught up, while this replica leads.
     pub(crate) async fn promote_learners(self) {
         let mut metrics = self.raft().metrics();
-        let mut refused = None;
+        let mut last_failed = None;
         while metrics.changed().await.is_ok() {
             let (leads, is_joint) = {
                 let now = metrics.borrow_and_update();
@@ -257,16 +258,17 @@ impl RaftStore {
                     .nodes()
                     .map(|(id, _)| *id)
                     .filter(|id| id & NON_VOTING == 0 && !voters.contains(id) && is_close(id))
-                    // In turn, so that a dead learner does not hold up the others.
-                    .min_by_key(|id| Some(*id) <= refused);
+                    // Prefer IDs after the one that failed last, so that an unreachable learner does not block the
+                    // others.
+                    .min_by_key(|id| Some(*id) <= last_failed);
                 learner.filter(|_| voters.len() < VOTERS_MAX)
             };
             if let Some(id) = ready {
                 match self.change_as_leader(Change::Promote(id)).await {
-                    Reply::Done => tracing::info!(replica = id, "learner has caught up and is a voter"),
+                    Reply::Done => tracing::info!(replica = id, "learner has caught up and was promoted to voter"),
                     reply => {
                         tracing::warn!(replica = id, ?reply, "could not promote a learner, will retry");
-                        refused = Some(id);
+                        last_failed = Some(id);
                         tokio::time::sleep(PROMOTION_PAUSE).await;
                     }
                 }
@@ -275,6 +277,6 @@ impl RaftStore {
     }
 }
 
-fn no_replica(id: ReplicaId) -> Reply {
+fn unknown_replica(id: ReplicaId) -> Reply {
     Reply::Refused(format!("there is no replica {id}"))
 }

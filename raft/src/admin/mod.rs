@@ -1,5 +1,4 @@
-//! Requests of an operator: change members, rotate secrets and the certificate authority, back up and
-//! restore.
+//! The operator's commands: change members, rotate secrets and the CA, back up, and restore.
 
 mod backup;
 pub(crate) mod ca_rotation;

@@ -17,8 +17,8 @@ use crate::settings::RaftSettings;
 use crate::storage::data_dir::{DataDir, random_id};
 use crate::storage::snapshot;
 
-/// How far the revisions of a restored group jump ahead at least. Writes after the backup are lost, but clients may
-/// remember their revisions and versions, so these must not be used again.
+/// The minimum number of revisions that a restored group skips. Writes after the backup are lost, but clients may
+/// remember their revisions and versions, so these numbers must not be reused.
 const REVISIONS_SKIPPED: u64 = 1 << 24;
 
 /// Creates a data directory from a backup: a group of one replica, which others may join. The key file must
@@ -31,7 +31,9 @@ pub async fn restore(
     backup: &Path,
     amend: impl FnOnce(&State) -> Txn + Send + 'static,
 ) -> Result<Revision, OpenError> {
-    let (data_dir, key_file, backup) = (settings.data_dir.clone(), settings.key_file.clone(), backup.to_owned());
+    let data_dir = settings.data_dir.clone();
+    let key_file = settings.key_file.clone();
+    let backup = backup.to_owned();
     blocking(move || {
         let dir = DataDir::open(&data_dir)?;
         if dir.id().is_some() {
@@ -49,7 +51,7 @@ pub async fn restore(
         let file = SnapshotFile::open(&backup).map_err(failed)?;
         let keys = crate::open::read_keys(&dir, &key_path, None)?;
         let contents = snapshot::read(&file, &keys.current()).map_err(failed)?;
-        // Only the clock tells two restores of one backup apart.
+        // Derive the revision from the clock, so that two restores of the same backup do not use the same revisions.
         let by_clock = model::Timestamp::now().as_microsecond().unsigned_abs();
         let revision = Revision(by_clock.max(contents.state.revision().0 + REVISIONS_SKIPPED));
         let mut state = State::restore(revision, contents.state.iter().map(|resource| (**resource).clone()));
@@ -60,9 +62,11 @@ pub async fn restore(
     .await
 }
 
-/// Creates a data directory with this state: a group of one replica, which others or its peers may join. It replaces an
-/// earlier import on which no replica has started. After a crash, none starts until the import is repeated.
-/// Without a state, it only checks the settings and the directory.
+/// Creates a data directory with this state: a group of one replica, which others may join. This replaces an earlier
+/// import, unless a replica has already started on it. If the import is interrupted, no replica starts in the directory
+/// until the import is repeated.
+///
+/// If `state` is `None`, only the settings and the directory are checked.
 ///
 /// # Errors
 /// If a replica has run in the directory, or the settings are those of a replica that joins.
@@ -90,7 +94,7 @@ pub async fn import(settings: RaftSettings, state: Option<State>) -> Result<(), 
 fn create(dir: DataDir, key_file: Option<&Path>, state: &State) -> Result<(), OpenError> {
     let id = random_id();
     let mut disk = read_disk(dir, key_file, &GroupEntry::default(), false, Some(id))?;
-    begin_alone(&mut disk, log_id(LogIdRecord { term: 1, replica: id, index: 1 }), 1, state)?;
+    reset_to_single_member(&mut disk, log_id(LogIdRecord { term: 1, replica: id, index: 1 }), 1, state)?;
     disk.dir.initialise(id, false)
 }
 
@@ -100,7 +104,8 @@ fn create(dir: DataDir, key_file: Option<&Path>, state: &State) -> Result<(), Op
 /// # Errors
 /// If the directory is in use or unusable.
 pub async fn recover_alone(settings: &RaftSettings) -> Result<Revision, OpenError> {
-    let (data_dir, key_file) = (settings.data_dir.clone(), settings.key_file.clone());
+    let data_dir = settings.data_dir.clone();
+    let key_file = settings.key_file.clone();
     let mut disk = blocking(move || {
         let dir = DataDir::open(&data_dir)?;
         if dir.id().is_none() {
@@ -126,20 +131,21 @@ pub async fn recover_alone(settings: &RaftSettings) -> Result<Revision, OpenErro
     let term = vote.leader_id.term.max(last.leader_id.term);
     let (_, members) = disk.machine.applied_state().await.map_err(storage)?;
     blocking(move || {
-        // If one of the others comes back, it is not a member any more.
+        // Mark the other members as removed, so that they are rejected if they come back.
         disk.machine.removed().add(members.nodes().map(|(id, _)| *id).filter(|id| *id != disk.id));
         let file = disk.dir.removed();
         disk.machine.removed().save(&file).map_err(|e| OpenError::from_io(disk.dir.path(), &file, e))?;
         let state = disk.feed.snapshot();
-        begin_alone(&mut disk, last, term, &state)?;
+        reset_to_single_member(&mut disk, last, term, &state)?;
         disk.dir.admit()?;
         Ok(state.revision())
     })
     .await
 }
 
-/// Writes the snapshot first: a crash before the log is cut changes nothing.
-fn begin_alone(disk: &mut OpenedDir, last: LogId, term: u64, state: &State) -> Result<(), OpenError> {
+/// Makes this replica the only member of a group with this state. The snapshot is written before the log is purged, so
+/// that a crash in between loses no data.
+fn reset_to_single_member(disk: &mut OpenedDir, last: LogId, term: u64, state: &State) -> Result<(), OpenError> {
     let path = disk.dir.path().to_owned();
     let id = disk.id;
     let replicas = BTreeMap::from([(id, Replica::default())]);

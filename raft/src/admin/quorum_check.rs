@@ -1,4 +1,4 @@
-//! Refuses changes of the group after which it could not write.
+//! Rejects a change of the group that would leave it unable to commit writes.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,8 @@ use crate::rpc::message::Change;
 pub(super) struct UnsafeChange(Vec<String>);
 
 impl RaftStore {
-    /// Asks the replicas on which the group would depend: its new leader, or a majority of its new voters.
+    /// Checks the health of the replicas on which the group would depend after the change: its new leader, or a
+    /// majority of its new voters.
     pub(super) async fn check_change(&self, change: &Change) -> Result<(), UnsafeChange> {
         let mut voters = self.voters();
         match *change {
@@ -27,11 +28,13 @@ impl RaftStore {
         self.check_majority(&voters).await
     }
 
-    /// Ends as soon as a majority is healthy, so a dead replica does not delay it. IDs of non-members are ignored.
+    /// Checks that a majority of `voters` is healthy. Returns as soon as that is known, so an unreachable replica
+    /// causes no delay. IDs of non-members are ignored.
     async fn check_majority(&self, voters: &BTreeSet<ReplicaId>) -> Result<(), UnsafeChange> {
         let members = self.members().into_iter().filter(|(id, _)| voters.contains(id));
         let mut answers: FuturesUnordered<_> = members.map(|(id, address)| self.member_report(id, address)).collect();
-        let (mut missing, mut problems) = (answers.len() / 2 + 1, Vec::new());
+        let mut missing = answers.len() / 2 + 1;
+        let mut problems = Vec::new();
         while missing > 0
             && let Some(member) = answers.next().await
         {

@@ -1,7 +1,8 @@
 //! Restores a backup while the group runs, as one transaction with the differences.
 //!
-//! It is an ordinary write: all replicas apply it, revisions grow, watchers miss nothing, and it succeeds
-//! or fails as a whole. If it is too large for one transaction, restore offline.
+//! The restore is an ordinary write: all replicas apply it, revisions keep growing, watchers miss nothing, and it
+//! succeeds or fails as a whole. If the differences are too large for one transaction, the backup must be restored
+//! offline.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -17,10 +18,10 @@ use crate::RaftStore;
 use crate::errors::OpenError;
 use crate::format::secret_encryption::is_secret;
 
-/// How often to retry when another client writes at the same time.
+/// Maximum number of attempts. An attempt fails if another client changes one of the same resources at the same time.
 const ATTEMPTS_MAX: usize = 10;
 
-/// What a restore changed.
+/// A summary of the changes that a restore made.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restored {
     /// The revision of the transaction, or the current one if there was no difference.
@@ -33,8 +34,8 @@ pub struct Restored {
     pub deleted: usize,
     /// Secrets, MeshTrusts and MeshIdentities that differ from the backup, and were left as they are.
     pub kept_secrets: Vec<Key>,
-    /// The meshes whose trusted authorities, or identities with a provided one, were changed since the backup. Only the
-    /// administrator knows whether he has made that change, or an attacker.
+    /// The meshes whose trusted CAs, or whose MeshIdentities with a user-provided CA, have changed since the backup.
+    /// Only the administrator knows whether such a change was intended or made by an attacker.
     pub changed_authorities: Vec<String>,
 }
 
@@ -53,9 +54,12 @@ pub enum RestoreError {
 }
 
 impl RaftStore {
-    /// Makes the resources equal to those in a backup. Resources that `is_kept_on_restore` selects are only created if
-    /// they are missing, never changed or deleted; both functions get the state of the
-    /// backup too. Resources that `is_of_others` selects belong to other control planes: none of them comes back, and they are deleted only
+    /// Makes the resources equal to those in a backup, with these exceptions. Both predicates also receive the state of
+    /// the backup.
+    ///
+    /// Resources that `is_kept_on_restore` selects are created if they are missing, but never changed or deleted.
+    ///
+    /// Resources that `is_foreign` selects belong to other control planes. They are not restored, and are deleted only
     /// together with their owner.
     ///
     /// Old secrets and MeshTrusts would make revoked tokens and replaced keys valid again. So unless `with_secrets` is set, none of
@@ -67,7 +71,7 @@ impl RaftStore {
         &self,
         backup: impl Into<PathBuf>,
         is_kept_on_restore: impl Fn(&Key, &State) -> bool + Send + Sync,
-        is_of_others: impl Fn(&Resource, &State) -> bool + Send + Sync,
+        is_foreign: impl Fn(&Resource, &State) -> bool + Send + Sync,
         with_secrets: bool,
         author: &str,
     ) -> Result<Restored, RestoreError> {
@@ -76,7 +80,7 @@ impl RaftStore {
         loop {
             attempts += 1;
             let current = self.consistent().await?;
-            let whole = with_current_copies(&backup, &current, &|resource| is_of_others(resource, &backup));
+            let whole = with_current_copies(&backup, &current, &|resource| is_foreign(resource, &backup));
             let wanted = if with_secrets { whole.clone() } else { with_current_secrets(&whole, &backup, &current) };
             let (txn, mut restored) = difference(&current, &wanted, &is_kept_on_restore);
             restored.kept_secrets = differing_secrets(&whole, &wanted);
@@ -98,28 +102,29 @@ impl RaftStore {
     }
 }
 
-/// Whether a resource says which tokens or certificates are valid.
+/// Whether a resource determines which tokens or certificates are valid.
 fn is_credential(key: &Key) -> bool {
     is_secret(key.kind) || key.kind == registry::MESH_TRUST
 }
 
-/// Whether a state has the owner of a resource, or else its mesh.
+/// Whether `state` contains the owner of a resource or, if it has no owner, its mesh. True for a resource that has
+/// neither.
 fn has_owner(state: &State, resource: &Resource) -> bool {
     let mesh = (!resource.key.mesh.is_empty()).then(|| Key::global(registry::MESH, &resource.key.mesh));
     resource.meta.owner.clone().or(mesh).is_none_or(|owner| state.get(&owner).is_some())
 }
 
-/// The backup with what other control planes have sent until today. They would not notice older copies, and so not replace them.
-fn with_current_copies(backup: &State, current: &State, is_of_others: &impl Fn(&Resource) -> bool) -> State {
-    let is_own =
-        |old: &&Arc<Resource>| !is_of_others(old) && !current.get(&old.key).is_some_and(|new| is_of_others(new));
-    let both = backup.iter().filter(is_own).chain(current.iter().filter(|new| is_of_others(new)));
+/// Returns the backup with the current copies of the resources that other control planes have sent. Those control
+/// planes would not notice that older copies were restored, and so would not replace them.
+fn with_current_copies(backup: &State, current: &State, is_foreign: &impl Fn(&Resource) -> bool) -> State {
+    let is_own = |old: &&Arc<Resource>| !is_foreign(old) && !current.get(&old.key).is_some_and(|new| is_foreign(new));
+    let both = backup.iter().filter(is_own).chain(current.iter().filter(|new| is_foreign(new)));
     let mut state = State::restore(backup.revision(), both.map(|resource| Resource::clone(resource)));
-    // A copy can have arrived before its mesh.
+    // A copy can arrive before its mesh, so it is kept if its owner is missing from the current state too.
     let is_orphan = |state: &State, resource: &Resource| {
-        !has_owner(state, resource) && (!is_of_others(resource) || has_owner(current, resource))
+        !has_owner(state, resource) && (!is_foreign(resource) || has_owner(current, resource))
     };
-    // A resource whose owner is left out can own others.
+    // Repeat until no orphan is left, because a dropped resource may own others.
     while state.iter().any(|resource| is_orphan(&state, resource)) {
         let owned = state.iter().filter(|resource| !is_orphan(&state, resource));
         state = State::restore(backup.revision(), owned.map(|resource| Resource::clone(resource)));
@@ -127,19 +132,21 @@ fn with_current_copies(backup: &State, current: &State, is_of_others: &impl Fn(&
     state
 }
 
-/// The state that is made of a backup with the secrets of today, as far as it has their owners.
+/// Returns `state` with the current secrets and MeshTrusts in place of those from the backup, except those whose owner
+/// the restore deletes. MeshIdentities that are unsafe to restore also keep their current version.
 fn with_current_secrets(state: &State, backup: &State, current: &State) -> State {
     let mut meshes = meshes_with_a_changed_provided_identity(state, current);
-    // One without any identity would have no mTLS.
+    // A mesh that has no MeshIdentity now gets those of the backup, because it would otherwise have no mTLS.
     meshes.retain(|mesh| current.in_mesh(registry::MESH_IDENTITY, mesh).next().is_some());
     let is_kept = |key: &Key| {
         let is_replaced = key.kind == registry::MESH_IDENTITY && meshes.contains(&*key.mesh);
         is_credential(key) || is_replaced || would_take_secrets(key, backup, current)
     };
-    let of_backup = state.iter().filter(|old| !is_kept(&old.key));
-    let of_today =
+    let from_backup = state.iter().filter(|old| !is_kept(&old.key));
+    let from_current =
         current.iter().filter(|new| is_kept(&new.key) && (has_owner(state, new) || !has_owner(current, new)));
-    // The CAs stay, and so does the request to rotate them, which an offline zone has yet to see.
+    // The current CAs are kept, and so are the labels that request their rotation, which an offline zone has yet to
+    // see.
     let with_rotation = |resource: &Arc<Resource>| {
         let mut resource = Resource::clone(resource);
         if let Some(stored) = current.get(&resource.key) {
@@ -147,11 +154,12 @@ fn with_current_secrets(state: &State, backup: &State, current: &State) -> State
         }
         resource
     };
-    State::restore(backup.revision(), of_backup.chain(of_today).map(with_rotation))
+    State::restore(backup.revision(), from_backup.chain(from_current).map(with_rotation))
 }
 
-/// The meshes in which an identity whose authority is not generated was changed or deleted since the backup. That authority may be
-/// stolen, and the identity would publish it again. Or its Secrets are gone, and it would not be ready.
+/// The meshes in which a MeshIdentity with a user-provided CA was changed or deleted since the backup. That CA may have
+/// been stolen, and the restored identity would publish it again. Or its Secrets are gone, and the identity would not
+/// become ready.
 fn meshes_with_a_changed_provided_identity<'a>(backup: &'a State, current: &State) -> BTreeSet<&'a str> {
     let is_provided = |old: &&Arc<Resource>| {
         let is_stored = |secret: &Key| current.get(secret).is_some_and(|secret| !secret.is_owned_by(&old.key));
@@ -164,7 +172,8 @@ fn meshes_with_a_changed_provided_identity<'a>(backup: &'a State, current: &Stat
     backup.list_kind(registry::MESH_IDENTITY).filter(is_provided).filter(is_changed).map(|old| &*old.key.mesh).collect()
 }
 
-/// These meshes, and those whose MeshTrusts have other authorities for a domain than in the backup.
+/// The meshes of [`meshes_with_a_changed_provided_identity`], and those whose MeshTrusts list different CAs for a trust
+/// domain than in the backup.
 fn meshes_with_changed_authorities(backup: &State, current: &State) -> Vec<String> {
     let trusted = |state: &State, mesh: &str| {
         let mut authorities = BTreeSet::new();
@@ -175,20 +184,21 @@ fn meshes_with_changed_authorities(backup: &State, current: &State) -> Vec<Strin
         authorities
     };
     let mut meshes = meshes_with_a_changed_provided_identity(backup, current);
-    let of_both = backup.list_kind(registry::MESH).filter(|mesh| current.get(&mesh.key).is_some());
-    meshes.extend(of_both.map(|mesh| &*mesh.key.name).filter(|mesh| trusted(backup, mesh) != trusted(current, mesh)));
+    let in_both = backup.list_kind(registry::MESH).filter(|mesh| current.get(&mesh.key).is_some());
+    meshes.extend(in_both.map(|mesh| &*mesh.key.name).filter(|mesh| trusted(backup, mesh) != trusted(current, mesh)));
     meshes.into_iter().map(str::to_owned).collect()
 }
 
-/// Whether a MeshIdentity of the backup would find its authority in Secrets that others have got since. They were not
-/// meant for it, and a global control plane would send them to all zones.
+/// Whether a restored MeshIdentity would load its CA from Secrets that it does not own, and that were created or
+/// changed since the backup. Those Secrets were not meant for it, and a global control plane would send them to all
+/// zones.
 fn would_take_secrets(key: &Key, backup: &State, current: &State) -> bool {
     if key.kind != registry::MESH_IDENTITY {
         return false;
     }
     let is_new = |secret: &Key| {
-        let of_others = current.get(secret).filter(|new| !new.is_owned_by(key));
-        of_others.is_some_and(|new| backup.get(secret).is_none_or(|old| old.spec != new.spec))
+        let not_owned = current.get(secret).filter(|new| !new.is_owned_by(key));
+        not_owned.is_some_and(|new| backup.get(secret).is_none_or(|old| old.spec != new.spec))
     };
     let Some(old) = backup.get(key).filter(|identity| takes_stored_authority(identity)) else { return false };
     let is_same = |new: &Arc<Resource>| new.spec == old.spec && new.meta.labels == old.meta.labels;
@@ -210,7 +220,7 @@ fn differing_secrets(a: &State, b: &State) -> Vec<Key> {
 fn difference(current: &State, wanted: &State, is_kept_on_restore: &impl Fn(&Key, &State) -> bool) -> (Txn, Restored) {
     let mut txn = Txn::new();
     let mut restored = Restored::default();
-    // Deletions first: they show which resources are left to be put.
+    // Collect the deletions first. They also delete owned resources, so they determine which resources must be put.
     for resource in current.iter().filter(|resource| !is_kept_on_restore(&resource.key, wanted)) {
         let is_same = |other: &Resource| other.meta.owner == resource.meta.owner;
         if !wanted.get(&resource.key).is_some_and(|other| is_same(other)) {
@@ -218,21 +228,21 @@ fn difference(current: &State, wanted: &State, is_kept_on_restore: &impl Fn(&Key
             restored.deleted += usize::from(wanted.get(&resource.key).is_none());
         }
     }
-    let mut left = current.clone();
+    let mut remaining = current.clone();
     // Without guards this cannot fail. If it did, every resource would be put, which is correct too.
     let deletions = Txn { guards: Vec::new(), ..txn.clone() };
-    if !deletions.is_empty() && left.apply(&deletions, Timestamp::now(), 0).is_err() {
-        left = State::new();
+    if !deletions.is_empty() && remaining.apply(&deletions, Timestamp::now(), 0).is_err() {
+        remaining = State::new();
     }
     let mut puts: Vec<_> =
-        wanted.iter().filter(|resource| differs(&left, resource, is_kept_on_restore, wanted)).collect();
+        wanted.iter().filter(|resource| differs(&remaining, resource, is_kept_on_restore, wanted)).collect();
     // An owner must exist before the resources that it owns.
     puts.sort_by_key(|resource| depth(wanted, resource));
     for resource in puts {
         let stored = current.get(&resource.key);
-        let is_left = left.get(&resource.key).is_some();
+        let still_exists = remaining.get(&resource.key).is_some();
         txn = match stored {
-            Some(stored) if is_left => guarded(txn, stored),
+            Some(stored) if still_exists => guarded(txn, stored),
             Some(_) => txn,
             None => txn.require_absent(resource.key.clone()),
         };
@@ -240,30 +250,30 @@ fn difference(current: &State, wanted: &State, is_kept_on_restore: &impl Fn(&Key
             Some(_) => restored.updated += 1,
             None => restored.created += 1,
         }
-        txn = txn.put_with(put(resource, is_left));
+        txn = txn.put_with(put(resource, still_exists));
     }
     (txn, restored)
 }
 
-/// Fails the transaction if somebody changed the resource meanwhile.
+/// Adds a guard that fails the transaction if the resource has changed since it was read.
 fn guarded(txn: Txn, stored: &Resource) -> Txn {
     txn.require_version(stored.key.clone(), stored.meta.version)
 }
 
 /// Whether a resource of the backup must be put.
 fn differs(
-    left: &State,
+    remaining: &State,
     resource: &Resource,
     is_kept_on_restore: &impl Fn(&Key, &State) -> bool,
     wanted: &State,
 ) -> bool {
-    left.get(&resource.key).is_none_or(|stored| {
+    remaining.get(&resource.key).is_none_or(|stored| {
         let is_same = stored.spec == resource.spec && stored.meta.labels == resource.meta.labels;
         !is_same && !is_kept_on_restore(&resource.key, wanted)
     })
 }
 
-/// The number of owners above a resource.
+/// The length of the chain of owners of a resource.
 fn depth(state: &State, resource: &Resource) -> usize {
     let mut above = 0;
     let mut owner = resource.meta.owner.clone();
@@ -274,16 +284,17 @@ fn depth(state: &State, resource: &Resource) -> usize {
     above
 }
 
-/// An existing resource keeps its status and creation time; a missing one gets those of the backup.
-fn put(resource: &Resource, is_left: bool) -> Put {
-    let status = resource.status.clone().filter(|_| !is_left);
+/// Builds the operation that restores a resource. A resource that still exists after the deletions keeps its status and
+/// creation time; any other gets those of the backup.
+fn put(resource: &Resource, still_exists: bool) -> Put {
+    let status = resource.status.clone().filter(|_| !still_exists);
     Put {
         key: resource.key.clone(),
         labels: resource.meta.labels.clone(),
         spec: resource.spec.clone(),
         status: status.map_or(StatusChange::Keep, StatusChange::Set),
         owner: resource.meta.owner.clone(),
-        times: (!is_left).then(|| (resource.meta.creation_time, Timestamp::now())),
+        times: (!still_exists).then(|| (resource.meta.creation_time, Timestamp::now())),
     }
 }
 

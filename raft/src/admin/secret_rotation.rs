@@ -1,4 +1,4 @@
-//! New secrets for the whole group: the sealing key and the join token.
+//! Rotates the secrets that all replicas share: the sealing key and the join token.
 
 use std::fmt::Display;
 
@@ -8,10 +8,13 @@ use crate::rpc::message::{Reply, Request};
 use crate::security::trust::generation_after;
 
 impl RaftStore {
+    /// Creates a new sealing key, and activates it on all replicas. Runs on the leader.
     pub(crate) async fn rotate_key_as_leader(&self) -> Reply {
         let mut ring = (*self.keys()).clone();
-        let (before, id) = (ring.active(), ring.add());
-        // All replicas get the key before one uses it, so everybody can open what is sealed.
+        let before = ring.active();
+        let id = ring.add();
+        // Two rounds: all replicas store the new key before any of them activates it, so each can decrypt what the
+        // others encrypt.
         for active in [before, id] {
             let keys: Vec<_> = ring.keys().map(|(id, key)| (id, *key)).collect();
             if let Err(error) = self.take_keys(keys.clone(), active) {
@@ -30,6 +33,7 @@ impl RaftStore {
         Reply::Done
     }
 
+    /// Creates a new join secret, and sends it to all replicas. Runs on the leader.
     pub(crate) async fn rotate_secret_as_leader(&self) -> Reply {
         let Some(pki) = self.pki() else {
             return Reply::Refused("this replica has no replica listener, so no replica can join".to_owned());
@@ -50,7 +54,7 @@ impl RaftStore {
                 Ok(Reply::Done) => {}
                 other => {
                     let why = format!(
-                        "replica {replica} was not reached and accepts the old one until it is back ({other:?})"
+                        "replica {replica} was not reached and accepts the old token until it is back ({other:?})"
                     );
                     return Reply::Refused(format!("the new join token is valid, but {why}"));
                 }
@@ -71,13 +75,13 @@ impl RaftStore {
     /// Stores sealing keys that the leader sends.
     pub(crate) fn take_keys(&self, keys: Vec<(u32, [u8; 32])>, active: u32) -> std::io::Result<()> {
         let mut ring = (*self.keys()).clone();
-        let seals_anew = ring.active() != active;
+        let is_new_active_key = ring.active() != active;
         for (id, key) in keys {
             ring.insert(id, key);
         }
         ring.activate(active);
         self.replace_keys(ring)?;
-        if seals_anew {
+        if is_new_active_key {
             let raft = self.raft().clone();
             tokio::spawn(async move {
                 if let Err(error) = raft.trigger().snapshot().await {

@@ -7,7 +7,7 @@ use crate::format::raft_types::Raft;
 /// How much of the log was applied since the replica started.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Growth {
-    /// The last entry.
+    /// The index of the last entry that was counted.
     index: u64,
     bytes: u64,
     /// The size of the snapshot that was written last.
@@ -15,7 +15,8 @@ pub(crate) struct Growth {
 }
 
 impl Growth {
-    /// Counts an entry. Returns whether another mebibyte is full: the task is not woken for each write.
+    /// Counts an applied entry. Returns `true` only when the total passes another mebibyte, so that the compaction task
+    /// does not wake up for every write.
     pub(crate) fn add(&mut self, index: u64, bytes: u64) -> bool {
         let before = self.bytes;
         (self.index, self.bytes) = (index, before + bytes);
@@ -23,17 +24,17 @@ impl Growth {
     }
 }
 
-/// Takes a snapshot after each `step` bytes of entries, and keeps one such step for slow followers. A step is never
-/// smaller than a snapshot, so that a large store is not written all the time.
+/// Takes a snapshot after every `step` bytes of entries, and keeps the entries of the last step for slow followers. A
+/// step is at least as large as the last snapshot, so that a large store is not rewritten constantly.
 pub(crate) async fn compact_by_size(raft: Raft, mut growth: watch::Receiver<Growth>, step: u64) {
-    let mut former = Growth::default();
+    let mut previous = Growth::default();
     loop {
-        let is_due = |now: &Growth| now.bytes - former.bytes >= step.max(now.snapshot_bytes);
+        let is_due = |now: &Growth| now.bytes - previous.bytes >= step.max(now.snapshot_bytes);
         let Ok(now) = growth.wait_for(is_due).await.map(|now| *now) else { return };
         // openraft purges only what is in a snapshot.
-        if raft.trigger().purge_log(former.index).await.is_err() || raft.trigger().snapshot().await.is_err() {
+        if raft.trigger().purge_log(previous.index).await.is_err() || raft.trigger().snapshot().await.is_err() {
             return;
         }
-        former = now;
+        previous = now;
     }
 }

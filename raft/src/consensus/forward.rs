@@ -33,12 +33,12 @@ fn millis(duration: Duration) -> u64 {
 
 /// The deadlines of one request.
 #[derive(Clone, Copy)]
-struct Search {
+struct Deadlines {
     start: Instant,
-    /// When it must have been sent to a leader.
-    reached: Instant,
-    /// When it must have been answered.
-    answered: Instant,
+    /// The deadline for finding a leader and sending the request to it.
+    send_by: Instant,
+    /// The deadline for the response.
+    respond_by: Instant,
 }
 
 impl RaftStore {
@@ -46,10 +46,11 @@ impl RaftStore {
         self.inner().election_timeouts.leader_wait()
     }
 
-    fn search(&self) -> Search {
+    fn deadlines(&self) -> Deadlines {
         let start = Instant::now();
-        let (reached, answered) = (start + self.leader_wait(), start + self.inner().timeout);
-        Search { start, reached, answered }
+        let send_by = start + self.leader_wait();
+        let respond_by = start + self.inner().timeout;
+        Deadlines { start, send_by, respond_by }
     }
 
     /// The known leader and its address.
@@ -70,7 +71,7 @@ impl RaftStore {
         wait_for_leader(&mut contact, stops, self.leader_wait(), deadline).await
     }
 
-    /// Resolves when this replica is not the leader any more.
+    /// Resolves when this replica no longer regards `leader` as the leader.
     async fn leader_lost(&self, leader: ReplicaId) {
         let mut contact = self.inner().contact.clone();
         drop(contact.wait_for(|now| now.leader != Some(leader)).await);
@@ -78,7 +79,7 @@ impl RaftStore {
 
     /// Commits a transaction, here or on the leader.
     pub(crate) async fn write(&self, txn: Txn) -> Result<Committed, CommitError> {
-        let search = self.search();
+        let deadlines = self.deadlines();
         let bytes: bytes::Bytes =
             record::encode_txn(&txn, &self.keys()).map_err(|e| CommitError::Refused(e.to_string()))?.into();
         if bytes.len() > TXN_BYTES_MAX {
@@ -86,10 +87,10 @@ impl RaftStore {
             return Err(CommitError::Refused(format!("transaction has {size} bytes, the limit is {TXN_BYTES_MAX}")));
         }
         let txn = Arc::new(txn);
-        while Instant::now() < search.reached && self.leader_known(search.reached).await {
+        while Instant::now() < deadlines.send_by && self.leader_known(deadlines.send_by).await {
             match self.leader() {
                 Some((id, address)) if id != self.id() => {
-                    if let Some(result) = self.forward(id, &address, &bytes, search.answered).await {
+                    if let Some(result) = self.forward(id, &address, &bytes, deadlines.respond_by).await {
                         return result;
                     }
                 }
@@ -100,15 +101,15 @@ impl RaftStore {
                         return Ok(Committed { revision: batch.revision, batch });
                     }
                     Err(ProposeError::NotLeader(_)) => {}
-                    Err(error) => return Err(error.commit_error(search.start.elapsed())),
+                    Err(error) => return Err(error.commit_error(deadlines.start.elapsed())),
                 },
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
-        Err(CommitError::NoLeader { waited_ms: millis(search.start.elapsed()) })
+        Err(CommitError::NoLeader { waited_ms: millis(deadlines.start.elapsed()) })
     }
 
-    /// Sends a transaction to the leader. `None` means that it was not committed.
+    /// Sends a transaction to the leader. `None` means that it was certainly not committed, so the caller may retry.
     async fn forward(
         &self,
         leader: ReplicaId,
@@ -118,11 +119,11 @@ impl RaftStore {
     ) -> Option<Result<Committed, CommitError>> {
         let request = Request::Commit(bytes.to_vec().into());
         let left = deadline.saturating_duration_since(Instant::now());
-        let given_up = async {
+        let abandoned = async {
             self.leader_lost(leader).await;
             tokio::time::sleep(LAST_ANSWER_WAIT + self.inner().election_timeouts.round_trip()).await;
         };
-        match run_until(self.call(address, &request, left), given_up).await {
+        match run_until(self.call(address, &request, left), abandoned).await {
             Some(Ok(Reply::Committed(revision))) => {
                 Some(Ok(wait_until_applied(&self.inner().feed, Revision(revision), self.leader_wait()).await))
             }
@@ -138,16 +139,16 @@ impl RaftStore {
         }
     }
 
-    /// A state that includes every write that was acknowledged before.
+    /// Returns a state that includes every write that was acknowledged before this call.
     pub(crate) async fn read(&self) -> Result<Snapshot, ReadError> {
-        let search = self.search();
-        while Instant::now() < search.reached && self.leader_known(search.reached).await {
-            match timeout_at(search.reached, self.read_index(search.reached)).await {
+        let deadlines = self.deadlines();
+        while Instant::now() < deadlines.send_by && self.leader_known(deadlines.send_by).await {
+            match timeout_at(deadlines.send_by, self.read_index(deadlines.send_by)).await {
                 Ok(Ok(Some(index))) => {
                     let mut metrics = self.raft().metrics();
                     let applied = metrics
                         .wait_for(|m| m.last_applied.map_or(0, |id| id.index) >= index || m.running_state.is_err());
-                    let stopped = match timeout_at(search.answered, applied).await {
+                    let stopped = match timeout_at(deadlines.respond_by, applied).await {
                         Ok(Ok(now)) => now.running_state.is_err(),
                         Ok(Err(_)) => true,
                         Err(_) => break,
@@ -159,7 +160,7 @@ impl RaftStore {
                 Err(_) => break,
             }
         }
-        Err(ReadError::NoLeader { waited_ms: millis(search.start.elapsed()) })
+        Err(ReadError::NoLeader { waited_ms: millis(deadlines.start.elapsed()) })
     }
 
     /// The log index that must be applied before a read may start; `None` means retry.
@@ -184,8 +185,8 @@ impl RaftStore {
     }
 }
 
-/// Waits until there is a leader or `stops` resolves. `false` if that takes until `deadline`, or if there
-/// has been no leader for `timeout`; after that it waits only for a moment.
+/// Waits until there is a leader or `stops` resolves. Returns `false` at `deadline`, or once the group has had no
+/// leader for `timeout`. If that time has already passed, the wait lasts only [`WAIT_MIN`].
 async fn wait_for_leader(
     contact: &mut watch::Receiver<Contact>,
     stops: impl Future<Output = ()>,
@@ -202,8 +203,8 @@ async fn wait_for_leader(
     timeout_at(deadline.min(end), found).await.is_ok()
 }
 
-/// Waits until this replica has applied a committed transaction, so that its writer can read it here. After
-/// `timeout`, or if a snapshot brought it, the list of changes is empty.
+/// Waits until this replica has applied a committed transaction, so that the client can read its own write here. The
+/// list of changes in the result is empty if `timeout` expires, or if the transaction arrived as part of a snapshot.
 async fn wait_until_applied(feed: &Feed, revision: Revision, timeout: Duration) -> Committed {
     let mut watch = feed.watch(Some(Revision(revision.0 - 1)), KindFilter::All);
     let arrives = async {
@@ -224,7 +225,7 @@ async fn wait_until_applied(feed: &Feed, revision: Revision, timeout: Duration) 
     Committed { revision, batch: batch.unwrap_or_else(unseen) }
 }
 
-/// Runs `work` until `other` resolves.
+/// Runs `work`, but cancels it and returns `None` if `other` resolves first.
 async fn run_until<T>(work: impl Future<Output = T>, other: impl Future<Output = ()>) -> Option<T> {
     tokio::select! {
         done = work => Some(done),

@@ -1,4 +1,4 @@
-//! The way of a write: forwarded to the leader, proposed, replicated, applied.
+//! The path of a write: it is forwarded to the leader, proposed, replicated, and applied.
 
 pub(crate) mod compaction;
 pub(crate) mod forward;

@@ -1,4 +1,4 @@
-//! Runs openraft's test suite for storage.
+//! Runs openraft's storage test suite against the log and the state machine.
 
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ fn storage_passes_openrafts_suite() {
     Suite::test_all(Builder).unwrap();
 }
 
-/// A former leader may still read entries for a follower while the new leader replaces them.
+/// A previous leader may still read entries for a follower while the new leader replaces them.
 #[tokio::test]
 async fn reading_truncated_entries_is_not_an_error() {
     let at = |index| -> LogId { log_id(LogIdRecord { term: 1, replica: 1, index }) };

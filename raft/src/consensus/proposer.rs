@@ -17,24 +17,24 @@ use crate::format::raft_types::{Command, Outcome, Raft, ReplicaId};
 use crate::latency::Latency;
 use crate::status::Contact;
 
-/// The most transactions in one entry.
+/// Maximum number of transactions in one log entry.
 const ENTRY_TXNS_MAX: usize = 256;
 
-/// The most bytes in one entry, unless a single transaction is larger.
+/// Maximum size of a log entry, unless a single transaction is larger.
 const ENTRY_BYTES_MAX: usize = 1024 * 1024;
 
-/// The most bytes in one transaction. An entry is one message, and a follower receives no heartbeat while
-/// it receives an entry.
+/// Maximum size of an encoded transaction. A log entry is sent as one message, and a follower receives no heartbeat
+/// while that message arrives.
 pub(crate) const TXN_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// The most transactions in the queue; further writers wait.
+/// Maximum number of queued transactions. Further writers wait.
 const QUEUE_MAX: usize = 1024;
 
 /// A transaction in the queue.
 #[derive(Debug)]
 pub(crate) struct Proposal {
     pub(crate) bytes: Bytes,
-    /// The decoded form, if this process made the transaction.
+    /// The decoded transaction, if this replica has it, so that it need not be decoded again.
     pub(crate) typed: Option<Arc<Txn>>,
     pub(crate) reply: oneshot::Sender<Result<Outcome, ProposeError>>,
 }
@@ -45,14 +45,14 @@ pub(crate) type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 /// Writes transactions to the log.
 pub(crate) struct Proposer {
     pub(crate) raft: Raft,
-    /// How long one entry may take.
+    /// The timeout for committing one log entry.
     pub(crate) timeout: Duration,
     pub(crate) latency: Latency,
     pub(crate) clock: Clock,
     pub(crate) contact: watch::Receiver<Contact>,
 }
 
-/// Starts the proposer and returns its queue. It ends when the last sender is dropped.
+/// Starts the proposer task and returns its queue. The task ends when the last sender is dropped.
 pub(crate) fn start(proposer: Proposer) -> mpsc::Sender<Proposal> {
     let (queue, proposals) = mpsc::channel(QUEUE_MAX);
     tokio::spawn(background::named("Raft proposer", run(proposer, proposals)));
@@ -62,7 +62,7 @@ pub(crate) fn start(proposer: Proposer) -> mpsc::Sender<Proposal> {
 async fn run(proposer: Proposer, mut proposals: mpsc::Receiver<Proposal>) {
     let mut waiting = Vec::new();
     while !waiting.is_empty() || proposals.recv_many(&mut waiting, ENTRY_TXNS_MAX).await > 0 {
-        let rest = waiting.split_off(fits(&waiting));
+        let rest = waiting.split_off(count_fitting(&waiting));
         let entry = std::mem::replace(&mut waiting, rest);
         let start = Instant::now();
         let (replies, result) = proposer.propose(entry).await;
@@ -70,7 +70,7 @@ async fn run(proposer: Proposer, mut proposals: mpsc::Receiver<Proposal>) {
         match result {
             Ok(outcomes) => {
                 for (reply, outcome) in replies.into_iter().zip(outcomes) {
-                    // The writer may be gone.
+                    // The writer may have stopped waiting.
                     drop(reply.send(Ok(outcome)));
                 }
             }
@@ -84,7 +84,7 @@ async fn run(proposer: Proposer, mut proposals: mpsc::Receiver<Proposal>) {
 }
 
 /// How many of the waiting transactions fit into one entry.
-fn fits(waiting: &[Proposal]) -> usize {
+fn count_fitting(waiting: &[Proposal]) -> usize {
     let mut bytes = 0;
     let count = waiting
         .iter()
@@ -123,7 +123,7 @@ impl Proposer {
 
     async fn write(&self, command: Command) -> Result<Vec<Outcome>, ProposeError> {
         let mut contact = self.contact.clone();
-        // When the replica stops, the write itself reports it.
+        // The channel closes when the replica stops. `client_write` reports that, so this future stays pending.
         let quorum_loss = async {
             if contact.wait_for(|now| now.lost_quorum).await.is_err() {
                 std::future::pending::<()>().await;
@@ -145,8 +145,8 @@ fn propose_error(
     error: RaftError<ReplicaId, ClientWriteError<ReplicaId, crate::format::raft_types::Replica>>,
 ) -> ProposeError {
     match error {
-        // openraft reports this before it appends the entry, or after it removed the entry again. No
-        // majority has it.
+        // openraft reports this either before it appends the entry, or after it has removed the entry again. In both
+        // cases the entry is not committed.
         RaftError::APIError(ClientWriteError::ForwardToLeader(to)) => ProposeError::NotLeader(to.leader_id),
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => ProposeError::Stopped(error.to_string()),
         RaftError::Fatal(fatal) => ProposeError::Stopped(fatal.to_string()),

@@ -1,4 +1,4 @@
-//! The network for openraft, on top of the RPC client.
+//! Implements openraft's network traits with the RPC client.
 
 use std::future::Future;
 use std::time::Duration;
@@ -14,18 +14,18 @@ use tokio_stream::wrappers::ReceiverStream;
 use crate::format::codec;
 use crate::format::raft_types::{Replica, ReplicaId, TypeConfig, Vote, log_id, vote, vote_record};
 use crate::format::snapshot_file::SnapshotFile;
-use crate::pipeline::{Answer, AppendNotifier, FollowerLink, Pipeline};
+use crate::pipeline::{AppendNotifier, AppendResult, FollowerLink, Pipeline};
 use crate::rpc::client::{CallError, Peers};
 use crate::rpc::message::{Frame, Reply, Request, SnapshotHead};
 use crate::runtime::RPC_TIMEOUT;
 
-/// Bytes of a snapshot in one message.
+/// A snapshot is sent in chunks of this size.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// How long a leader waits before it retries an unreachable replica.
 const UNREACHABLE_WAIT: Duration = Duration::from_millis(200);
 
-/// Makes connections for openraft. A group of one replica has no peers.
+/// Creates connections for openraft. `peers` is `None` if the replica has no certificates, and so cannot call others.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
     pub(crate) peers: Option<Peers>,
@@ -47,7 +47,7 @@ struct PeerLink {
     peers: Option<Peers>,
 }
 
-/// Pause after a lost call.
+/// The pause after a call that got no response.
 const LOST_PAUSE: Duration = Duration::from_millis(20);
 
 type Rpc<T> = Result<T, RPCError<ReplicaId, Replica, RaftError<ReplicaId>>>;
@@ -73,7 +73,7 @@ impl PeerLink {
 }
 
 impl FollowerLink for PeerLink {
-    fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> impl Future<Output = Answer> + Send + 'static {
+    fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> impl Future<Output = AppendResult> + Send + 'static {
         let link = self.clone();
         async move {
             let reply = link.call(&Request::append(&rpc)).await;
@@ -82,7 +82,7 @@ impl FollowerLink for PeerLink {
                 // errors.
                 tokio::time::sleep(LOST_PAUSE).await;
             }
-            match answered(reply)? {
+            match into_rpc_result(reply)? {
                 Reply::Append(reply) => Ok(reply.response()),
                 other => Err(unexpected(&other).into()),
             }
@@ -90,8 +90,9 @@ impl FollowerLink for PeerLink {
     }
 }
 
+/// Converts a failed call into openraft's error.
 #[allow(clippy::result_large_err, reason = "openraft's error")]
-fn answered(reply: Result<Reply, CallError>) -> Rpc<Reply> {
+fn into_rpc_result(reply: Result<Reply, CallError>) -> Rpc<Reply> {
     reply.map_err(|error| match error {
         CallError::Lost(_) => NetworkError::new(&error).into(),
         _ => Unreachable::new(&error).into(),
@@ -112,7 +113,7 @@ impl RaftNetwork<TypeConfig> for Connection {
     }
 
     async fn vote(&mut self, rpc: VoteRequest<ReplicaId>, _option: RPCOption) -> Rpc<VoteResponse<ReplicaId>> {
-        match answered(self.link.call(&Request::vote(&rpc)).await)? {
+        match into_rpc_result(self.link.call(&Request::vote(&rpc)).await)? {
             Reply::Vote { vote: of, granted, last } => {
                 Ok(VoteResponse { vote: vote(of), vote_granted: granted, last_log_id: last.map(log_id) })
             }
@@ -153,8 +154,8 @@ impl RaftNetwork<TypeConfig> for Connection {
     }
 }
 
-/// Reads the file in chunks as the receiver takes them. After a read error the stream ends early, and the
-/// checksum does not match.
+/// Streams the file in chunks, as fast as the receiver accepts them. After a read error the stream ends early, and the
+/// receiver rejects the incomplete snapshot.
 fn chunks(file: SnapshotFile) -> impl futures::Stream<Item = Frame> + Send + 'static {
     let (sender, receiver) = mpsc::channel(2);
     tokio::task::spawn_blocking(move || {

@@ -1,4 +1,4 @@
-//! Applies committed entries to the state and publishes it.
+//! Applies committed log entries to the state, and publishes the new state to the feed.
 //!
 //! Applying must not wait or do I/O: openraft runs it in one task, and all writers wait for it. Snapshots
 //! are written from a clone of the state, which shares its data.
@@ -25,7 +25,8 @@ use crate::storage::purge_gate::{PurgeGate, PurgeLimit};
 use crate::storage::removed::Removed;
 use crate::storage::snapshot::{self, SnapshotDir};
 
-type Current = Arc<Mutex<Option<(SnapshotMeta, SnapshotFile)>>>;
+/// The newest snapshot, shared between the state machine and the snapshot builders.
+type CurrentSnapshot = Arc<Mutex<Option<(SnapshotMeta, SnapshotFile)>>>;
 
 /// The replicated [`State`], and how far the log is applied to it.
 #[derive(Debug)]
@@ -36,7 +37,7 @@ pub(crate) struct StateMachine {
     feed: Arc<Feed>,
     keys: ClusterKeys,
     snapshots: SnapshotDir,
-    current: Current,
+    current: CurrentSnapshot,
     purge_limit: Arc<PurgeLimit>,
     growth: watch::Sender<Growth>,
     removed: Removed,
@@ -122,7 +123,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 EntryPayload::Normal(command) => {
                     self.growth.send_if_modified(|growth| growth.add(entry.log_id.index, command.len() as u64));
                     self.commit(command, entry.log_id.leader_id.term).map_err(|error| {
-                        tracing::error!(%error, index = entry.log_id.index, "could not apply a log entry, replica stops");
+                        tracing::error!(%error, index = entry.log_id.index, "could not apply a log entry, stopping the replica");
                         storage_error(ErrorVerb::Read, ErrorSubject::Apply(entry.log_id), &invalid(error))
                     })?
                 }
@@ -167,11 +168,15 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, received: Box<SnapshotFile>) -> Result<(), StorageError> {
-        let (keys, snapshots, wanted) = (self.keys.current(), self.snapshots.clone(), meta.clone());
+        let keys = self.keys.current();
+        let snapshots = self.snapshots.clone();
+        let wanted = meta.clone();
         let installed = fs::run_blocking(move || {
             let contents = snapshot::read(&received, &keys)?;
             if contents.meta.last_log_id != wanted.last_log_id {
-                return Err(invalid(CodecError::Corrupted("received another snapshot than announced".to_owned())));
+                return Err(invalid(CodecError::Corrupted(
+                    "the received snapshot does not match its header".to_owned(),
+                )));
             }
             let file = snapshots.keep(*received, &contents.meta)?;
             Ok((contents, file))
@@ -203,20 +208,22 @@ pub(crate) struct SnapshotBuilder {
     state: State,
     keys: ClusterKeys,
     snapshots: SnapshotDir,
-    current: Current,
+    current: CurrentSnapshot,
     purge_limit: Arc<PurgeLimit>,
     growth: watch::Sender<Growth>,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
-        let (meta, state, keys) = (self.meta.clone(), self.state.clone(), self.keys.current());
+        let meta = self.meta.clone();
+        let state = self.state.clone();
+        let keys = self.keys.current();
         let snapshots = self.snapshots.clone();
         let file = fs::run_blocking(move || snapshots.write(&meta, &state, &keys))
             .await
             .map_err(|e| snapshot_error(ErrorVerb::Write, &e))?;
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        // A snapshot from the leader may have arrived meanwhile and be newer.
+        // A newer snapshot from the leader may have been installed in the meantime.
         if current.as_ref().is_none_or(|(meta, _)| meta.last_log_id <= self.meta.last_log_id) {
             *current = Some((self.meta.clone(), file.clone()));
         }

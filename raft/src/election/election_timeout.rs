@@ -12,17 +12,22 @@ use super::pre_vote::quorum_would_vote;
 use super::timeouts::ElectionTimeouts;
 use crate::format::raft_types::{LogId, Raft, ReplicaId};
 
-/// Starts elections, and returns `None` when the replica has stopped. `ask` asks a voter whether it would vote for a replica with this last entry.
+/// Starts an election whenever the election timeout expires and a pre-vote succeeds. Runs until the replica stops, and
+/// then returns `None`.
+///
+/// `ask` sends a pre-vote request, with the last log entry of this replica, to one voter.
 pub(crate) async fn campaign_on_silence<F: Future<Output = bool>>(
     raft: Raft,
     timeouts: ElectionTimeouts,
     ask: impl Fn(ReplicaId, Option<LogId>) -> F,
 ) -> Option<()> {
     let mut changes = raft.server_metrics();
-    let (mut pause, mut retry_at) = (timeouts.random(), Instant::now());
+    let mut pause = timeouts.random();
+    let mut retry_at = Instant::now();
     loop {
         let own = changes.borrow_and_update().id;
-        let (lease, wait) = (timeouts.lease(), pause + timeouts.vote_delay());
+        let lease = timeouts.lease();
+        let wait = pause + timeouts.vote_delay();
         let Some(due) = election_due(&raft, own, lease, wait).await? else {
             changes.changed().await.ok()?;
             continue;
@@ -37,7 +42,7 @@ pub(crate) async fn campaign_on_silence<F: Future<Output = bool>>(
         }
         retry_at = Instant::now() + wait;
         let may_win = timeout(wait, quorum_would_vote(&raft, &ask)).await.unwrap_or(false);
-        // It may have heard a leader, or voted for another candidate, while it asked.
+        // During the pre-vote, this replica may have heard from a leader or voted for another candidate.
         if may_win && election_due(&raft, own, lease, wait).await? == Some(due) {
             raft.trigger().elect().await.ok()?;
         }
@@ -45,7 +50,8 @@ pub(crate) async fn campaign_on_silence<F: Future<Output = bool>>(
     }
 }
 
-/// When this replica should start an election: never if it leads or is no voter. The outer `None` means that it has stopped.
+/// When this replica should start an election. `Some(None)` means that no election is due, for example because it is
+/// the leader or a learner. `None` means that the replica has stopped.
 async fn election_due(raft: &Raft, own: ReplicaId, lease: Duration, wait: Duration) -> Option<Option<Instant>> {
     let due = raft.with_raft_state(move |state| {
         let voters: Vec<_> = state.membership_state.effective().voter_ids().collect();

@@ -1,4 +1,4 @@
-//! Publishes who leads, for writers and for the controllers that only run on the leader.
+//! Publishes the current leader, for writers and for the controllers that run only on the leader.
 
 use std::time::Duration;
 
@@ -14,12 +14,12 @@ use crate::health::STALLED_AFTER;
 use crate::pipeline::AppendNotifier;
 use crate::status::Contact;
 
-/// Part of the quorum loss timeout that a leader gets to ask its followers again, in case this process
-/// itself was paused.
+/// After the quorum loss timeout, a leader gets a grace period of that timeout divided by this number. It can then
+/// reach its followers again if it was this process that was paused.
 const GRACE_DIVISOR: u32 = 4;
 
-/// After a quorum loss the leader contacts its followers only once in this many timeouts. That is longer
-/// than an election takes to start, so followers that still hear it can elect another leader.
+/// After a quorum loss, the leader contacts its followers only once per this many quorum loss timeouts. That is longer
+/// than the election timeout, so followers that can still receive its messages elect another leader.
 const PROBE_FACTOR: u32 = 2;
 
 /// The channels on which a replica publishes its leader.
@@ -29,15 +29,16 @@ pub(crate) struct Watches {
     pub(crate) contact: watch::Receiver<Contact>,
 }
 
-/// Publishes whether this replica leads. It says so only after everything from earlier terms is applied, so
-/// that a controller sees all acknowledged writes. It stops saying so while no majority answers.
+/// Starts the task that publishes whether this replica is the leader. It counts as the leader only after it has applied
+/// all entries of earlier terms, so that a controller sees all acknowledged writes, and only while a majority responds.
 pub(crate) fn start(raft: &Raft, timeouts: ElectionTimeouts, notifier: AppendNotifier) -> Watches {
     let mut metrics = raft.metrics();
     let mut silent = silent_leader::watch(raft.clone(), timeouts.clone());
     let (sender, leadership) = watch::channel(Leadership { term: 0, leads: false });
     let (contacts, contact) = watch::channel(Contact::none());
     tokio::spawn(background::named("Raft leadership", async move {
-        let (mut tracker, mut stalled_for) = (Tracker::default(), Duration::ZERO);
+        let mut tracker = Tracker::default();
+        let mut stalled_for = Duration::ZERO;
         loop {
             let silence = timeouts.quorum_loss();
             let (now, leader) = {
@@ -83,6 +84,7 @@ pub(crate) fn start(raft: &Raft, timeouts: ElectionTimeouts, notifier: AppendNot
     Watches { leadership, contact }
 }
 
+/// The values of openraft's metrics from which the [`Tracker`] decides.
 struct Observation {
     at: Instant,
     term: u64,
@@ -96,7 +98,7 @@ struct Observation {
 impl Observation {
     /// `age` is the time since openraft has published the metrics.
     fn from_metrics(metrics: &RaftMetrics<ReplicaId, Replica>, age: Duration) -> Self {
-        // Nobody can replace the only voter.
+        // The only voter of a group cannot be replaced, so it stays the leader even while it is stalled.
         let age = if metrics.membership_config.voter_ids().count() > 1 { age } else { Duration::ZERO };
         Self {
             at: Instant::now(),
@@ -113,10 +115,10 @@ impl Observation {
 #[derive(Clone, Copy)]
 struct Term {
     term: u64,
-    /// The last log index when the term began.
+    /// The last log index when the term began. The leader must apply the log up to here before it counts as the leader.
     target: Option<u64>,
     since: Instant,
-    /// When the quorum loss was first noticed.
+    /// When the quorum loss timeout was first seen to have expired. The grace period starts then.
     silent_since: Option<Instant>,
 }
 

@@ -1,4 +1,4 @@
-//! Who leads: when a follower starts an election, and when a leader steps down.
+//! Leader election: when a follower starts an election, and when a leader steps down.
 
 pub(crate) mod election_timeout;
 pub(crate) mod leadership;

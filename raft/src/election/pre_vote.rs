@@ -1,7 +1,7 @@
 //! Pre-vote (section 9.6 of Ongaro's dissertation on Raft): a replica asks whether it could win, before it starts an election.
 //!
-//! Otherwise a replica that only lost its own connection would raise its term, and depose a healthy leader when it is back.
-//! Questions and answers change no state, so they cannot affect what is committed.
+//! Without a pre-vote, a disconnected replica would keep raising its term, and depose a healthy leader when it
+//! reconnects. Pre-vote requests change no state, so they cannot affect what is committed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,12 +14,14 @@ use crate::RaftStore;
 use crate::format::raft_types::{LogId, Raft, ReplicaId, Vote, log_id_record};
 use crate::rpc::message::{Reply, Request};
 
-/// Asks all other voters. Ends as soon as a quorum agrees: in both groups, while the membership changes.
+/// Sends a pre-vote request to all other voters, and returns `true` as soon as a quorum agrees. During a membership
+/// change, that takes a majority of both the previous and the new voters.
 pub(super) async fn quorum_would_vote<F: Future<Output = bool>>(
     raft: &Raft,
     ask: impl Fn(ReplicaId, Option<LogId>) -> F,
 ) -> bool {
-    let (replica, last) = (raft.server_metrics().borrow().clone(), raft.data_metrics().borrow().last_log);
+    let replica = raft.server_metrics().borrow().clone();
+    let last = raft.data_metrics().borrow().last_log;
     let members = replica.membership_config.membership();
     let others = members.voter_ids().filter(|id| *id != replica.id);
     let mut answers: FuturesUnordered<_> = others.map(|id| ask(id, last).map(move |agrees| (id, agrees))).collect();
@@ -31,7 +33,8 @@ pub(super) async fn quorum_would_vote<F: Future<Output = bool>>(
     true
 }
 
-/// Whether this replica would vote for one whose log ends with `last`. It does not while the lease of a leader runs.
+/// Whether this replica would vote for a candidate whose log ends with `last`. It never would while a leader lease is
+/// valid.
 pub(crate) async fn would_vote(raft: &Raft, lease: Duration, last: Option<LogId>) -> bool {
     let hears_leader = leased_vote(raft, lease).await.is_some();
     let is_running = raft.metrics().borrow().running_state.is_ok();
@@ -40,7 +43,7 @@ pub(crate) async fn would_vote(raft: &Raft, lease: Duration, last: Option<LogId>
     is_running && !hears_leader && !leads_quorum && last >= own.last_log
 }
 
-/// The vote for the leader, while its lease runs.
+/// The vote for the current leader, if the leader lease has not expired.
 async fn leased_vote(raft: &Raft, lease: Duration) -> Option<Vote> {
     let vote = raft.with_raft_state(move |state| {
         let is_recent = state.vote_last_modified().is_some_and(|at| at.elapsed() <= lease);
@@ -59,8 +62,8 @@ impl RaftStore {
         matches!(self.call_replica(id, &address, &request, self.timeout()).await, Ok(Reply::Done))
     }
 
-    /// The answer to all candidates while this follower hears its leader. The lease of openraft is fixed, and ends between two
-    /// heartbeats of a distant leader.
+    /// Returns a rejection for any candidate while the lease of this follower's leader is valid. openraft has a lease
+    /// too, but its length is fixed, and it would expire between two heartbeats of a distant leader.
     pub(crate) async fn reject_during_lease(&self) -> Option<Reply> {
         let vote = leased_vote(self.raft(), self.inner().election_timeouts.lease()).await?;
         let last_log_id = self.raft().data_metrics().borrow().last_log;
@@ -68,10 +71,11 @@ impl RaftStore {
         (vote.leader_id.node_id != self.id()).then(|| Reply::vote(&rejection))
     }
 
+    /// Answers the pre-vote request of a replica whose log ends with `last`.
     pub(crate) async fn answer_pre_vote(&self, last: Option<LogId>) -> Reply {
         if would_vote(self.raft(), self.inner().election_timeouts.lease(), last).await {
             return Reply::Done;
         }
-        Reply::Refused("it has a leader or a longer log".to_owned())
+        Reply::Refused("this replica has a leader or a longer log".to_owned())
     }
 }

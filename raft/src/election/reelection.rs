@@ -1,9 +1,9 @@
 //! A leader that was deposed by a candidate with a shorter log starts a new election at once.
 //!
-//! A follower that was disconnected during its election, or has no pre-vote, comes back with a higher term. Its log is too
-//! short to win, but it rejects entries of a lower term, so the leader must step down. Without this module
-//! everybody would then wait for an election timeout. In a group of three the vote of that follower and the
-//! vote of the former leader are a majority.
+//! A follower that was disconnected during its own election, or that does not use pre-vote, reconnects with a higher
+//! term. Its log is too short to win, but it rejects entries of a lower term, so the leader must step down. Without
+//! this module, all replicas would then wait for an election timeout. In a group of three, the votes of that follower
+//! and of the previous leader are a majority.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::timeouts::ElectionTimeouts;
 use crate::format::raft_types::Raft;
 
-/// The last term in which this replica voted for another one. Clones share it.
+/// The last term in which this replica voted for another replica. Clones share the value.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastGrantedVote(Arc<AtomicU64>);
 
@@ -29,30 +29,30 @@ impl LastGrantedVote {
     }
 }
 
-/// Starts an election when this replica loses the leadership although a majority answered it within
-/// its lease. It does not if it voted for another replica in that term, or while `hands_over` says that the
-/// leadership is being transferred. Runs until the replica stops.
+/// Starts an election when this replica loses the leadership although a majority responded to it within the lease. No
+/// election starts if this replica voted for another one in the new term, or while `is_transferring` reports a
+/// leadership transfer. Runs until the replica stops.
 pub(crate) async fn campaign_when_deposed(
     raft: Raft,
     granted: LastGrantedVote,
     timeouts: ElectionTimeouts,
-    hands_over: impl Fn() -> bool,
+    is_transferring: impl Fn() -> bool,
 ) {
     let mut metrics = raft.metrics();
-    let mut answered = None;
+    let mut quorum_acked_at = None;
     loop {
         let (is_deposed, term) = {
             let now = metrics.borrow_and_update();
             if now.state == ServerState::Leader {
                 let ago = now.millis_since_quorum_ack.map(Duration::from_millis);
-                answered = ago.and_then(|ago| Instant::now().checked_sub(ago));
+                quorum_acked_at = ago.and_then(|ago| Instant::now().checked_sub(ago));
                 (false, now.current_term)
             } else {
-                let was_heard = answered.take().is_some_and(|at| at.elapsed() < timeouts.lease());
-                (was_heard && now.current_leader.is_none(), now.current_term)
+                let had_quorum = quorum_acked_at.take().is_some_and(|at| at.elapsed() < timeouts.lease());
+                (had_quorum && now.current_leader.is_none(), now.current_term)
             }
         };
-        if is_deposed && !granted.is(term) && !hands_over() {
+        if is_deposed && !granted.is(term) && !is_transferring() {
             tracing::info!(term, "deposed by a candidate with a shorter log, starting an election");
             if raft.trigger().elect().await.is_err() {
                 return;

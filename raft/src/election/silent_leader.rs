@@ -1,7 +1,8 @@
-//! Notices that a follower or learner hears nothing from its leader.
+//! Detects that a follower or learner no longer receives heartbeats from its leader.
 //!
-//! openraft names the leader until there is another term, and with pre-vote there may be none. Such a replica must not go on
-//! forwarding writes: its state gets older and older, and it does not learn which tokens were revoked.
+//! openraft keeps reporting a leader until a new term begins, and with pre-vote that may never happen. A replica that
+//! is cut off from its leader must stop forwarding writes: its state becomes stale, and it does not learn which tokens
+//! were revoked.
 
 use std::time::Duration;
 
@@ -11,10 +12,11 @@ use tokio::time::{Instant, sleep_until};
 use super::timeouts::ElectionTimeouts;
 use crate::format::raft_types::{Raft, Vote};
 
-/// How often a replica looks whether its silent leader is back. openraft has no event for a heartbeat.
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+/// How often to check whether a silent leader is back. This polls, because openraft has no event for a heartbeat.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Publishes the vote for the leader while that has been silent for too long, until the replica stops.
+/// Starts a task that runs until the replica stops. The returned channel holds the vote for the leader while that
+/// leader has been silent for too long, and `None` otherwise.
 pub(super) fn watch(raft: Raft, timeouts: ElectionTimeouts) -> watch::Receiver<Option<Vote>> {
     let (sender, receiver) = watch::channel(None);
     let own = raft.metrics().borrow().id;
@@ -30,7 +32,7 @@ pub(super) fn watch(raft: Raft, timeouts: ElectionTimeouts) -> watch::Receiver<O
             tokio::select! {
                 biased;
                 () = sender.closed() => return,
-                () = sleep_until(silent_at.max(now + LOOK_INTERVAL)) => {}
+                () = sleep_until(silent_at.max(now + POLL_INTERVAL)) => {}
             }
         }
     }));

@@ -1,7 +1,7 @@
 //! The timeouts of elections: the configured ones, plus multiples of the round-trip time to the farthest voter.
 //!
-//! So one default fits a rack and several continents. The multiples leave time for a TLS handshake, a retransmission, or
-//! the slow start of TCP before a large entry.
+//! This lets the same defaults work within one rack and across continents. The multiples leave time for a TLS
+//! handshake, a retransmission, or TCP slow start before a large log entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,13 +12,14 @@ use rand::Rng;
 use crate::format::raft_types::ReplicaId;
 use crate::settings::RaftSettings;
 
-/// The shortest of so many samples counts, because a handshake or a busy machine is no distance.
+/// The round-trip time to a voter is the minimum of this many samples, so that a TLS handshake or a busy machine is not
+/// mistaken for network distance.
 const SAMPLES: usize = 3;
 
 /// Limits how much an overloaded voter can delay a failover.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 
-/// On a local network an election takes less time, unless nobody can be elected.
+/// The minimum time that a request waits for a leader. On a local network, an election that can succeed takes less.
 const LEADER_WAIT_MIN: Duration = Duration::from_secs(2);
 
 /// The timeouts of one replica. Clones share the samples.
@@ -32,7 +33,8 @@ pub(crate) struct ElectionTimeouts {
 
 impl ElectionTimeouts {
     pub(crate) fn from_settings(settings: &RaftSettings) -> Self {
-        let (min, max) = (settings.election_timeout_min, settings.election_timeout_max);
+        let min = settings.election_timeout_min;
+        let max = settings.election_timeout_max;
         Self { min, max, commit: settings.commit_timeout, round_trips: Arc::default() }
     }
 
@@ -57,18 +59,20 @@ impl ElectionTimeouts {
         self.max + self.round_trip() * 6
     }
 
-    /// The pause before an election, in whole milliseconds, so that the simulation can leave no choice.
+    /// A random delay before an election. It is in whole milliseconds, so that the simulation can fix its value with a
+    /// range of one millisecond.
     pub(crate) fn random(&self) -> Duration {
         let spread = u32::try_from(self.max.saturating_sub(self.min).as_millis()).unwrap_or(u32::MAX);
         self.min + Duration::from_millis(rand::rng().random_range(0..spread.max(1)).into())
     }
 
-    /// What an election gets in addition, so that its votes can arrive before the next one starts.
+    /// Extra time for an election, so that its votes can arrive before the next election starts.
     pub(crate) fn vote_delay(&self) -> Duration {
         self.round_trip() * 2
     }
 
-    /// The longest time after the last heartbeat until a follower asks for an election. From then on it has no leader.
+    /// The longest time from the last heartbeat until a follower starts a pre-vote. After this time, the follower
+    /// reports that it has no leader.
     pub(crate) fn leader_silence(&self) -> Duration {
         self.lease() + self.max + self.vote_delay()
     }

@@ -9,7 +9,8 @@ use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
 use crate::rpc::message::{Reply, Request};
 
-/// How long an election on a local network takes at most, and how often this time is doubled on a slow machine.
+/// The timeout of an election on a local network. It doubles after each failure, at most [`ELECTION_WAIT_DOUBLINGS`]
+/// times.
 const ELECTION_WAIT: Duration = Duration::from_millis(40);
 const ELECTION_WAIT_DOUBLINGS: u32 = 5;
 
@@ -17,14 +18,18 @@ const ELECTION_WAIT_DOUBLINGS: u32 = 5;
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
 impl RaftStore {
-    /// Transfers the leadership. openraft 0.9 has no such command, and voters reject candidates while the
-    /// lease of the leader runs. A candidate has no lease, though, and a leader steps down when it hears of
-    /// one. So the target starts an election, together with as many other voters as are needed for a
-    /// majority. None of them wins, but now their votes are free, and the target starts a second election.
-    /// All steps are ordinary elections, so nothing can be lost. Writes and membership changes wait
-    /// meanwhile: a voter with a newer entry would reject the target.
+    /// Transfers the leadership from this replica to `target`.
+    ///
+    /// openraft 0.9 has no such command, and voters reject candidates while the leader lease is valid. But a candidate
+    /// has no lease, and a leader steps down when it learns of a candidate. So the target starts an election, together
+    /// with as many other voters as are needed for a majority. None of them wins, but they are now free to vote, and
+    /// the target starts a second election.
+    ///
+    /// All steps are ordinary elections, so no committed write can be lost. Writes and membership changes wait during
+    /// the transfer, because a voter with a newer log entry would reject the target.
     pub(crate) async fn transfer_as_leader(&self, target: ReplicaId) -> Reply {
-        let (members, voters) = (self.members(), self.voters());
+        let members = self.members();
+        let voters = self.voters();
         let Some(address) = members.get(&target).filter(|_| voters.contains(&target)) else {
             return Reply::Refused(format!("replica {target} is not a voter"));
         };
@@ -32,8 +37,8 @@ impl RaftStore {
             return Reply::Done;
         }
         let catch_up_max = CATCH_UP_MAX + self.inner().election_timeouts.round_trip() * 4;
-        let quiet = async { (self.membership_lock().lock().await, self.proposal_lock().write().await) };
-        let Ok(_quiet) = tokio::time::timeout(catch_up_max, quiet).await else {
+        let locks = async { (self.membership_lock().lock().await, self.proposal_lock().write().await) };
+        let Ok(_guards) = tokio::time::timeout(catch_up_max, locks).await else {
             return Reply::Refused("other writes or membership changes did not finish in time, try again".to_owned());
         };
         let mut metrics = self.raft().metrics();
@@ -49,7 +54,7 @@ impl RaftStore {
         let helpers = (voters.len() / 2 + 1).saturating_sub(2);
         let others = voters.iter().filter(|id| **id != target && **id != self.id()).take(helpers);
         for other in others.filter_map(|id| members.get(id)) {
-            // The target can win without this one.
+            // Ignore a failure: the target may win without this voter.
             drop(self.call(other, &Request::Elect, catch_up_max).await);
         }
         let start = Instant::now();
@@ -70,8 +75,8 @@ impl RaftStore {
         Reply::Refused(format!("replica {target} was not elected, the group elects another leader"))
     }
 
-    /// Starts an election and reports whether this replica won soon. The time limit doubles with each
-    /// failure: on a slow machine a new election must not start before the last one can end.
+    /// Starts an election, and replies with [`Reply::Done`] if this replica wins in time. The timeout doubles after
+    /// each failure, so that on a slow machine a new election does not start before the previous one can finish.
     pub(crate) async fn campaign(&self) -> Reply {
         let mut metrics = self.raft().metrics();
         let leads = metrics.borrow_and_update().state == ServerState::Leader;

@@ -16,7 +16,7 @@ pub(crate) const FORMAT: u8 = 1;
 
 const NEWER: &str = "written by a newer version";
 
-/// The most bytes of a record. It also limits what the decoder allocates for a damaged length.
+/// Maximum size of a record. This also limits what the decoder allocates if a length is corrupted.
 pub(crate) const RECORD_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 const HEAD_BYTES: usize = 9;
@@ -24,18 +24,18 @@ const HEAD_BYTES: usize = 9;
 /// Why a record could not be written or read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CodecError {
-    /// A newer version wrote it.
+    /// A newer version wrote the record.
     #[error("{NEWER} (format {found}, this one reads up to {reads})")]
     Newer {
         /// The format of the record.
         found: u8,
-        /// The newest format that is read.
+        /// The newest format that this version can read.
         reads: u8,
     },
     /// A resource kind that this version does not know.
     #[error("{NEWER} (unknown resource kind {0})")]
     UnknownKind(String),
-    /// The key is missing: another replica made it, or the key file was lost.
+    /// The sealing key with this ID is missing: another replica created it, or the key file was lost.
     #[error("sealed with key {0}, which this replica does not have")]
     MissingKey(u32),
     #[error("corrupted: {0}")]
@@ -83,7 +83,7 @@ pub(crate) fn decode<T: DeserializeOwned>(record: &[u8]) -> Result<T, CodecError
         return Err(CodecError::Newer { found: format, reads: FORMAT });
     }
     let Some((expected, body)) = rest.split_first_chunk::<8>() else {
-        return Err(CodecError::Corrupted("short record".to_owned()));
+        return Err(CodecError::Corrupted("truncated record".to_owned()));
     };
     if format == 0 || checksum(format, body) != u64::from_le_bytes(*expected) {
         return Err(CodecError::Corrupted("checksum does not match".to_owned()));

@@ -1,4 +1,4 @@
-//! How records are encoded for the disk and for other replicas, and how secrets in them are sealed.
+//! How records are encoded for the disk and for other replicas, and how the secrets in them are sealed (encrypted).
 
 pub(crate) mod codec;
 pub(crate) mod raft_types;

@@ -20,7 +20,7 @@ use crate::format::secret_encryption::Keyring;
 use crate::format::snapshot_file::SnapshotFile;
 use crate::runtime::RaftRuntime;
 
-/// The identity of a replica: a random number that is made with its data directory and never used again.
+/// The ID of a replica: a random number that is chosen when its data directory is created, and is never reused.
 pub type ReplicaId = u64;
 
 openraft::declare_raft_types!(
@@ -49,8 +49,8 @@ pub(crate) struct Replica {
     pub(crate) address: String,
 }
 
-/// The transactions of one log entry, encoded. The replica that proposed them also keeps them decoded,
-/// which saves it the decoding.
+/// The encoded transactions of one log entry. The replica that proposed them also keeps the decoded form, so that it
+/// need not decode them again.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Command {
     bytes: Bytes,
@@ -58,6 +58,7 @@ pub(crate) struct Command {
     typed: Option<Arc<TypedCommand>>,
 }
 
+/// A decoded [`Command`]: its transactions, and the time at which the leader proposed them.
 pub(crate) struct TypedCommand {
     pub(crate) at: Timestamp,
     pub(crate) txns: Vec<Arc<Txn>>,
@@ -88,7 +89,7 @@ impl Command {
         Ok(Arc::new(TypedCommand { at: at.timestamp()?, txns }))
     }
 
-    /// Bytes of the encoded form.
+    /// The size of the encoded command, in bytes.
     pub(crate) fn len(&self) -> usize {
         self.bytes.len()
     }

@@ -292,7 +292,7 @@ pub(crate) struct LogIdRecord {
     pub(crate) index: u64,
 }
 
-/// A vote. openraft's own struct changes its layout between releases.
+/// The stored form of a vote. openraft's own struct is not stored, because its layout changes between releases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VoteRecord {
     pub(crate) term: u64,
@@ -303,11 +303,11 @@ pub(crate) struct VoteRecord {
 /// The members of the group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MembershipRecord {
-    /// The log entry that set it; `None` for an empty group.
+    /// The log entry that set this membership; `None` for an empty group.
     pub(crate) log_id: Option<LogIdRecord>,
     /// Sets of voters: one, or two during a membership change.
     pub(crate) voters: Vec<Vec<u64>>,
-    /// Id and address of every replica, learners included.
+    /// ID and address of every replica, learners included.
     pub(crate) replicas: Vec<(u64, String)>,
 }
 

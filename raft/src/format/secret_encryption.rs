@@ -20,14 +20,14 @@ const NONCE_BYTES: usize = 12;
 /// Encrypted data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sealed {
-    /// The id of the key.
+    /// The ID of the key.
     pub(crate) key_id: u32,
     pub(crate) nonce: [u8; NONCE_BYTES],
     /// Ciphertext and authentication tag.
     pub(crate) text: serde_bytes::ByteBuf,
 }
 
-/// The sealing keys of a replica, by id.
+/// The sealing keys of a replica, by ID.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Keyring {
     keys: BTreeMap<u32, [u8; KEY_BYTES]>,
@@ -49,9 +49,10 @@ impl Keyring {
         ring
     }
 
-    /// Adds a random key and returns its id. It is not active yet.
+    /// Adds a random key and returns its ID. It is not active yet.
     pub(crate) fn add(&mut self) -> u32 {
-        // Not the one after the highest: a thief can have planted the last id.
+        // Use the lowest free ID, not the highest plus one: an attacker may have added a key with the highest possible
+        // ID.
         let mut id = 1;
         while self.keys.contains_key(&id) {
             id += 1;
@@ -70,7 +71,7 @@ impl Keyring {
         self.active = id;
     }
 
-    /// The id of the active key.
+    /// The ID of the active key.
     pub(crate) fn active(&self) -> u32 {
         self.active
     }

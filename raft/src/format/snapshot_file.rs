@@ -36,7 +36,7 @@ impl SnapshotFile {
         Ok(Self { path, file: Arc::new(file), decoded: None })
     }
 
-    /// Renames the file. Clones of the former value can still read it.
+    /// Renames the file. Existing clones can still read it.
     pub(crate) fn rename(self, path: PathBuf) -> io::Result<Self> {
         std::fs::rename(&self.path, &path)?;
         Ok(Self { path, file: self.file, decoded: None })
@@ -74,7 +74,7 @@ impl SnapshotFile {
     /// Deletes a file that was not received completely.
     pub(crate) fn discard(self) {
         if let Err(error) = std::fs::remove_file(&self.path) {
-            tracing::warn!(%error, path = %self.path.display(), "could not delete an incomplete snapshot, the next start does it");
+            tracing::warn!(%error, path = %self.path.display(), "could not delete an incomplete snapshot, will retry at the next start");
         }
     }
 

@@ -1,7 +1,7 @@
-//! Replicas that return with other addresses.
+//! Handles replicas that restart with a different address.
 //!
-//! The log stores the addresses, and only a leader can change them. So replicas without a leader call each other at the
-//! addresses in their reports, until they have elected one.
+//! The addresses of the members are stored in the log, so only a leader can change them. Until the replicas have
+//! elected a leader, they call each other at the addresses that they send in their reports.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(2);
 const ANNOUNCE_PAUSE: Duration = Duration::from_millis(200);
 
 impl RaftStore {
-    /// Exchanges reports with whoever has these addresses, whenever this replica knows no leader. Never returns.
+    /// Exchanges reports with any replica at the `seeds` addresses, whenever this replica has no leader. Never returns.
     pub(crate) async fn discover_members(self, seeds: Vec<String>) {
         loop {
             tokio::time::sleep(gossip::INTERVAL).await;
@@ -27,7 +27,8 @@ impl RaftStore {
         }
     }
 
-    /// Uses the address in a report if there is no leader to store it, or if the replica is back at its stored address.
+    /// Redirects calls to the address in a replica's report, if there is no leader that could store the address. Also
+    /// undoes a redirect when the replica is back at its stored address.
     pub(crate) fn follow_address(&self, report: &ReplicaReport) {
         let (Some(stored), Ok(peers)) = (self.members().remove(&report.id), self.peers()) else { return };
         if !report.address.is_empty() && (self.leader().is_none() || report.address == stored) {
@@ -35,15 +36,15 @@ impl RaftStore {
         }
     }
 
-    /// Announces the new address of this replica, if it has changed. It asks every replica, because
-    /// the leader cannot reach it at the old address.
+    /// Asks the leader to store the address of this replica, if it has changed. The request goes to every member,
+    /// because the leader cannot reach this replica at the previous address, and so may be unknown here.
     pub(crate) async fn announce_address(self, address: String) {
         let id = self.id();
         loop {
             let members = self.members();
             match members.get(&id) {
                 Some(known) if *known == address => return,
-                // Not a member yet, or just added with the right address.
+                // The stored address differs, or this replica does not see itself in the membership yet.
                 _ => {}
             }
             let change = Change::Admit { id, address: address.clone() };
@@ -51,11 +52,11 @@ impl RaftStore {
             for (other, stored) in members.into_iter().filter(|(replica, _)| is_known && *replica != id) {
                 let reply = self.call_replica(other, &stored, &Request::Change(change.clone()), ANNOUNCE_TIMEOUT).await;
                 if matches!(reply, Ok(Reply::Done)) {
-                    tracing::info!(address, "the group knows the new address of this replica");
+                    tracing::info!(address, "the group has stored the new address of this replica");
                     return;
                 }
             }
-            // This replica is last: after a restart it may wrongly believe that it leads.
+            // Try this replica last: after a restart, it may wrongly believe that it is the leader.
             if is_known && self.change_as_leader(change).await == Reply::Done {
                 return;
             }

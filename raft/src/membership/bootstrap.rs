@@ -32,13 +32,13 @@ use crate::settings::{Peers, RaftSettings};
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// How often the log repeats which peers are missing.
-const REMINDER: Duration = Duration::from_secs(10);
+/// How often to log which peers are still unreachable.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The id in the certificate of a replica that has no id yet.
-const NOBODY: u64 = 0;
+/// The placeholder in the certificate of a replica that has no ID yet.
+const NO_ID: u64 = 0;
 
-/// What a replica with an empty directory does next.
+/// The next step for a replica with an empty data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
     /// Ask the peers again.
@@ -49,7 +49,7 @@ pub(crate) enum Decision {
     Join,
 }
 
-/// `None` stands for a peer that did not answer.
+/// Decides from the states of the other peers. `None` stands for a peer that did not respond.
 fn decide(is_first: bool, others: &[Option<Presence>]) -> Decision {
     if others.contains(&Some(Presence::Member)) {
         Decision::Join
@@ -74,11 +74,12 @@ pub(crate) fn others(peers: &Peers) -> Result<Vec<String>, OpenError> {
     Ok(addresses.iter().filter(|address| *address != own).cloned().collect())
 }
 
-/// A shorter secret could be guessed from a recorded handshake.
+/// The minimum length of the shared secret. A shorter one could be guessed from a recorded handshake.
 const SECRET_LEN_MIN: usize = 16;
 
-/// Waits until it is clear whether to create a group or to join one. Meanwhile the peers can see that this
-/// replica is waiting. A peer with another CA than that of `pki` is in a group if it accepts `other_token`.
+/// Waits until it is clear whether to create a group or to join one. In the meantime, a temporary server tells the
+/// peers that this replica is waiting. A peer whose CA differs from that of `pki` counts as a member of a group if it
+/// accepts the join token `other_token`.
 pub(crate) async fn wait_for_peers(
     settings: &RaftSettings,
     peers: &Peers,
@@ -92,29 +93,29 @@ pub(crate) async fn wait_for_peers(
         Some(address) => WaitingServer::open(address, Waiting(waiting_id(&peers.own)), pki, settings)?,
         None => return Err(OpenError::Settings("peers need a replica listener".to_owned())),
     };
-    let tls = pki.client_tls(NOBODY, settings.certificate_renewal).map_err(|e| start(&e))?;
+    let tls = pki.client_tls(NO_ID, settings.certificate_renewal).map_err(|e| start(&e))?;
     let connections = client::Peers::new(tls);
     let client = JoinClient::with(other_token)?;
-    let mut told: Option<Instant> = None;
+    let mut logged_at: Option<Instant> = None;
     loop {
-        let asked = others.iter().map(|address| presence(&connections, &client, address));
+        let asked = others.iter().map(|address| probe_peer(&connections, &client, address));
         let found = futures::future::join_all(asked).await;
-        let strange = found.contains(&Err(ProbeError::OtherCa));
+        let has_other_ca = found.contains(&Err(ProbeError::OtherCa));
         let found: Vec<_> = found.into_iter().map(Result::ok).collect();
         let decision = decide(is_first, &found);
         if decision != Decision::Wait {
             server.close().await;
             return Ok(decision);
         }
-        if told.is_none_or(|at| at.elapsed() > REMINDER) {
-            told = Some(Instant::now());
+        if logged_at.is_none_or(|at| at.elapsed() > LOG_INTERVAL) {
+            logged_at = Some(Instant::now());
             let missing: Vec<_> = others.iter().zip(&found).filter(|(_, found)| found.is_none()).collect();
             let missing: Vec<_> = missing.into_iter().map(|(address, _)| address.as_str()).collect();
             tracing::info!(founder = peers.addresses.first(), ?missing, "waiting for the other replicas");
-            if strange {
+            if has_other_ca {
                 tracing::warn!(
-                    "a peer uses another certificate authority than the one of the shared secret: if its group has \
-                     rotated it, set store.raft.joinTokenFile to a file with the join token of that group"
+                    "a peer does not use the CA that is derived from the shared secret: if its group has \
+                     rotated the CA, set store.raft.joinTokenFile to a file with the join token of that group"
                 );
             }
         }
@@ -126,13 +127,13 @@ pub(crate) async fn wait_for_peers(
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ProbeError {
     NoAnswer,
-    /// Its certificate is not of the certificate authority that the shared secret gives.
+    /// The peer's certificate is not signed by the CA that is derived from the shared secret.
     OtherCa,
 }
 
-/// Asks a peer for its state. If its group has rotated the certificate authority, the join token is needed
-/// to ask.
-async fn presence(connections: &client::Peers, client: &JoinClient, address: &str) -> Result<Presence, ProbeError> {
+/// Asks a peer whether it is in a group. If its group has rotated the CA, the peer is asked with the join token
+/// instead.
+async fn probe_peer(connections: &client::Peers, client: &JoinClient, address: &str) -> Result<Presence, ProbeError> {
     let error = match connections.call(None, address, &Request::Presence, ANSWER_MAX).await {
         Ok(Reply::Presence(Presence::Waiting)) => return confirm_waiting(connections, address).await,
         Ok(Reply::Presence(presence)) => return Ok(presence),
@@ -146,8 +147,9 @@ async fn presence(connections: &client::Peers, client: &JoinClient, address: &st
     client.join(address).await.map(|_| Presence::Member).map_err(|_| ProbeError::OtherCa)
 }
 
-/// Asks once more, in a way that only the peer with this address answers. Somebody in the network could lead the question to
-/// another waiting replica, also to this one, which would then create a second group.
+/// Repeats the request with a target ID, so that only the peer with this address answers. An attacker on the network
+/// could otherwise redirect the request to another waiting replica, or back to this one, which would then create a
+/// second group.
 async fn confirm_waiting(connections: &client::Peers, address: &str) -> Result<Presence, ProbeError> {
     match connections.call(Some(waiting_id(address)), address, &Request::Presence, ANSWER_MAX).await {
         Ok(Reply::Presence(presence)) => Ok(presence),
@@ -155,7 +157,7 @@ async fn confirm_waiting(connections: &client::Peers, address: &str) -> Result<P
     }
 }
 
-/// The id by which a waiting peer is called.
+/// The target ID for calls to a waiting peer, which has no replica ID yet: a hash of its address.
 fn waiting_id(address: &str) -> ReplicaId {
     Sha256::digest(address).into_iter().take(8).fold(0, |id, byte| id << 8 | ReplicaId::from(byte))
 }
@@ -171,7 +173,7 @@ impl WaitingServer {
         let start = |error: &dyn std::fmt::Display| OpenError::Start(error.to_string());
         let bound = server::http::listen(address);
         let listener = bound.map_err(|e| OpenError::Settings(format!("replica listener {address}: {e}")))?;
-        let acceptor = pki.server_tls(NOBODY, settings.certificate_renewal).map_err(|e| start(&e))?;
+        let acceptor = pki.server_tls(NO_ID, settings.certificate_renewal).map_err(|e| start(&e))?;
         let gate = Gate::new("replicas", settings.limits);
         let listener = LimitedListener::new(listener, gate, ReceiveBuffers::Small).map_err(|e| start(&e))?;
         let accepted = futures::stream::unfold(listener, async |listener| {
@@ -189,7 +191,7 @@ impl WaitingServer {
         Ok(Self { close, task })
     }
 
-    /// Stops and frees the port.
+    /// Stops the server and releases the port.
     async fn close(mut self) {
         drop(self.close);
         // A graceful shutdown also waits for idle anonymous clients.
@@ -242,7 +244,7 @@ impl UnaryService<Frame> for Waiting {
                     let body = codec::encode(&reply).map_err(|e| Status::internal(e.to_string()))?;
                     Ok(Response::new(Frame { body: body.into() }))
                 }
-                // The caller may ask another replica: this call was not executed.
+                // This status tells the caller that the request was not executed, so it may try another replica.
                 Ok(_) => Err(Status::permission_denied("this replica is in no group yet")),
                 Err(error) => Err(Status::invalid_argument(error.to_string())),
             }
@@ -288,13 +290,13 @@ mod tests {
     #[tokio::test]
     async fn a_waiting_peer_does_not_answer_for_another_one() {
         let (pki, settings) = (Pki::generate().unwrap(), RaftSettings::new("unused"));
-        let connections = client::Peers::new(pki.client_tls(NOBODY, settings.certificate_renewal).unwrap());
+        let connections = client::Peers::new(pki.client_tls(NO_ID, settings.certificate_renewal).unwrap());
         let client = JoinClient::with(&pki.token()).unwrap();
         for (is_asked_one, expected) in [(true, Ok(Presence::Waiting)), (false, Err(ProbeError::NoAnswer))] {
             let address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
             let own = if is_asked_one { address.to_string() } else { "other:5684".to_owned() };
             let server = WaitingServer::open(address, Waiting(waiting_id(&own)), &pki, &settings).unwrap();
-            assert_eq!(presence(&connections, &client, &address.to_string()).await, expected);
+            assert_eq!(probe_peer(&connections, &client, &address.to_string()).await, expected);
             server.close().await;
         }
     }
@@ -305,8 +307,8 @@ mod tests {
         let settings = RaftSettings::new("unused");
         let address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
         let _server = WaitingServer::open(address, Waiting(0), &generated, &settings).unwrap();
-        let connections = client::Peers::new(derived.client_tls(NOBODY, settings.certificate_renewal).unwrap());
+        let connections = client::Peers::new(derived.client_tls(NO_ID, settings.certificate_renewal).unwrap());
         let client = JoinClient::with(&derived.token()).unwrap();
-        assert_eq!(presence(&connections, &client, &address.to_string()).await, Err(ProbeError::OtherCa));
+        assert_eq!(probe_peer(&connections, &client, &address.to_string()).await, Err(ProbeError::OtherCa));
     }
 }

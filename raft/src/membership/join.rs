@@ -40,37 +40,38 @@ impl JoinClient {
     }
 }
 
-/// Presents the token to one replica after the other until one accepts it.
+/// Presents the join token to each address in turn, until a replica accepts it.
 pub(crate) async fn present_token(join: &Join) -> Result<JoinAccepted, OpenError> {
     let client = JoinClient::with(&join.token)?;
     let start = Instant::now();
     let mut why = "no address of the group was given".to_owned();
     while start.elapsed() < JOIN_WAIT && !join.addresses.is_empty() {
-        let mut all_unknown = true;
+        let mut all_have_unknown_ca = true;
         for address in &join.addresses {
             match client.join(address).await {
                 Ok(accepted) => return Ok(accepted),
                 Err(error @ CallError::InvalidToken(_)) => {
-                    return Err(OpenError::Settings(format!("{error}: the group has another one, copy it again")));
+                    return Err(OpenError::Settings(format!(
+                        "{error}: the group has a different join token, copy the current one"
+                    )));
                 }
                 Err(error) => {
-                    all_unknown &= matches!(error, CallError::UnknownCa(_));
+                    all_have_unknown_ca &= matches!(error, CallError::UnknownCa(_));
                     why = error.to_string();
                 }
             }
         }
-        // During a rotation of the certificate authority some replicas may use the old one and some the new
-        // one.
-        if all_unknown {
-            return Err(replaced(&why));
+        // Give up only if no replica has the token's CA: during a rotation, some use the old CA and some the new one.
+        if all_have_unknown_ca {
+            return Err(unknown_ca_error(&why));
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
     Err(OpenError::Start(format!("could not join a group: {why}")))
 }
 
-/// Asks the replicas until the leader has added this one as a learner. With `replaces` it takes the place
-/// of the member with the same address.
+/// Asks the replicas in turn until the leader has added this replica as a learner. If `replaces` is set, this replica
+/// replaces the member that has the same address.
 pub(crate) async fn request_admission(
     peers: &Peers,
     accepted: &JoinAccepted,
@@ -85,10 +86,10 @@ pub(crate) async fn request_admission(
     let start = Instant::now();
     let mut why = String::new();
     while start.elapsed() < JOIN_WAIT {
-        let mut all_unknown = true;
+        let mut all_have_unknown_ca = true;
         for replica in accepted.addresses.iter().chain(&join.addresses) {
             let answer = peers.call(None, replica, &request, CALL_TIMEOUT).await;
-            all_unknown &= matches!(answer, Err(CallError::UnknownCa(_)));
+            all_have_unknown_ca &= matches!(answer, Err(CallError::UnknownCa(_)));
             match answer {
                 Ok(Reply::Done) => return Ok(()),
                 Ok(Reply::NotLeader(_)) => why = format!("{replica} is not the leader"),
@@ -96,16 +97,16 @@ pub(crate) async fn request_admission(
                 Err(error) => why = error.to_string(),
             }
         }
-        if all_unknown {
-            return Err(replaced(&why));
+        if all_have_unknown_ca {
+            return Err(unknown_ca_error(&why));
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
     Err(OpenError::Start(format!("the group did not add this replica: {why}")))
 }
 
-/// The error when no replica has a certificate of the certificate authority in the token.
-fn replaced(why: &str) -> OpenError {
+/// The error for a join token whose CA has signed the certificate of none of the replicas.
+fn unknown_ca_error(why: &str) -> OpenError {
     let reason =
         "the join token belongs to another group, or is older than the last rotation of its certificate authority";
     OpenError::Settings(format!("{why}: {reason}; copy the current one"))

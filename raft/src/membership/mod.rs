@@ -1,4 +1,4 @@
-//! How a group is created, joined and left.
+//! How a group is created, and how replicas join it, change their address, and leave it.
 
 mod address_change;
 pub(crate) mod bootstrap;

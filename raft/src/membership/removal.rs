@@ -3,13 +3,14 @@
 use crate::RaftStore;
 
 impl RaftStore {
-    /// Saves the list of removed replicas whenever it changes.
-    pub(crate) async fn remember_removed(self) {
+    /// Saves the list of removed replicas whenever it changes, and stops this replica if it is on the list.
+    pub(crate) async fn persist_removed_replicas(self) {
         let mut removed = self.removed().watch();
         removed.mark_changed();
         while removed.changed().await.is_ok() {
             let is_expelled = removed.borrow_and_update().contains(&self.id());
-            let (ids, file) = (self.removed().clone(), self.dir().removed());
+            let ids = self.removed().clone();
+            let file = self.dir().removed();
             let saved = tokio::task::spawn_blocking(move || ids.save(&file)).await;
             if let Ok(Err(error)) = saved {
                 tracing::warn!(%error, "could not write the list of removed replicas");
@@ -20,20 +21,21 @@ impl RaftStore {
         }
     }
 
-    /// Stops this replica when another one reports that it was removed. That happens at the latest with the
-    /// next report.
-    pub(crate) async fn obey_removal(self) {
+    /// Stops this replica when another replica rejects a call because this one was removed. That happens at the latest
+    /// with the next exchange of reports.
+    pub(crate) async fn stop_when_removed(self) {
         let Some(mut removed) = self.removed_by_peer() else { return };
         if removed.wait_for(|removed| *removed).await.is_ok() {
             self.expel();
         }
     }
 
-    /// Reports a failure, so that this replica starts no more elections and the process ends.
+    /// Records that this replica was removed. It then starts no more elections, and [`RaftStore::failed`] resolves, so
+    /// that the process exits.
     fn expel(&self) {
         let id = self.id();
         if let Err(error) = self.dir().set_expelled(true) {
-            tracing::error!(%error, "could not store that this replica was removed");
+            tracing::error!(%error, "could not record in the data directory that this replica was removed");
         }
         let why = format!("replica {id} was removed from its group; to come back it must join with an empty directory");
         tracing::error!("{why}");

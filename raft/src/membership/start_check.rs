@@ -1,4 +1,4 @@
-//! Lets the application refuse to run as a replica of a group, before the replica joins, votes or leads.
+//! Runs the [`StartCheck`], with which the control plane can refuse to start before its replica joins, votes or leads.
 
 use model::kinds::config::Config;
 use model::{Key, registry};
@@ -11,12 +11,13 @@ use crate::rpc::message::{Reply, Request};
 use crate::settings::StartCheck;
 
 impl RaftStore {
-    /// Checks the newest copy of the resource: it may have changed while this replica was down. That needs no leader.
-    /// `joined` has the addresses of the group that a new replica joins.
+    /// Checks the newest copy of the resource that any reachable replica has, because it may have changed while this
+    /// replica was down. This needs no leader. For a new replica, `joined` holds the addresses of the group that it
+    /// joins.
     pub(crate) async fn check_start(&self, check: &StartCheck, joined: Option<Vec<String>>) -> Result<(), OpenError> {
         let (addresses, timeout) = match joined {
             Some(addresses) => (addresses, self.timeout()),
-            // A member has a copy of its own, and the others may all be down.
+            // Use a short timeout: a member has its own copy, and all other replicas may be down.
             None => (self.stored_addresses().await?, ANSWER_MAX),
         };
         let request = Request::Config(check.config.to_owned());
@@ -24,7 +25,7 @@ impl RaftStore {
         let replies = futures::future::join_all(others.map(|address| self.call(address, &request, timeout))).await;
         let copies = replies.into_iter().filter_map(|reply| match reply {
             Ok(Reply::Config(copy)) => copy,
-            // It is down, or its version does not know the request.
+            // The replica is unreachable, or its version does not support the request.
             _ => None,
         });
         match copies.chain(self.stored_config(check.config)).max() {
@@ -40,7 +41,7 @@ impl RaftStore {
         Some((state.revision().0, config.config.clone()))
     }
 
-    /// The addresses of the other members, from the core: the metrics may be behind.
+    /// The addresses of the other members. They come from openraft's core task, because its metrics may be out of date.
     async fn stored_addresses(&self) -> Result<Vec<String>, OpenError> {
         let own = self.id();
         let addresses = self.raft().with_raft_state(move |state| {

@@ -16,7 +16,7 @@ use crate::rpc::client::CallError;
 use crate::rpc::message::{Reply, Request};
 use crate::rpc::server::STREAMS_MAX;
 
-/// Answers a message of another replica.
+/// The control plane's handler for a message from another replica. It takes the request and returns the response.
 pub type AppHandler = Arc<dyn Fn(Value) -> BoxFuture<'static, Value> + Send + Sync>;
 
 /// The answer of one replica.
@@ -33,8 +33,8 @@ pub struct AppReply {
 /// Why a replica gave no answer to a message.
 #[derive(Debug, thiserror::Error)]
 pub enum AppMessageError {
-    /// The message was not sent.
-    #[error("too many questions to other replicas are open")]
+    /// The message was not sent, because too many others are waiting for their responses.
+    #[error("too many questions to other replicas are waiting for an answer")]
     TooManyOpen,
     /// The replica was unreachable, or did not answer in time.
     #[error(transparent)]
@@ -53,8 +53,9 @@ pub enum AppMessageError {
     Task(#[from] tokio::task::JoinError),
 }
 
-/// Messages can wait long for their answer, and share their connections with Raft, which must always find a free stream.
-const OPEN_MAX: usize = STREAMS_MAX as usize / 2;
+/// Maximum number of messages in flight. A message can wait long for its response, and it shares the connection with
+/// Raft, which must always find a free HTTP/2 stream.
+const IN_FLIGHT_MAX: usize = STREAMS_MAX as usize / 2;
 
 /// The handler for messages on this replica, and the limit for those that it sends.
 pub(crate) struct AppMessages {
@@ -64,7 +65,7 @@ pub(crate) struct AppMessages {
 
 impl Default for AppMessages {
     fn default() -> Self {
-        Self { respond: Mutex::default(), open: Semaphore::new(OPEN_MAX) }
+        Self { respond: Mutex::default(), open: Semaphore::new(IN_FLIGHT_MAX) }
     }
 }
 
@@ -85,8 +86,8 @@ impl fmt::Debug for AppMessages {
 }
 
 impl RaftStore {
-    /// Sets the handler for messages of other replicas. It is dropped at shutdown. It runs on the runtime of the caller, so that its
-    /// work delays no heartbeat.
+    /// Sets the handler for messages from other replicas. The handler is dropped at shutdown. It runs on the caller's
+    /// runtime, so that its work does not delay heartbeats.
     pub fn respond(&self, respond: AppHandler) {
         let runtime = Handle::current();
         self.app_exchange().app_messages.set(Some(Arc::new(move |question| {
@@ -96,15 +97,15 @@ impl RaftStore {
         })));
     }
 
-    /// Sends a message to every other replica. Each answer is a future of its own and takes at most
-    /// `timeout`.
+    /// Sends a message to every other replica. Returns one future per replica, which resolves within `timeout`.
     pub fn ask_others(&self, question: &Value, timeout: Duration) -> Vec<BoxFuture<'static, AppReply>> {
         let others = self.members().into_iter().filter(|(id, _)| *id != self.id());
         others
             .map(|(id, address)| {
-                let (store, question) = (self.clone(), question.clone());
+                let store = self.clone();
+                let question = question.clone();
                 let reply: BoxFuture<'static, AppReply> = Box::pin(async move {
-                    let answer = store.question(id, &address, &question, timeout).await;
+                    let answer = store.ask_replica(id, &address, &question, timeout).await;
                     AppReply { id, address, answer }
                 });
                 reply
@@ -112,15 +113,15 @@ impl RaftStore {
             .collect()
     }
 
-    async fn question(
+    async fn ask_replica(
         &self,
         id: ReplicaId,
         address: &str,
-        what: &Value,
+        question: &Value,
         timeout: Duration,
     ) -> Result<Value, AppMessageError> {
         let _open = self.app_exchange().app_messages.open.try_acquire().map_err(|_| AppMessageError::TooManyOpen)?;
-        let request = Request::AppMessage(serde_json::to_vec(what)?.into());
+        let request = Request::AppMessage(serde_json::to_vec(question)?.into());
         match self.call_replica(id, address, &request, timeout).await? {
             Reply::AppMessage(text) => off_thread(move || serde_json::from_slice(&text)).await,
             Reply::Refused(why) => Err(AppMessageError::Refused(why)),
@@ -143,7 +144,8 @@ impl RaftStore {
     }
 }
 
-/// Reads or writes an answer, which can have many megabytes, without delaying heartbeats.
+/// Encodes or decodes a response on a blocking thread. A response can have many megabytes, and must not delay
+/// heartbeats.
 async fn off_thread<T: Send + 'static>(
     work: impl FnOnce() -> serde_json::Result<T> + Send + 'static,
 ) -> Result<T, AppMessageError> {

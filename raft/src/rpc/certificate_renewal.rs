@@ -1,5 +1,4 @@
-//! Renews the certificate of this replica long before it expires, and switches to a new certificate
-//! authority.
+//! Renews the certificate of this replica long before it expires, and switches to the new CA during a rotation.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -20,8 +19,8 @@ pub(crate) struct Certificates {
     renewal: Duration,
     peers: Peers,
     server: ReloadingServer,
-    /// The newest term in which a rotation step was ordered. Locked while certificates change, so that an
-    /// older one never replaces a newer one.
+    /// The newest term in which a leader requested a rotation step. The lock is held while certificates change, so that
+    /// an older certificate never replaces a newer one.
     term: Arc<Mutex<u64>>,
 }
 
@@ -44,17 +43,19 @@ impl Certificates {
         self.server.clone()
     }
 
-    /// Uses a new certificate from now on, and trusts the certificate authorities of the group.
+    /// Issues new client and server certificates, and uses them from now on, together with the currently trusted CAs.
     ///
     /// # Errors
     /// If no certificate can be issued; the previous one stays in use.
     pub(crate) fn present(&self, store: &RaftStore) -> Result<(), TlsError> {
-        let _alone = self.term.lock().unwrap_or_else(PoisonError::into_inner);
-        self.present_alone(store)
+        let _guard = self.term.lock().unwrap_or_else(PoisonError::into_inner);
+        self.present_locked(store)
     }
 
-    fn present_alone(&self, store: &RaftStore) -> Result<(), TlsError> {
-        // Read before the certificates: if a rotation step changes the list meanwhile, it presents again.
+    /// Does the work of [`Self::present`]. The caller holds the lock on `term`.
+    fn present_locked(&self, store: &RaftStore) -> Result<(), TlsError> {
+        // Read the trusted CAs first. If a rotation step changes them in the meantime, that step issues new
+        // certificates again.
         let trusted = self.pki.trusted();
         let client = self.pki.client_tls(self.id, self.renewal)?;
         let server = self.pki.server_tls(self.id, self.renewal)?;
@@ -63,8 +64,8 @@ impl Certificates {
         Ok(())
     }
 
-    /// Takes a rotation step that the leader of `term` ordered. When it returns, the step is on disk and
-    /// applies to all new connections.
+    /// Applies a rotation step that the leader of `term` requested. On return, the step is stored on disk and applies
+    /// to all new connections.
     pub(crate) fn take_step(&self, store: &RaftStore, term: u64, step: &CaRotationStep) -> Result<(), CaStepError> {
         let mut newest = self.term.lock().unwrap_or_else(PoisonError::into_inner);
         let current = store.status().term.max(*newest);
@@ -74,13 +75,15 @@ impl Certificates {
         *newest = term;
         tracing::info!(term, ?step, "taking a step of the certificate authority rotation");
         self.pki.take_step(step, &store.dir().pki())?;
-        // Before anything else: calls that are no longer trusted are rejected from here on.
-        self.present_alone(store)?;
+        // Switch certificates before writing the join token, so that callers that are no longer trusted are rejected at
+        // once.
+        self.present_locked(store)?;
         crate::storage::fs::write_private(&store.dir().join_token(), self.pki.token().as_bytes())
             .map_err(CaStepError::WriteJoinToken)
     }
 
-    /// Renews the certificate at a fixed interval, and when the clock jumps: one that was behind has issued an expired one.
+    /// Renews the certificate at a fixed interval, and whenever the system clock jumps: a certificate that was issued
+    /// while the clock was behind may already have expired.
     pub(crate) async fn renew(self, store: RaftStore) {
         let mut clock_jumps = background::watch_clock_jumps();
         loop {

@@ -1,4 +1,4 @@
-//! Calls to other replicas.
+//! The gRPC client for calls to other replicas.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,7 +12,7 @@ use tonic_prost::ProstCodec;
 
 use crate::format::codec::{self, RECORD_BYTES_MAX};
 use crate::format::raft_types::ReplicaId;
-use crate::rpc::connections::{Connections, Number};
+use crate::rpc::connections::{ConnectionId, Connections};
 use crate::rpc::message::{Frame, Reply, Request};
 use crate::security::tls::ClientTls;
 
@@ -20,40 +20,40 @@ use crate::security::tls::ClientTls;
 pub(crate) const CALL: &str = "/kuma.raft.v1.Replica/Call";
 pub(crate) const INSTALL: &str = "/kuma.raft.v1.Replica/Install";
 
-/// A message holds one record and a little more.
+/// Maximum size of a gRPC message: one record, plus room for framing.
 pub(crate) const MESSAGE_BYTES_MAX: usize = RECORD_BYTES_MAX as usize + 64 * 1024;
 
-/// Why a call failed. Only after [`CallError::Lost`] it may have been executed.
+/// Why a call to another replica failed. The call may have been executed only if the error is [`CallError::Lost`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The replica was not reached, or refused the call.
     #[error("{0}")]
     NotSent(String),
-    /// The replica's certificate is not of a certificate authority that this one trusts.
+    /// The replica's certificate is not signed by a CA that this replica trusts.
     #[error("{0}")]
     UnknownCa(String),
     /// The replica does not accept the join token.
     #[error("{0}")]
     InvalidToken(String),
-    /// There was no answer.
+    /// No valid response arrived.
     #[error("{0}")]
     Lost(String),
 }
 
-/// Metadata of an answer: the caller was removed from the group.
+/// Response metadata: the caller was removed from the group.
 pub(crate) const REMOVED: &str = "kuma-removed";
 
-/// Metadata of an answer: the join token is wrong.
+/// Response metadata: the join token is wrong.
 pub(crate) const INVALID_TOKEN: &str = "kuma-invalid-token";
 
-/// Metadata of a request: the id of the intended replica. Another one may have its address now.
+/// Request metadata: the ID of the intended replica. Another one may have its address now.
 const TARGET: &str = "kuma-target";
 
 /// Calls other replicas. Clones share the connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Peers {
     connections: Connections,
-    /// The current addresses of replicas, by their ID and their address in the log.
+    /// Maps a replica's ID and its address in the log to the address at which it can be reached now.
     redirects: Arc<Mutex<BTreeMap<(ReplicaId, String), String>>>,
     /// Becomes true when a replica reports that this one was removed.
     removed: Arc<watch::Sender<bool>>,
@@ -68,7 +68,7 @@ impl Peers {
         }
     }
 
-    /// Uses another certificate from now on, also for existing connections.
+    /// Uses a new certificate for all further calls, which open new connections.
     pub(crate) fn renew(&self, tls: ClientTls) {
         self.connections.renew(tls);
     }
@@ -78,7 +78,7 @@ impl Peers {
         self.removed.subscribe()
     }
 
-    /// Calls a replica at `current` whenever it is addressed with `stored`.
+    /// Redirects calls for the replica `id` from its `stored` address to its `current` one.
     pub(crate) fn redirect(&self, id: ReplicaId, stored: String, current: String) {
         self.redirects.lock().unwrap_or_else(PoisonError::into_inner).insert((id, stored), current);
     }
@@ -88,10 +88,10 @@ impl Peers {
         target.and_then(|id| redirects.get(&(id, stored.to_owned())).cloned()).unwrap_or_else(|| stored.to_owned())
     }
 
-    /// Calls the replica at an address; with a target, only that replica answers.
+    /// Calls the replica at an address. If `target` is given, any other replica at that address rejects the call.
     ///
-    /// If the connection is older than a rotation of the certificate authority, it is replaced and the call
-    /// is repeated.
+    /// If the server rejects the connection because it predates a CA rotation, the call is repeated on a new
+    /// connection.
     pub(crate) async fn call(
         &self,
         target: Option<ReplicaId>,
@@ -104,19 +104,20 @@ impl Peers {
         let body = bytes::Bytes::from(body);
         let call = async {
             let ask = async || {
-                let (number, mut client) = self.client(address).await?;
-                let question = addressed(target, Frame { body: body.clone() });
-                let answer = client.unary(question, PathAndQuery::from_static(CALL), ProstCodec::default()).await;
-                Ok::<_, CallError>((number, answer))
+                let (connection, mut client) = self.client(address).await?;
+                let message = addressed(target, Frame { body: body.clone() });
+                let answer = client.unary(message, PathAndQuery::from_static(CALL), ProstCodec::default()).await;
+                Ok::<_, CallError>((connection, answer))
             };
-            let (number, answer) = match ask().await? {
-                (number, Err(status)) if status.code() == tonic::Code::Aborted => {
-                    self.connections.forget(address, number);
+            let (connection, answer) = match ask().await? {
+                (connection, Err(status)) if status.code() == tonic::Code::Aborted => {
+                    self.connections.forget(address, connection);
                     ask().await?
                 }
                 answer => answer,
             };
-            let reply: tonic::Response<Frame> = answer.map_err(|status| self.failed(address, number, &status))?;
+            let reply: tonic::Response<Frame> =
+                answer.map_err(|status| self.handle_error_status(address, connection, &status))?;
             decode_reply(&reply.into_inner())
         };
         tokio::time::timeout(timeout, call)
@@ -132,7 +133,7 @@ impl Peers {
         frames: impl futures::Stream<Item = Frame> + Send + 'static,
     ) -> Result<Reply, CallError> {
         let address = &self.current_address(Some(target), address);
-        let (number, mut client) = self.client(address).await?;
+        let (connection, mut client) = self.client(address).await?;
         let reply = client
             .client_streaming(
                 addressed(Some(target), frames),
@@ -140,24 +141,26 @@ impl Peers {
                 ProstCodec::default(),
             )
             .await
-            .map_err(|status| self.failed(address, number, &status))?;
+            .map_err(|status| self.handle_error_status(address, connection, &status))?;
         decode_reply(&reply.into_inner())
     }
 
-    async fn client(&self, address: &str) -> Result<(Number, Grpc<Channel>), CallError> {
-        let (number, channel) = self.connections.open(address).await?;
+    async fn client(&self, address: &str) -> Result<(ConnectionId, Grpc<Channel>), CallError> {
+        let (connection, channel) = self.connections.open(address).await?;
         let mut client = Grpc::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        // The connection is closed: the call was not sent.
+        // An error here means that the connection is closed, so the call was not sent.
         client.ready().await.map_err(|e| {
-            self.connections.forget(address, number);
+            self.connections.forget(address, connection);
             CallError::NotSent(format!("{address}: {e}"))
         })?;
-        Ok((number, client))
+        Ok((connection, client))
     }
 
-    fn failed(&self, address: &str, number: Number, status: &tonic::Status) -> CallError {
+    /// Converts an error status into a [`CallError`], and discards the connection unless the server merely rejected the
+    /// request.
+    fn handle_error_status(&self, address: &str, connection: ConnectionId, status: &tonic::Status) -> CallError {
         let what = format!("{address}: {}: {}", status.code(), status.message());
         if status.metadata().contains_key(REMOVED) {
             self.removed.send_replace(true);
@@ -168,11 +171,11 @@ impl Peers {
                 CallError::NotSent(what)
             }
             tonic::Code::Aborted => {
-                self.connections.forget(address, number);
+                self.connections.forget(address, connection);
                 CallError::NotSent(what)
             }
             _ => {
-                self.connections.forget(address, number);
+                self.connections.forget(address, connection);
                 CallError::Lost(what)
             }
         }

@@ -1,7 +1,8 @@
 //! Connections to other replicas, by address.
 //!
-//! Each connection is made in a task of its own, and all calls share it. A call that gives up does not stop it:
-//! a TLS handshake may take longer than an election timeout, and otherwise no vote would ever arrive.
+//! Each connection is established in its own task, and all calls to the address share it. A call that times out does
+//! not cancel that task: a TLS handshake may take longer than an election timeout, and no vote would ever arrive if
+//! each attempt started over.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -26,12 +27,13 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 
-/// A connection that is being made, or was made.
+/// A connection attempt, in progress or finished.
 type Attempt = Shared<BoxFuture<'static, Result<Channel, CallError>>>;
 
-/// Which connection to an address it is: when calls on an old one fail, the new one stays.
+/// Tells successive connections to an address apart, so that a failed call on an old connection does not discard the
+/// new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Number(u64);
+pub(crate) struct ConnectionId(u64);
 
 /// Connections by address.
 #[derive(Clone, Debug)]
@@ -40,55 +42,55 @@ pub(crate) struct Connections(Arc<Mutex<State>>);
 #[derive(Debug)]
 struct State {
     tls: ClientTls,
-    by_address: BTreeMap<String, (Number, Attempt)>,
-    /// How many connections were made.
-    made: u64,
-    /// Raft's runtime. Heartbeats share a connection, even if a task of the API opened it.
+    by_address: BTreeMap<String, (ConnectionId, Attempt)>,
+    /// The number of connection attempts so far, which is also the ID of the latest one.
+    attempts: u64,
+    /// Raft's runtime. Connections carry heartbeats, so they run here even if a task of the API opened them.
     runtime: Handle,
 }
 
 impl Connections {
     /// The connections run on the runtime of the caller.
     pub(crate) fn new(tls: ClientTls) -> Self {
-        Self(Arc::new(Mutex::new(State { tls, by_address: BTreeMap::new(), made: 0, runtime: Handle::current() })))
+        Self(Arc::new(Mutex::new(State { tls, by_address: BTreeMap::new(), attempts: 0, runtime: Handle::current() })))
     }
 
-    /// Uses another certificate from now on, also for existing connections.
+    /// Uses a new certificate from now on. Discards all connections, so that the next calls reconnect with it.
     pub(crate) fn renew(&self, tls: ClientTls) {
         let mut state = self.lock();
         state.tls = tls;
         state.by_address.clear();
     }
 
-    /// Waits for the connection to an address. Without one it is made.
-    pub(crate) async fn open(&self, address: &str) -> Result<(Number, Channel), CallError> {
-        let (number, attempt) = self.attempt(address);
+    /// Returns the connection to an address, and establishes it first if there is none.
+    pub(crate) async fn open(&self, address: &str) -> Result<(ConnectionId, Channel), CallError> {
+        let (id, attempt) = self.attempt(address);
         match attempt.await {
-            Ok(channel) => Ok((number, channel)),
+            Ok(channel) => Ok((id, channel)),
             Err(error) => {
-                self.forget(address, number);
+                self.forget(address, id);
                 Err(error)
             }
         }
     }
 
-    fn attempt(&self, address: &str) -> (Number, Attempt) {
+    fn attempt(&self, address: &str) -> (ConnectionId, Attempt) {
         let mut state = self.lock();
         if let Some(known) = state.by_address.get(address) {
             return known.clone();
         }
-        state.made += 1;
+        state.attempts += 1;
         let task = state.runtime.spawn(connect(address.to_owned(), state.tls.clone()));
         let attempt = task.map(|ended| ended.map_err(|error| CallError::NotSent(error.to_string()))?).boxed().shared();
-        let made = (Number(state.made), attempt);
-        state.by_address.insert(address.to_owned(), made.clone());
-        made
+        let entry = (ConnectionId(state.attempts), attempt);
+        state.by_address.insert(address.to_owned(), entry.clone());
+        entry
     }
 
-    /// Does not use this connection again.
-    pub(crate) fn forget(&self, address: &str, number: Number) {
+    /// Discards a connection, unless a newer one has already replaced it.
+    pub(crate) fn forget(&self, address: &str, id: ConnectionId) {
         let mut state = self.lock();
-        if state.by_address.get(address).is_some_and(|(known, _)| *known == number) {
+        if state.by_address.get(address).is_some_and(|(known, _)| *known == id) {
             state.by_address.remove(address);
         }
     }
@@ -118,8 +120,7 @@ fn endpoint(address: &str, tls: ClientTls) -> Result<Endpoint, TlsError> {
     tls.apply(endpoint)
 }
 
-/// Whether a connection failed because this replica does not trust the certificate authority of the other
-/// one.
+/// Whether a connection failed because this replica does not trust the CA of the server.
 fn is_unknown_ca(error: &(dyn Error + 'static)) -> bool {
     let mut cause = Some(error);
     while let Some(error) = cause {
@@ -127,7 +128,8 @@ fn is_unknown_ca(error: &(dyn Error + 'static)) -> bool {
         let wrapped = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         let tls = wrapped.and_then(|wrapped| wrapped.downcast_ref()).or_else(|| error.downcast_ref());
         if let Some(rustls::Error::InvalidCertificate(fault)) = tls {
-            // Two authorities can have one name. The error is then about the signature or its algorithm.
+            // Any error but the validity period counts: if two CAs have the same name, rustls reports a bad signature
+            // or algorithm instead of an unknown issuer.
             return !matches!(
                 fault,
                 CertificateError::Expired

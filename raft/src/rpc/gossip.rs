@@ -22,7 +22,7 @@ use crate::status::Role;
 /// How often reports are exchanged.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long a replica may take to answer. With a new connection that is three round trips.
+/// The timeout for an exchange of reports. On a new connection, the exchange takes three round trips.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// The report of one replica about itself.
@@ -30,32 +30,32 @@ pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(2);
 #[serde(default, rename_all = "camelCase")]
 pub struct ReplicaReport {
     pub id: ReplicaId,
-    /// The `host:port` that it advertises; empty from release 0.1.0.
+    /// The `host:port` that the replica advertises. Release 0.1.0 leaves it empty.
     pub address: String,
-    /// The newest record format that it reads.
+    /// The newest record format that the replica can read.
     pub reads_format: u8,
-    /// The current term, as far as it knows.
+    /// The current term, as far as the replica knows.
     pub term: u64,
-    /// The leader, as far as it knows.
+    /// The leader, as far as the replica knows.
     pub leader: Option<ReplicaId>,
-    /// It was elected in this term, but no majority answers it.
+    /// Whether the replica was elected in this term, but no majority responds to it.
     #[serde(rename = "isCutOff")]
     pub lost_quorum: bool,
-    /// The text of its [`RaftStore::problem`].
+    /// The text of the replica's [`RaftStore::problem`].
     pub problem: Option<String>,
-    /// The revision of its state.
+    /// The revision of the replica's state.
     pub revision: u64,
     /// Index of the last applied log entry.
     pub applied_index: u64,
     /// How long entries take from proposal to application. Only the leader measures it.
     pub commit: Percentiles,
-    /// How long its disk takes to sync the log.
+    /// How long the replica's disk takes to sync the log.
     pub fsync: Percentiles,
-    /// Generation of its join secret.
+    /// The generation of the replica's join secret.
     pub join_secret: u64,
-    /// The certificate authorities that it uses and trusts; empty if it reads only the formats 1 and 2.
+    /// The CAs that the replica uses and trusts; empty if it has no CA.
     pub trust: CaStatus,
-    /// The replicas that were removed from the group, as far as it knows.
+    /// The replicas that were removed from the group, as far as the replica knows.
     pub removed: Vec<ReplicaId>,
     /// The payload of the control plane, see [`RaftStore::set_note`].
     pub note: serde_json::Value,
@@ -64,7 +64,7 @@ pub struct ReplicaReport {
 /// One member of the group and its report.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MemberReport {
-    /// The id of the member.
+    /// The ID of the member.
     pub id: ReplicaId,
     /// `host:port` of its replica listener.
     pub address: String,
@@ -72,7 +72,7 @@ pub struct MemberReport {
     pub report: Result<ReplicaReport, CallError>,
 }
 
-/// What the control plane exchanges through this replica.
+/// The data that the control plane exchanges with other replicas: its payload in reports, and its messages.
 #[derive(Debug, Default)]
 pub(crate) struct AppExchange {
     note: Mutex<serde_json::Value>,
@@ -117,12 +117,12 @@ impl RaftStore {
         MemberReport { id, address, report }
     }
 
-    /// Receives a report and answers with the own one.
-    pub(crate) fn answer_report(&self, told: &[u8]) -> Reply {
+    /// Processes the report of another replica, and replies with the report of this one.
+    pub(crate) fn answer_report(&self, json: &[u8]) -> Reply {
         if self.status().role == Role::Stopped {
             return Reply::Refused(self.stop_reason());
         }
-        match serde_json::from_slice::<ReplicaReport>(told) {
+        match serde_json::from_slice::<ReplicaReport>(json) {
             Ok(report) => self.receive(&report),
             Err(error) => return Reply::Refused(error.to_string()),
         }
@@ -132,6 +132,7 @@ impl RaftStore {
         }
     }
 
+    /// Acts on the report of another replica.
     fn receive(&self, report: &ReplicaReport) {
         self.removed().add(report.removed.iter().copied());
         self.follow_address(report);
@@ -141,6 +142,7 @@ impl RaftStore {
         }
     }
 
+    /// Exchanges reports with one replica, and records the round-trip time.
     pub(crate) async fn exchange_reports(&self, id: ReplicaId, address: &str) -> Result<ReplicaReport, CallError> {
         let sent = Instant::now();
         let report = self.exchange_reports_at(Some(id), address).await?;
@@ -148,7 +150,8 @@ impl RaftStore {
         Ok(report)
     }
 
-    /// Without a target, any replica at the address answers.
+    /// Exchanges reports with the replica at an address. If `target` is `None`, any replica at that address may
+    /// respond.
     pub(crate) async fn exchange_reports_at(
         &self,
         target: Option<ReplicaId>,
@@ -170,7 +173,8 @@ impl RaftStore {
     pub(crate) async fn gossip(self) {
         let mut ticks = tokio::time::interval(INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (mut is_told, mut unreachable) = (false, UnreachableReplicas::default());
+        let mut was_left_behind = false;
+        let mut unreachable = UnreachableReplicas::default();
         let mut was_healthy = true;
         loop {
             ticks.tick().await;
@@ -201,15 +205,15 @@ impl RaftStore {
                 }
                 is_left_behind &= matches!(answer, Err(CallError::UnknownCa(_)));
             }
-            if is_left_behind && !is_told {
+            if is_left_behind && !was_left_behind {
                 let file = self.dir().pki();
                 tracing::error!(
                     file = %file.display(),
                     "this replica does not trust the certificate authority of the others: if it was rotated while \
-                     this replica was away, copy the named file from one of them and restart"
+                     this replica was away, copy this file from another replica and restart"
                 );
             }
-            is_told = is_left_behind;
+            was_left_behind = is_left_behind;
         }
     }
 

@@ -1,4 +1,4 @@
-//! Answers the requests of other replicas.
+//! Dispatches each request from another replica to the code that handles it.
 
 use std::sync::Arc;
 
@@ -47,7 +47,7 @@ impl RaftStore {
                 Err(error) => Reply::Refused(error.to_string()),
             }),
             Request::Join { secret } => self.answer_join(&secret),
-            Request::Report(told) => Ok(self.answer_report(&told)),
+            Request::Report(report) => Ok(self.answer_report(&report)),
             Request::AppMessage(question) => Ok(self.answer_app_message(&question).await),
             Request::Config(name) => Ok(Reply::Config(self.stored_config(&name))),
             Request::Presence => {
@@ -61,8 +61,8 @@ impl RaftStore {
         }
     }
 
-    /// Commits a transaction for another replica. It is decoded first: an entry that cannot be applied
-    /// would stop every replica.
+    /// Commits a transaction that a follower has forwarded. The transaction is decoded first, because a log entry that
+    /// cannot be applied would stop every replica.
     async fn answer_commit(&self, bytes: Vec<u8>) -> Reply {
         let txn = match record::decode_txn(&bytes, &self.keys()) {
             Ok(txn) => Arc::new(txn),
@@ -79,6 +79,8 @@ impl RaftStore {
         }
     }
 
+    /// Confirms with a majority that this replica is the leader, and returns the log index that a consistent read must
+    /// wait for.
     async fn answer_read_index(&self) -> Result<Reply, Status> {
         if self.inner().contact.borrow().lost_quorum {
             return Ok(Reply::NotLeader(None));
@@ -91,6 +93,7 @@ impl RaftStore {
         }
     }
 
+    /// Checks the join secret, and sends the new replica the CA, the sealing keys and the addresses of the members.
     fn answer_join(&self, secret: &[u8]) -> Result<Reply, Status> {
         let Some(pki) = self.pki().filter(|pki| pki.admits(secret)) else {
             static REFUSALS: server::limits::LogLimit = server::limits::LogLimit::for_refusals();

@@ -1,5 +1,7 @@
-//! The messages between replicas, in the record format of [`crate::format::codec`]. Its format byte lets
-//! replicas of different versions notice each other.
+//! The messages between replicas, in the record format of [`crate::format::codec`]. The format byte lets a replica
+//! detect a message from a newer version.
+//!
+//! Variants and fields are encoded by position, so their order must never change.
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
@@ -23,59 +25,47 @@ pub(crate) struct Frame {
     pub(crate) body: bytes::Bytes,
 }
 
+/// A request from one replica to another.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Request {
+    /// Raft's AppendEntries request. Without entries, it is a heartbeat.
     Append {
         vote: VoteRecord,
         previous: Option<LogIdRecord>,
         entries: Vec<EntryRecord>,
         committed: Option<LogIdRecord>,
     },
-    Vote {
-        vote: VoteRecord,
-        last: Option<LogIdRecord>,
-    },
-    /// Commit this encoded transaction. Only the leader does.
+    /// Raft's RequestVote request.
+    Vote { vote: VoteRecord, last: Option<LogIdRecord> },
+    /// Commit this encoded transaction. Only the leader accepts this.
     Commit(ByteBuf),
-    /// Confirm the leadership and return the log index that a consistent read needs. Only the leader does.
+    /// Confirm the leadership and return the log index that a consistent read needs. Only the leader accepts this.
     ReadIndex,
     /// Start an election now.
     Elect,
-    /// Change the group. Only the leader does.
+    /// Change the group. Only the leader accepts this.
     Change(Change),
     /// Store these sealing keys, and use `active` for new data.
-    Keys {
-        keys: Vec<(u32, [u8; 32])>,
-        active: u32,
-    },
+    Keys { keys: Vec<(u32, [u8; 32])>, active: u32 },
     /// Accept a new replica. The only request without a client certificate; it needs the join secret.
-    Join {
-        secret: ByteBuf,
-    },
+    Join { secret: ByteBuf },
     /// The report of the caller, a [`crate::ReplicaReport`] as JSON. The answer is the other report.
     Report(ByteBuf),
     /// Ask whether the replica is in a group.
     Presence,
     /// Store the join secret of this generation.
-    Secret {
-        generation: u64,
-        secret: [u8; 32],
-    },
+    Secret { generation: u64, secret: [u8; 32] },
     /// A message between control planes, as JSON.
     AppMessage(ByteBuf),
-    /// Take this step of a CA rotation, ordered by the leader of `term`.
-    CaRotation {
-        term: u64,
-        step: CaRotationStep,
-    },
-    /// Would you vote for a replica whose log ends here? [`Reply::Done`] means yes.
-    PreVote {
-        last: Option<LogIdRecord>,
-    },
-    /// Send your copy of the `Config` with this name.
+    /// Apply this step of a CA rotation, requested by the leader of `term`.
+    CaRotation { term: u64, step: CaRotationStep },
+    /// Ask whether the replica would vote for a candidate whose log ends with `last`. [`Reply::Done`] means yes.
+    PreVote { last: Option<LogIdRecord> },
+    /// Return the replica's copy of the `Config` with this name.
     Config(String),
 }
 
+/// A change of the group, which the leader carries out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Change {
     /// Adds a learner, or changes the address of a member.
@@ -96,6 +86,7 @@ pub(crate) enum Change {
     RotateCa,
 }
 
+/// The response to a [`Request`] or to a snapshot.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Reply {
     Append(AppendReply),
@@ -104,18 +95,21 @@ pub(crate) enum Reply {
         granted: bool,
         last: Option<LogIdRecord>,
     },
+    /// The snapshot was received. Holds the current vote of the receiver.
     Installed {
         vote: VoteRecord,
     },
-    /// Committed at this revision.
+    /// The transaction was committed at this revision.
     Committed(u64),
+    /// A precondition of the transaction failed.
     Guard(GuardFailureRecord),
     ReadIndex(Option<u64>),
     Done,
+    /// The replica is not the leader. Holds the leader, if it is known.
     NotLeader(Option<ReplicaId>),
-    /// The leader does not know whether it was committed.
+    /// The leader does not know whether the transaction or change was committed.
     Unknown,
-    /// Nothing was done.
+    /// The request was rejected or failed, for this reason.
     Refused(String),
     Joined(JoinAccepted),
     /// A [`crate::ReplicaReport`] as JSON.
@@ -123,29 +117,29 @@ pub(crate) enum Reply {
     Presence(Presence),
     /// The answer to a message between control planes, as JSON.
     AppMessage(ByteBuf),
-    /// The revision of the replica and the content of a `Config`, if it has that.
+    /// The revision of the replica and the content of the requested `Config`; `None` if the replica does not have it.
     Config(Option<(u64, String)>),
 }
 
 /// Whether a replica is in a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Presence {
-    /// Its directory is empty, and it waits for its peers to create a group.
+    /// The replica has an empty data directory, and waits for its peers to create a group.
     Waiting,
-    /// It is joining a group.
+    /// The replica is joining a group.
     Joining,
-    /// It is a member.
+    /// The replica is a member of a group.
     Member,
 }
 
-/// What a new replica receives when its join token is accepted.
+/// The credentials and addresses that a new replica receives when its join token is accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JoinAccepted {
     /// The certificate authority with its key, and the join secret.
     pub(crate) pki: String,
     pub(crate) keys: Vec<(u32, [u8; 32])>,
     pub(crate) active: u32,
-    /// The addresses of the members. One of them leads.
+    /// The addresses of the members, including the leader.
     pub(crate) addresses: Vec<String>,
 }
 
@@ -207,7 +201,7 @@ pub fn is_request(body: &[u8]) -> bool {
 }
 
 impl Request {
-    /// Sends the join secret to another replica.
+    /// Builds the request that sends the current join secret to another replica.
     pub(crate) fn secret(pki: &Pki) -> Self {
         let (generation, secret) = pki.secret();
         Self::Secret { generation, secret }
@@ -279,7 +273,7 @@ impl Reply {
         }
     }
 
-    /// The error for the client when the leader answered a forwarded write with this.
+    /// Converts the leader's reply to a forwarded write that did not succeed into the error for the client.
     pub(crate) fn commit_error(self) -> CommitError {
         match self {
             Self::Guard(failure) => match failure.failure() {

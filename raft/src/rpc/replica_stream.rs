@@ -1,4 +1,4 @@
-//! A connection to the replica listener, as the gRPC server takes it: its requests know their client.
+//! Adapts a connection of the replica listener to the gRPC server, so that each request can look up its client.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -19,7 +19,8 @@ use tonic::transport::server::{Connected, TlsConnectInfo};
 #[derive(Debug)]
 pub(crate) struct ReplicaStream(pub(crate) LimitedStream<TcpStream>);
 
-/// The connections whose TLS handshake succeeds in time. Each handshake has its own task.
+/// Performs the TLS handshake of each accepted connection in its own task, and yields the connections that complete it
+/// in time.
 pub(crate) fn handshakes(
     accepted: impl Stream<Item = ReplicaStream>,
     acceptor: TlsAcceptor,
@@ -33,7 +34,8 @@ pub(crate) fn handshakes(
     })
 }
 
-/// The client of a request, and the certificates that it showed, its own first. `None` without any.
+/// The client of a request, and the certificate chain that it presented, leaf first. The chain is `None` for an
+/// anonymous client.
 pub(crate) fn peer(extensions: &http::Extensions) -> (Client, Option<Arc<Vec<CertificateDer<'static>>>>) {
     let Some(info) = extensions.get::<TlsConnectInfo<Client>>() else { return (Client::default(), None) };
     (info.get_ref().clone(), info.peer_certs().filter(|chain| !chain.is_empty()))

@@ -35,27 +35,29 @@ use crate::rpc::replica_stream::{ReplicaStream, handshakes, peer};
 use crate::security::ca::{self, Fingerprint};
 use crate::storage::fs::run_blocking;
 
-/// How long a handshake with the former certificate may still take.
+/// How long a replaced server keeps running, so that handshakes with the previous certificate can finish.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
 
-/// Maximum size of the headers of a call, as HTTP/2 counts it. Replicas send few. Each takes far more memory than bytes on the wire.
+/// Maximum size of the headers of a call, as HTTP/2 counts it. Replicas send few headers, and a header takes far more
+/// memory than it takes bytes on the wire.
 const HEADER_LIST_BYTES: u32 = 2048;
 
 /// A bound listener that does not serve yet.
 #[derive(Debug)]
 pub(crate) struct Listener(LimitedListener);
 
-/// Passes accepted connections to a server with the newest certificate. Clones share it.
+/// Passes accepted connections to the server with the newest certificate. Clones share the servers.
 #[derive(Clone, Debug)]
 pub(crate) struct ReloadingServer {
     servers: Arc<Mutex<Servers>>,
-    /// Raft's runtime. A new certificate can come from a task of the API, whose threads anonymous clients can keep busy.
+    /// Raft's runtime, on which the servers run. A task of the API may install a new certificate, but anonymous clients
+    /// can keep the API's threads busy.
     runtime: Handle,
 }
 
 #[derive(Debug, Default)]
 struct Servers {
-    /// The newest is last. The others shut down soon.
+    /// The running servers, newest last. All others shut down soon.
     running: VecDeque<Server>,
     stopped: bool,
 }
@@ -63,17 +65,18 @@ struct Servers {
 #[derive(Debug)]
 struct Server {
     connections: mpsc::UnboundedSender<ReplicaStream>,
-    /// Dropping it starts a graceful shutdown.
+    /// Dropping this sender starts a graceful shutdown of the server.
     _open: oneshot::Sender<()>,
 }
 
 impl Listener {
-    /// Binds the address; connections pass the gate.
+    /// Binds the address. `gate` limits the connections of anonymous clients.
     pub(crate) fn bind(address: SocketAddr, gate: Gate) -> std::io::Result<Self> {
         LimitedListener::new(server::http::listen(address)?, gate, ReceiveBuffers::Large).map(Self)
     }
 
-    /// The address for other replicas. If it listens on all interfaces, that of the first one, preferably with IPv4.
+    /// The address at which other replicas can reach this listener. If it is bound to all interfaces, this is the first
+    /// address of the host, preferring non-loopback and IPv4.
     pub(crate) fn address(&self) -> std::io::Result<SocketAddr> {
         let bound = self.0.local_addr()?;
         let first = host_addresses().into_iter().min_by_key(|ip| (ip.is_loopback(), ip.is_ipv6()));
@@ -103,22 +106,24 @@ pub(crate) fn grpc_server() -> transport::Server {
 }
 
 impl ReloadingServer {
-    /// Its servers run on the runtime of the caller.
+    /// Creates an instance without a server. The servers will run on the caller's runtime.
     pub(crate) fn new() -> Self {
         Self { servers: Arc::default(), runtime: Handle::current() }
     }
 
-    /// Serves new connections with this certificate. Existing connections shut down gracefully. Until then
-    /// their calls are accepted only if every certificate authority in `trusted` is still trusted.
+    /// Starts a server for new connections, with the certificate in `acceptor`. The previous server shuts down
+    /// gracefully. A server accepts calls only while every CA in its `trusted` list is still trusted.
     pub(crate) fn open(&self, store: &RaftStore, acceptor: TlsAcceptor, trusted: Vec<Fingerprint>) {
-        // By default the connection is closed when 20 calls are cancelled at once. Raft would lose its heartbeats with it.
+        // By default, HTTP/2 closes a connection when 20 calls are cancelled at once, which would interrupt Raft's
+        // heartbeats.
         let server = grpc_server().http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize));
         let timeout = store.inner().tls_timeout;
-        // Without a router, so that the requests of anonymous clients count whatever their path is.
+        // The service has no router, so that every request of an anonymous client counts against its limit, whatever
+        // its path.
         let service = ReplicaService { store: store.clone(), trusted: trusted.into() };
         let (connections, accepted) = mpsc::unbounded_channel();
         let (open, closed) = oneshot::channel();
-        let has_former = {
+        let has_previous = {
             let mut servers = self.lock();
             if servers.stopped {
                 return;
@@ -133,7 +138,7 @@ impl ReloadingServer {
                 tracing::error!(%error, "replica listener stopped");
             }
         });
-        if has_former {
+        if has_previous {
             let server = self.clone();
             tokio::spawn(async move {
                 // Handshakes that have started may finish.
@@ -149,7 +154,7 @@ impl ReloadingServer {
             return tracing::debug!(%error, "could not accept a connection from a replica");
         }
         if let Some(server) = self.lock().running.back() {
-            // The server has logged why it stopped.
+            // Sending fails only if the server has stopped, and it has then logged the cause.
             drop(server.connections.send(stream));
         }
     }
@@ -166,7 +171,7 @@ impl ReloadingServer {
 #[derive(Clone)]
 struct ReplicaService {
     store: RaftStore,
-    /// The certificate authorities that were trusted when its connections were made.
+    /// The CAs that were trusted when this service's server was started.
     trusted: Arc<[Fingerprint]>,
 }
 
@@ -184,7 +189,8 @@ impl Service<http::Request<tonic::body::Body>> for ReplicaService {
         Box::pin(async move {
             let (client, certificates) = peer(request.extensions());
             let is_replica = certificates.is_some_and(|chain| {
-                service.check_trust().is_ok() && check(&service.store, &Caller { chain }, request.headers()).is_ok()
+                service.check_trust().is_ok()
+                    && check_caller(&service.store, &Caller { chain }, request.headers()).is_ok()
             });
             if is_replica {
                 client.authenticated();
@@ -206,16 +212,16 @@ impl Service<http::Request<tonic::body::Body>> for ReplicaService {
 /// Maximum size of a request to join, in bytes. Longer messages of anonymous clients are not decoded.
 const JOIN_BYTES_MAX: usize = 4096;
 
-/// Open calls on one connection. A follower has one for each write that it forwards.
+/// Maximum number of concurrent calls on one connection. A follower needs one for each write that it forwards.
 pub(super) const STREAMS_MAX: u32 = 1024;
-/// All calls on a connection without a certificate. A replica that joins needs one.
+/// Maximum total number of calls on a connection without a client certificate. A joining replica needs only one.
 pub(crate) const ANONYMOUS_CALLS_MAX: usize = 32;
 
 struct CallMethod(ReplicaService);
 struct InstallMethod(ReplicaService);
 
 impl ReplicaService {
-    /// Reads messages up to `message_bytes`, and answers.
+    /// Handles one call, whose messages may have at most `message_bytes` bytes.
     async fn answer(
         self,
         request: http::Request<tonic::body::Body>,
@@ -231,11 +237,11 @@ impl ReplicaService {
         }
     }
 
-    /// Rejects calls on connections from before a certificate authority was dropped.
+    /// Rejects a call if its connection was accepted under a CA that is no longer trusted.
     fn check_trust(&self) -> Result<(), Status> {
         let is_dropped = self.store.pki().is_none_or(|pki| {
             let trusted = pki.trusted();
-            self.trusted.iter().any(|authority| !trusted.contains(authority))
+            self.trusted.iter().any(|ca| !trusted.contains(ca))
         });
         match is_dropped {
             true => Err(Status::aborted("the certificate authority was rotated, connect again")),
@@ -250,19 +256,19 @@ struct Caller {
 }
 
 impl Caller {
-    /// The id in its certificate.
+    /// The replica ID in the caller's certificate.
     fn id(&self) -> Option<ReplicaId> {
         self.chain.first().and_then(|certificate| ca::replica_of(certificate))
     }
 }
 
-/// `None` if the caller showed no certificate.
+/// The authenticated caller of a request; `None` if it presented no certificate.
 fn caller<T>(request: &tonic::Request<T>) -> Option<Caller> {
     peer(request.extensions()).1.map(|chain| Caller { chain })
 }
 
-/// Rejects removed replicas, and calls for a replica that had this address before.
-fn check(store: &RaftStore, caller: &Caller, headers: &http::HeaderMap) -> Result<(), Status> {
+/// Rejects calls from removed replicas, and calls that are meant for another replica that had this address before.
+fn check_caller(store: &RaftStore, caller: &Caller, headers: &http::HeaderMap) -> Result<(), Status> {
     let removed = store.removed();
     if let Some(id) = removed.any().then(|| caller.id()).flatten().filter(|id| removed.has(*id)) {
         let mut status = Status::permission_denied(format!("replica {id} was removed from the group"));
@@ -271,7 +277,7 @@ fn check(store: &RaftStore, caller: &Caller, headers: &http::HeaderMap) -> Resul
     }
     match target(headers).filter(|target| *target != store.id()) {
         Some(target) => Err(Status::permission_denied(format!(
-            "replica {target} is not at this address, here is replica {}",
+            "replica {target} is not at this address, which now belongs to replica {}",
             store.id()
         ))),
         None => Ok(()),
@@ -294,7 +300,7 @@ impl UnaryService<Frame> for CallMethod {
             let store = service.store;
             let caller = caller(&request);
             if let Some(caller) = &caller {
-                check(&store, caller, request.metadata().as_ref())?;
+                check_caller(&store, caller, request.metadata().as_ref())?;
             }
             let is_replica = caller.is_some();
             let from = peer(request.extensions()).0.address();
@@ -302,15 +308,15 @@ impl UnaryService<Frame> for CallMethod {
             if !is_replica && body.len() > JOIN_BYTES_MAX {
                 return Err(Status::permission_denied("not a replica"));
             }
-            let question: Request = match codec::decode(&body) {
-                Ok(question) => question,
+            let decoded: Request = match codec::decode(&body) {
+                Ok(decoded) => decoded,
                 Err(error) if is_replica => return Err(Status::invalid_argument(error.to_string())),
                 Err(_) => return Err(Status::permission_denied("not a replica")),
             };
-            if !is_replica && !matches!(question, Request::Join { .. }) {
+            if !is_replica && !matches!(decoded, Request::Join { .. }) {
                 return Err(Status::permission_denied("not a replica"));
             }
-            let answer = store.answer(question).await?;
+            let answer = store.answer(decoded).await?;
             if matches!(answer, Reply::Joined(_)) {
                 tracing::info!(%from, "the join token was used, and the keys of the group were sent");
             }
@@ -328,14 +334,15 @@ impl ClientStreamingService<Frame> for InstallMethod {
         Box::pin(async move {
             service.check_trust()?;
             let caller = caller(&request).ok_or_else(|| Status::permission_denied("not a replica"))?;
-            check(&service.store, &caller, request.metadata().as_ref())?;
-            let vote = receive(&service, request.into_inner()).await?;
+            check_caller(&service.store, &caller, request.metadata().as_ref())?;
+            let vote = receive_snapshot(&service, request.into_inner()).await?;
             reply(&Reply::Installed { vote })
         })
     }
 }
 
-async fn receive(
+/// Receives a snapshot from the leader and installs it. Returns the current vote of this replica.
+async fn receive_snapshot(
     service: &ReplicaService,
     mut frames: Streaming<Frame>,
 ) -> Result<crate::format::record::VoteRecord, Status> {
@@ -344,7 +351,7 @@ async fn receive(
     let head: SnapshotHead = codec::decode(&first.body).map_err(|e| Status::invalid_argument(e.to_string()))?;
     let unavailable = |e: &dyn std::fmt::Display| Status::unavailable(e.to_string());
     let file = *store.raft().begin_receiving_snapshot().await.map_err(|e| unavailable(&e))?;
-    let received = fill(&file, &mut frames, store.keys()).await;
+    let received = receive_chunks(&file, &mut frames, store.keys()).await;
     let file = match received.and_then(|contents| service.check_trust().map(|()| contents)) {
         Ok(contents) => file.with_decoded(contents),
         Err(status) => {
@@ -359,12 +366,18 @@ async fn receive(
 
 /// Receives the chunks and checks the complete file. A damaged snapshot must not reach the state machine,
 /// because it would stop this replica.
-async fn fill(file: &SnapshotFile, frames: &mut Streaming<Frame>, keys: Arc<Keyring>) -> Result<Contents, Status> {
+async fn receive_chunks(
+    file: &SnapshotFile,
+    frames: &mut Streaming<Frame>,
+    keys: Arc<Keyring>,
+) -> Result<Contents, Status> {
     let mut offset = 0;
     while let Some(frame) = frames.next().await {
-        let (file, chunk, at) = (file.clone(), frame?.body, offset);
+        let file = file.clone();
+        let chunk = frame?.body;
+        let at = offset;
         offset += chunk.len() as u64;
-        // One sync of the whole file would delay the syncs of logs on this disk.
+        // Sync each chunk: a single sync of the whole file would delay the syncs of the log on the same disk.
         let write = move || file.write_chunk(at, &chunk).and_then(|()| file.file().sync_data());
         run_blocking(write).await.map_err(|e| Status::unavailable(e.to_string()))?;
     }

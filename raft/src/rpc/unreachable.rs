@@ -6,14 +6,15 @@ use tokio::time::Instant;
 
 use crate::format::raft_types::ReplicaId;
 
-/// Calls in a row without an answer before the replica is logged. A restart may miss one.
+/// How many consecutive calls must fail before a replica is logged as unreachable. A restart may cause a single
+/// failure.
 const UNANSWERED_MIN: u32 = 2;
 
-/// What is logged.
+/// A change in the reachability of a replica, which is logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Change {
     Lost,
-    /// After this many seconds.
+    /// The replica responds again, after an outage of this many seconds.
     Back(u64),
 }
 

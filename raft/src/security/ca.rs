@@ -20,7 +20,7 @@ pub(super) const SERVER_NAME: &str = "replica.kuma-cp";
 const NAME: &str = "kuma-cp replicas";
 
 /// A certificate is valid for this many renewal intervals.
-const RENEWALS_PER_LIFE: u32 = 3;
+const RENEWALS_PER_LIFETIME: u32 = 3;
 
 /// The PKCS#8 header of an Ed25519 key (RFC 8410, section 7).
 const ED25519_PKCS8: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
@@ -114,10 +114,10 @@ impl CertificateAuthority {
         Ok(Self { root: CaCertificate { pem: certificate.pem(), fingerprint }, key: key.serialize_pem() })
     }
 
-    /// Parses certificate and key; `None` if they cannot sign.
+    /// Parses a PEM certificate and its key; `None` if they cannot be used to sign a certificate.
     pub(crate) fn parse(certificate: &str, key: &str) -> Option<Self> {
-        let authority = Self { root: CaCertificate::parse(certificate)?, key: key.to_owned() };
-        authority.leaf(0, Duration::ZERO).ok().map(|_| authority)
+        let ca = Self { root: CaCertificate::parse(certificate)?, key: key.to_owned() };
+        ca.leaf(0, Duration::ZERO).ok().map(|_| ca)
     }
 
     pub(crate) fn root(&self) -> &CaCertificate {
@@ -144,14 +144,14 @@ impl CertificateAuthority {
         let epoch = rcgen::date_time_ymd(1970, 1, 1);
         // The validity starts in 1970: the clocks of replicas may differ, and this one may be set back.
         params.not_before = epoch;
-        params.not_after = epoch + now + renewal * RENEWALS_PER_LIFE;
+        params.not_after = epoch + now + renewal * RENEWALS_PER_LIFETIME;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         let certificate = params.signed_by(&key, &issuer)?;
         Ok((certificate.pem(), key.serialize_pem()))
     }
 }
 
-/// The id of the replica that a certificate belongs to.
+/// The ID of the replica that a certificate belongs to.
 pub(crate) fn replica_of(certificate: &[u8]) -> Option<ReplicaId> {
     let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let name = certificate.subject().iter_common_name().next()?;

@@ -1,4 +1,4 @@
-//! The join token, with which a new replica enters the group: the certificate of its authority and a secret.
+//! The join token, with which a new replica enters the group. It consists of the group's CA certificate and a secret.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -15,7 +15,7 @@ pub(crate) struct JoinToken {
     pub(crate) secret: Vec<u8>,
 }
 
-/// The text of a join token. Whoever has it can become a replica.
+/// Formats a join token as `kuma-join.<CA certificate>.<secret>`. Anyone who has the token can become a replica.
 pub(super) fn join_token(authority: &CaCertificate, secret: &[u8]) -> String {
     format!("{TOKEN_PREFIX}.{}.{}", authority.to_token(), BASE64.encode(secret))
 }
@@ -24,7 +24,9 @@ impl JoinToken {
     /// Parses a join token.
     pub(crate) fn parse(token: &str) -> Option<Self> {
         let mut parts = token.trim().split('.');
-        let (prefix, authority, secret) = (parts.next()?, parts.next()?, parts.next()?);
+        let prefix = parts.next()?;
+        let authority = parts.next()?;
+        let secret = parts.next()?;
         if prefix != TOKEN_PREFIX || parts.next().is_some() {
             return None;
         }

@@ -46,7 +46,7 @@ impl ClusterKeys {
         self.ring.load_full()
     }
 
-    /// Replaces the keyring, first on disk.
+    /// Replaces the keyring. The file is written before the new keys are used.
     pub(crate) fn replace(&self, ring: Keyring) -> io::Result<()> {
         self.save(&ring)?;
         self.ring.store(Arc::new(ring));
@@ -62,6 +62,7 @@ impl ClusterKeys {
     }
 }
 
+/// Parses the key file: a line `active <ID>`, and a line `<ID> <key in base64>` for each key.
 fn parse(text: &str) -> Option<Keyring> {
     let mut ring = Keyring::default();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {

@@ -1,4 +1,5 @@
-//! Certificate authority, join token and sealing keys.
+//! The credentials of a group: its certificate authority (CA), its join token, and the sealing keys that encrypt stored
+//! secrets.
 
 pub(crate) mod ca;
 pub(crate) mod join_token;

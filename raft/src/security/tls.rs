@@ -1,4 +1,5 @@
-//! TLS between replicas. It uses our verifiers instead of those of tonic, which take certificate chains of any length.
+//! The TLS configuration between replicas. It uses our own certificate verifiers, because those of tonic accept chains
+//! of any length.
 
 use std::sync::Arc;
 
@@ -25,9 +26,9 @@ pub(crate) enum TlsError {
     #[error(transparent)]
     Transport(#[from] tonic::transport::Error),
     #[error(transparent)]
-    AuthorityOfClients(#[from] BadClientCa),
+    ClientCa(#[from] BadClientCa),
     #[error(transparent)]
-    AuthorityOfServers(#[from] ClientTlsError),
+    ServerCa(#[from] ClientTlsError),
 }
 
 /// TLS for calls to replicas.
@@ -38,12 +39,12 @@ pub(crate) struct ClientTls {
 }
 
 impl ClientTls {
-    /// For replicas whose certificates are signed by one of these authorities.
+    /// Trusts servers whose certificates are signed by one of these CAs.
     pub(crate) fn trusting(roots: &[&CaCertificate]) -> Self {
         Self { trust: Trust::Pem(pem_of(roots)), config: ClientTlsConfig::new().domain_name(SERVER_NAME) }
     }
 
-    /// The same with a client certificate and its key, in PEM.
+    /// Adds a client certificate and its key, both in PEM.
     pub(crate) fn with_certificate(self, (certificate, key): (String, String)) -> Self {
         Self { config: self.config.identity(Identity::from_pem(certificate, key)), ..self }
     }
@@ -53,8 +54,9 @@ impl ClientTls {
     }
 }
 
-/// TLS for the listener, with the authorities of clients, and its own certificate and key in PEM. The client certificate is
-/// optional because a new replica has none; the service then accepts only a join request.
+/// Builds the TLS acceptor of the listener from the CAs that it trusts for clients, and its own certificate and key in
+/// PEM. A client certificate is optional, because a new replica has none; without one, the service accepts only a join
+/// request.
 pub(crate) fn acceptor(
     roots: &[&CaCertificate],
     (certificate, key): (String, String),

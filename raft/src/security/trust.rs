@@ -1,7 +1,7 @@
-//! What a replica trusts: the certificate authority (CA) of the group and the join token.
+//! The credentials by which replicas trust each other: the certificate authority (CA) of the group, and the join token.
 //!
 //! Every replica has the key of the CA and signs its own certificate. A certificate proves membership and
-//! contains the id of the replica. The join token consists of the CA certificate, so that the new replica
+//! contains the ID of the replica. The join token consists of the CA certificate, so that the new replica
 //! can verify the group, and a secret. If replicas have different secrets, the one with the higher
 //! generation is valid.
 //!
@@ -27,7 +27,8 @@ use crate::security::tls::{ClientTls, TlsError, acceptor};
 use crate::security::trust_state::{CaRotationStep, CaStepError, JoinSecret, OtherCa, PkiState, SECRET_BYTES};
 use crate::storage::fs::{invalid, write_private};
 
-/// How often the shared secret of peers is hashed. All replicas of a group need the same number: never change it.
+/// The PBKDF2 iterations for the shared secret of the peers. All replicas of a group must use the same number: never
+/// change it.
 const SECRET_ROUNDS: NonZeroU32 = NonZeroU32::new(600_000).unwrap();
 const SECRET_SALT: &[u8] = b"kuma-cp replicas 2";
 
@@ -80,8 +81,8 @@ impl Pki {
 
     /// Derives CA and join secret from a text, so that all replicas with the same text agree.
     ///
-    /// Whoever sees the CA certificate can guess texts until one gives its key. Hashing slowly makes every guess
-    /// expensive; this call takes as long and must not run on an async thread.
+    /// Anyone who sees the CA certificate can try to guess the text offline. A slow hash makes each guess expensive.
+    /// This call is just as slow, so it must not run on an async thread.
     pub(crate) fn from_shared_secret(text: &str) -> Result<Self, rcgen::Error> {
         let mut key = [0; 32];
         pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, SECRET_ROUNDS, SECRET_SALT, text.as_bytes(), &mut key);
@@ -99,16 +100,17 @@ impl Pki {
         let (next, former) = match &state.other {
             OtherCa::None => (None, None),
             OtherCa::Next(next) => (named(next.fingerprint()), None),
-            OtherCa::Former(former) => (None, named(former.fingerprint())),
+            OtherCa::Previous(previous) => (None, named(previous.fingerprint())),
         };
         CaStatus { shown: state.current.fingerprint().to_string(), next, former }
     }
 
-    /// The first step of a rotation. It continues with the CA of an interrupted one, or creates a new CA.
+    /// Builds the first step of a rotation, and returns it with the fingerprint of the new CA. The step reuses the new
+    /// CA of an interrupted rotation, or else creates one.
     pub(crate) fn trust_step(&self) -> Result<(Fingerprint, CaRotationStep), rcgen::Error> {
         let state = self.state.load();
         let authority = match &state.other {
-            OtherCa::Former(_) => state.current.clone(),
+            OtherCa::Previous(_) => state.current.clone(),
             OtherCa::Next(next) => next.clone(),
             OtherCa::None => CertificateAuthority::successor()?,
         };
@@ -124,7 +126,7 @@ impl Pki {
         CaRotationStep::DropOld { authority: self.state.load().current.fingerprint() }
     }
 
-    /// Takes a step and writes the file.
+    /// Applies a rotation step and writes the file.
     ///
     /// # Errors
     /// If the step does not fit the current state, or the file cannot be written. Nothing is changed then.
@@ -141,7 +143,7 @@ impl Pki {
         self.state.load().secret.generation
     }
 
-    /// Stores a join secret if it is newer. Returns whether it was.
+    /// Stores a join secret if its generation is higher than the current one. Returns whether it was stored.
     pub(crate) fn take_secret(&self, generation: u64, bytes: [u8; SECRET_BYTES], file: &Path) -> io::Result<bool> {
         let newer = |state: &PkiState| {
             if generation > state.secret.generation {
@@ -156,7 +158,8 @@ impl Pki {
         }
     }
 
-    /// Takes over the state of another replica. Returns `false` if it cannot be parsed.
+    /// Replaces the state with that of another replica, in the format of [`Self::to_text`]. Returns `false` if the text
+    /// cannot be parsed.
     pub(crate) fn adopt(&self, text: &str, file: &Path) -> io::Result<bool> {
         match self.change(file, |_| PkiState::parse(text).ok_or(())) {
             Ok(written) => written.map(|()| true),
@@ -164,13 +167,14 @@ impl Pki {
         }
     }
 
-    /// Changes the state, first on disk.
+    /// Applies `change` to the state. The file is written before the new state is used. The outer error is that of
+    /// `change`, the inner one that of the disk.
     fn change<E>(
         &self,
         file: &Path,
         change: impl FnOnce(&PkiState) -> Result<PkiState, E>,
     ) -> Result<io::Result<()>, E> {
-        let _alone = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
         let state = self.state.load();
         let changed = change(&state)?;
         if changed == **state {
@@ -211,13 +215,13 @@ impl Pki {
         PkiState::parse(text).map(Self::new)
     }
 
-    /// The join token. Whoever has it can become a replica.
+    /// The join token. Anyone who has it can become a replica.
     pub(crate) fn token(&self) -> String {
         let state = self.state.load();
         join_token(state.current.root(), &state.secret.bytes)
     }
 
-    /// Checks a join secret in constant time.
+    /// Checks a join secret. Only hashes are compared, so the timing reveals nothing about the secret.
     pub(crate) fn admits(&self, secret: &[u8]) -> bool {
         Sha256::digest(secret) == Sha256::digest(self.state.load().secret.bytes)
     }
@@ -235,7 +239,8 @@ impl Pki {
     }
 }
 
-/// The join secret has the highest possible generation. Only an attacker chooses it, to keep a secret from being replaced.
+/// The join secret already has the highest possible generation. Only an attacker would set that, to prevent the secret
+/// from being replaced.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the join token cannot be replaced: somebody with the keys of a replica has tampered with this group. \

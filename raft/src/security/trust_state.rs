@@ -1,4 +1,5 @@
-//! What a replica trusts, as a value: how a step of a CA rotation changes it, and how it is written to the file.
+//! The trusted CAs and the join secret as a plain value: how each step of a CA rotation changes them, and their file
+//! format.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -14,11 +15,11 @@ pub(super) const SECRET_BYTES: usize = 32;
 const NEXT: &str = "next\n";
 
 /// In the file, this line precedes the certificate of a CA that is still trusted but not used any more.
-const FORMER: &str = "former\n";
+const PREVIOUS: &str = "former\n";
 
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct PkiState {
-    /// Signs the certificate of this replica, and is part of the join token.
+    /// The CA in use. It signs the certificate of this replica, and its certificate is part of the join token.
     pub(super) current: CertificateAuthority,
     pub(super) other: OtherCa,
     pub(super) secret: JoinSecret,
@@ -28,10 +29,10 @@ pub(super) struct PkiState {
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum OtherCa {
     None,
-    /// Used after the next step.
+    /// The new CA, which is trusted and will be used after the next step.
     Next(CertificateAuthority),
-    /// Used before; dropped in the last step.
-    Former(CaCertificate),
+    /// The previous CA, which stays trusted until the last step.
+    Previous(CaCertificate),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,7 +55,7 @@ impl JoinSecret {
 pub(crate) enum CaRotationStep {
     /// Trust this CA too. Certificate and key are PEM.
     TrustNew { certificate: String, key: String },
-    /// Use certificates of the new CA, and a join token with it and the secret of this generation.
+    /// Use certificates of the new CA. The join token changes to that CA and to the secret of this generation.
     UseNew { authority: Fingerprint, generation: u64 },
     /// Trust only this CA.
     DropOld { authority: Fingerprint },
@@ -63,7 +64,7 @@ pub(crate) enum CaRotationStep {
 impl std::fmt::Debug for CaRotationStep {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            // Without the key.
+            // The private key must not be logged.
             Self::TrustNew { .. } => f.write_str("TrustNew"),
             Self::UseNew { authority, generation } => write!(f, "UseNew({authority}, {generation})"),
             Self::DropOld { authority } => write!(f, "DropOld({authority})"),
@@ -80,7 +81,7 @@ pub(crate) enum CaStepError {
     StaleTerm { term: u64, current: u64 },
     #[error("the certificate or key is damaged")]
     DamagedCa,
-    #[error("a former rotation is not finished")]
+    #[error("a previous rotation is not finished")]
     PreviousUnfinished,
     #[error("the new certificate authority is not known")]
     UnknownCa,
@@ -102,79 +103,79 @@ impl PkiState {
         let other = match &self.other {
             OtherCa::None => None,
             OtherCa::Next(next) => Some(next.root()),
-            OtherCa::Former(former) => Some(former),
+            OtherCa::Previous(previous) => Some(previous),
         };
         std::iter::once(self.current.root()).chain(other).collect()
     }
 
     /// The state after a step. A repeated step changes nothing.
     pub(super) fn after(&self, step: &CaRotationStep) -> Result<Self, CaStepError> {
-        let shown = self.current.fingerprint();
+        let in_use = self.current.fingerprint();
         match step {
             CaRotationStep::TrustNew { certificate, key } => {
                 let authority = CertificateAuthority::parse(certificate, key).ok_or(CaStepError::DamagedCa)?;
                 match &self.other {
-                    _ if authority.fingerprint() == shown => Ok(self.clone()),
-                    OtherCa::Former(_) => Err(CaStepError::PreviousUnfinished),
+                    _ if authority.fingerprint() == in_use => Ok(self.clone()),
+                    OtherCa::Previous(_) => Err(CaStepError::PreviousUnfinished),
                     // The new CA of an interrupted rotation can be replaced: no replica uses it yet.
                     OtherCa::None | OtherCa::Next(_) => Ok(Self { other: OtherCa::Next(authority), ..self.clone() }),
                 }
             }
             CaRotationStep::UseNew { authority, generation } => {
-                let shows = match &self.other {
-                    _ if *authority == shown => self.clone(),
+                let switched = match &self.other {
+                    _ if *authority == in_use => self.clone(),
                     OtherCa::Next(next) if next.fingerprint() == *authority => {
-                        let other = OtherCa::Former(self.current.root().clone());
+                        let other = OtherCa::Previous(self.current.root().clone());
                         Self { current: next.clone(), other, ..self.clone() }
                     }
                     _ => return Err(CaStepError::UnknownCa),
                 };
                 let newer = *generation > self.secret.generation;
-                let secret = if newer { JoinSecret::derive(&shows.current, *generation) } else { self.secret };
-                Ok(Self { secret, ..shows })
+                let secret = if newer { JoinSecret::derive(&switched.current, *generation) } else { self.secret };
+                Ok(Self { secret, ..switched })
             }
-            CaRotationStep::DropOld { authority } if *authority == shown => {
+            CaRotationStep::DropOld { authority } if *authority == in_use => {
                 Ok(Self { other: OtherCa::None, ..self.clone() })
             }
             CaRotationStep::DropOld { .. } => Err(CaStepError::OtherCaInUse),
         }
     }
 
-    /// The file: a line with the secret and its generation (unless it is 0), certificate, key. During a
-    /// rotation, [`NEXT`] or [`FORMER`] and the second CA follow.
+    /// Formats the file: a line with the secret and its generation (omitted if 0), then the CA certificate and its key.
+    /// During a rotation, [`NEXT`] or [`PREVIOUS`] and the second CA follow.
     pub(super) fn to_text(&self) -> String {
         let JoinSecret { generation, bytes } = self.secret;
         let generation = if generation > 0 { format!(" {generation}") } else { String::new() };
-        let whole = |authority: &CertificateAuthority| format!("{}{}", authority.root().pem(), authority.key());
+        let with_key = |authority: &CertificateAuthority| format!("{}{}", authority.root().pem(), authority.key());
         let other = match &self.other {
             OtherCa::None => String::new(),
-            OtherCa::Next(next) => format!("{NEXT}{}", whole(next)),
-            OtherCa::Former(former) => format!("{FORMER}{}", former.pem()),
+            OtherCa::Next(next) => format!("{NEXT}{}", with_key(next)),
+            OtherCa::Previous(previous) => format!("{PREVIOUS}{}", previous.pem()),
         };
-        format!("{}{generation}\n{}{other}", BASE64.encode(bytes), whole(&self.current))
+        format!("{}{generation}\n{}{other}", BASE64.encode(bytes), with_key(&self.current))
     }
 
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (secret, rest) = text.split_once('\n')?;
         let (secret, generation) = secret.split_once(' ').unwrap_or((secret, "0"));
         let after = |line: &str| rest.split_once(&format!("\n{line}"));
-        let (current, other) = match (after(NEXT), after(FORMER)) {
+        let (current, other) = match (after(NEXT), after(PREVIOUS)) {
             (None, None) => (rest, OtherCa::None),
-            (Some((current, next)), None) => (current, OtherCa::Next(authority(next)?)),
-            (None, Some((current, former))) => (current, OtherCa::Former(CaCertificate::parse(former)?)),
+            (Some((current, next)), None) => (current, OtherCa::Next(parse_ca(next)?)),
+            (None, Some((current, previous))) => (current, OtherCa::Previous(CaCertificate::parse(previous)?)),
             (Some(_), Some(_)) => return None,
         };
         let secret =
             JoinSecret { generation: generation.parse().ok()?, bytes: BASE64.decode(secret).ok()?.try_into().ok()? };
-        Some(Self { current: authority(current)?, other, secret })
+        Some(Self { current: parse_ca(current)?, other, secret })
     }
 }
 
 /// Parses a certificate that is followed by its key.
-fn authority(text: &str) -> Option<CertificateAuthority> {
+fn parse_ca(text: &str) -> Option<CertificateAuthority> {
     let second = text.match_indices("-----BEGIN ").nth(1)?.0;
     let (certificate, key) = text.split_at(second);
-    // The line break before [`NEXT`] or [`FORMER`] was split off with that line.
+    // The line break before [`NEXT`] or [`PREVIOUS`] was split off with that line.
     let key = if key.ends_with('\n') { key.to_owned() } else { format!("{key}\n") };
     CertificateAuthority::parse(certificate, &key)
 }

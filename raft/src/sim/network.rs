@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use crate::election::reelection::LastGrantedVote;
 use crate::format::raft_types::{Raft, Replica, ReplicaId, TypeConfig, Vote};
-use crate::pipeline::{Answer, AppendNotifier, FollowerLink, Pipeline};
+use crate::pipeline::{AppendNotifier, AppendResult, FollowerLink, Pipeline};
 
 #[derive(Debug, thiserror::Error)]
 #[error("message from {0} to {1} was lost")]
@@ -218,7 +218,7 @@ impl Way {
 }
 
 impl FollowerLink for Way {
-    fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> impl Future<Output = Answer> + Send + 'static {
+    fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> impl Future<Output = AppendResult> + Send + 'static {
         let way = self.clone();
         async move {
             let answer =

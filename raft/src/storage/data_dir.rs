@@ -5,6 +5,7 @@
 //! replica         identity of the replica; written last when the directory is created
 //! cluster.keys    sealing keys, unless they are configured elsewhere
 //! cluster.pki     certificate authority and join secret, if there is a replica listener
+//! join-token      the current join token, for the operator to copy
 //! removed         ids of removed replicas, one per line
 //! expelled        exists if this replica was removed
 //! imported        exists from the beginning of an import until the first start
@@ -26,22 +27,23 @@ use crate::format::codec;
 use crate::format::raft_types::ReplicaId;
 use crate::storage::fs::{invalid, sync_dir, write_private};
 
-/// Ids stay below 2^53, so that every JSON parser can represent them.
+/// The number of random bits in a replica ID. IDs stay below 2^53, so that every JSON parser can represent them.
 const ID_BITS: u32 = 48;
 
-/// Set in the id of a replica that has joined as non-voting. So every leader knows it from the membership alone.
+/// This bit is set in the ID of a replica that has joined as non-voting, so that every leader can tell from the
+/// membership alone.
 pub(crate) const NON_VOTING: ReplicaId = 1 << ID_BITS;
 
-/// How long to wait for another process that is just stopping.
+/// How long to wait for the lock, which a process that is shutting down may still hold.
 const LOCK_WAIT: Duration = Duration::from_secs(2);
 
 /// The content of the file `replica`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Identity {
     id: ReplicaId,
-    /// Whether it joined a group. Such a replica never creates a group.
+    /// Whether the replica joined an existing group. Such a replica never creates a group.
     joined: bool,
-    /// Whether it is a member of its group. A new replica becomes one when it has caught up.
+    /// Whether the replica is a member of its group. A joining replica becomes one when it has caught up.
     admitted: bool,
 }
 
@@ -72,13 +74,14 @@ impl DataDir {
         Ok(dir)
     }
 
-    /// Opens a new directory, or empties that of an earlier import. No replica starts in it before [`Self::initialise`].
+    /// Opens a new directory, or clears the directory of an earlier import. No replica can start in it until
+    /// [`Self::initialise`] is called.
     pub(crate) fn open_for_import(path: &Path) -> Result<Self, OpenError> {
         let dir = Self::lock(path)?;
         Self::check_unserved(path)?;
         let clear = || {
             write_private(&dir.imported(), b"")?;
-            // The parent may be unreadable, but then it is not new.
+            // Ignore a failed sync of the parent: if the parent is unreadable, it was not created just now.
             path.parent().map(sync_dir);
             [path.join("replica"), dir.pki(), dir.log(), dir.snapshots()].iter().try_for_each(|entry| dir.remove(entry))
         };
@@ -86,14 +89,14 @@ impl DataDir {
         Ok(Self { identity: None, ..dir })
     }
 
-    /// Fails if a replica has run in the directory. It writes nothing.
+    /// Fails if a replica has already run in the directory. Writes nothing.
     pub(crate) fn check_unserved(path: &Path) -> Result<(), OpenError> {
         let has = |entry| path.join(entry).exists();
         let is_served = ["replica", "log", "snapshots"].into_iter().any(has) && !has("imported");
         if is_served { Err(OpenError::Served { path: path.to_owned() }) } else { Ok(()) }
     }
 
-    /// Stores that a replica starts here, so that no import replaces its data.
+    /// Marks the directory as used by a replica, so that no later import replaces its data.
     pub(crate) fn into_served(self) -> Result<Self, OpenError> {
         self.remove(&self.imported()).map_err(|error| OpenError::from_io(&self.path, &self.imported(), error))?;
         Ok(self)
@@ -116,7 +119,7 @@ impl DataDir {
             let file = file.to_owned();
             move |error| OpenError::from_io(path, &file, error)
         };
-        // It contains keys and secrets.
+        // Only the owner may read the directory, because it contains keys and secrets.
         private_files::create_dir(path).map_err(fail(path))?;
         make_private(path).map_err(fail(path))?;
         let lock_path = path.join("lock");
@@ -132,7 +135,7 @@ impl DataDir {
         Ok(Self { path: path.to_owned(), _lock: lock, identity: known, admitted_now: AtomicBool::new(false) })
     }
 
-    /// The id of the replica; `None` in a new directory.
+    /// The ID of the replica; `None` in a new directory.
     pub(crate) fn id(&self) -> Option<ReplicaId> {
         self.identity.as_ref().map(|identity| identity.id)
     }
@@ -155,7 +158,7 @@ impl DataDir {
         Ok(())
     }
 
-    /// Stores that the replica is a member of its group.
+    /// Records on disk that the replica is a member of its group.
     pub(crate) fn admit(&self) -> Result<(), OpenError> {
         let Some(known) = &self.identity else { return Ok(()) };
         self.save(&Identity { admitted: true, ..known.clone() })?;
@@ -186,26 +189,26 @@ impl DataDir {
         self.path.join("cluster.pki")
     }
 
-    /// The file with the ids of removed replicas.
+    /// The file with the IDs of removed replicas.
     pub(crate) fn removed(&self) -> PathBuf {
         self.path.join("removed")
     }
 
     /// Whether this replica was removed from its group.
     pub(crate) fn expelled(&self) -> bool {
-        self.mark().exists()
+        self.expelled_file().exists()
     }
 
-    /// Stores whether this replica was removed from its group.
+    /// Records on disk whether this replica was removed from its group.
     pub(crate) fn set_expelled(&self, expelled: bool) -> io::Result<()> {
         match expelled {
-            true => write_private(&self.mark(), b""),
-            false if self.expelled() => std::fs::remove_file(self.mark()),
+            true => write_private(&self.expelled_file(), b""),
+            false if self.expelled() => std::fs::remove_file(self.expelled_file()),
             false => Ok(()),
         }
     }
 
-    fn mark(&self) -> PathBuf {
+    fn expelled_file(&self) -> PathBuf {
         self.path.join("expelled")
     }
 
@@ -224,7 +227,8 @@ pub(crate) fn random_id() -> ReplicaId {
     (rand::random::<u64>() >> (u64::BITS - ID_BITS)).max(1)
 }
 
-/// Keeps others out of a directory that was there before, as an operator or a volume made it.
+/// Removes the permissions of other users from an existing directory, such as a mounted volume or one that an operator
+/// created.
 fn make_private(path: &Path) -> io::Result<()> {
     let mode = std::fs::metadata(path)?.permissions().mode();
     if mode & 0o077 == 0 {
@@ -232,8 +236,8 @@ fn make_private(path: &Path) -> io::Result<()> {
     }
     let directory = path.display();
     match std::fs::set_permissions(path, Permissions::from_mode(mode & 0o7700)) {
-        Ok(()) => tracing::info!(%directory, "others could read the data directory, now only its owner can"),
-        Err(error) => tracing::warn!(%directory, %error, "others can read the data directory: make it private"),
+        Ok(()) => tracing::info!(%directory, "other users could read the data directory, restricted it to its owner"),
+        Err(error) => tracing::warn!(%directory, %error, "other users can read the data directory: make it private"),
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! Syncs the log. One sync covers all writes that are waiting for it. While nobody writes, it probes the disk.
+//! The thread that syncs the log. One sync covers all writes that are waiting for it. While there are no writes, the
+//! thread probes the disk.
 
 use std::io;
 use std::sync::Arc;
@@ -13,18 +14,19 @@ use crate::health::HealthTracker;
 use crate::latency::Latency;
 use crate::storage::log::LogBackend;
 
-/// How long after the last write the hints are synced. One of them says which entries are committed. Without it, a replica that
-/// restarts alone would serve an older state than before, in which a revoked token is valid.
-const QUIET: Duration = Duration::from_millis(500);
+/// How long after the last write the hints (see [`LogBackend::hint`]) are synced. One hint records which entries are
+/// committed. Without it, a replica that restarts alone would serve an older state than before, in which a revoked
+/// token may be valid.
+const HINT_SYNC_DELAY: Duration = Duration::from_millis(500);
 
 /// How often an idle disk is probed.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Who waits for a sync.
+/// A request for a sync, with the means to report its result.
 pub(crate) enum Job {
-    /// openraft, for appended entries.
+    /// openraft waits for appended entries to become durable.
     Log(LogFlushed<TypeConfig>),
-    /// A writer of the vote or of a mark.
+    /// The log waits for a new vote or a truncation to become durable.
     Wait(oneshot::Sender<io::Result<()>>),
 }
 
@@ -57,7 +59,7 @@ impl std::fmt::Debug for Flusher {
 }
 
 impl Flusher {
-    /// Starts the thread. It ends when the last clone is dropped.
+    /// Starts the thread, which ends when the last clone of the flusher is dropped.
     pub(crate) fn start(backend: Arc<dyn LogBackend>, latency: Latency, health: HealthTracker) -> io::Result<Self> {
         let (jobs, queue): (Sender<Job>, _) = channel();
         std::thread::Builder::new()
@@ -66,7 +68,7 @@ impl Flusher {
         Ok(Self::to(move |job| jobs.send(job).map_err(|_| io::Error::other("flusher stopped"))))
     }
 
-    /// Uses another queue, for the simulation.
+    /// Creates a flusher that passes its jobs to `queue`. The simulation uses this to replace the thread.
     pub(crate) fn to(queue: impl Fn(Job) -> io::Result<()> + Send + Sync + 'static) -> Self {
         Self { queue: Arc::new(queue) }
     }
@@ -95,12 +97,12 @@ fn flush(backend: &dyn LogBackend, queue: &Receiver<Job>, latency: &Latency, hea
             latency.record(start.elapsed());
         }
         if let Err(error) = &synced {
-            tracing::error!(%error, "could not sync the log, replica stops");
+            tracing::error!(%error, "could not sync the log, stopping the replica");
         }
         for job in jobs {
             job.complete(&synced);
         }
-        next = match queue.recv_timeout(QUIET) {
+        next = match queue.recv_timeout(HINT_SYNC_DELAY) {
             Err(RecvTimeoutError::Timeout) => {
                 synced = synced.and_then(|()| health.track_sync(|| backend.sync_hints()));
                 probe_until_next_job()

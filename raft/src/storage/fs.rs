@@ -10,11 +10,11 @@ use crate::format::codec::CodecError;
 
 /// Runs blocking disk work off the async threads.
 ///
-/// On a runtime with one thread, as in the simulation, it runs in place: the order of two threads could not
-/// be repeated from a seed.
+/// On a single-threaded runtime, as in the simulation, the work runs inline, because a seed could not reproduce the
+/// interleaving of two threads.
 ///
 /// # Errors
-/// Errors of the work, and one if the runtime shuts down first.
+/// The error of `work`, or an error if it panics or the runtime shuts down first.
 pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
@@ -26,7 +26,7 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 
 /// Replaces a file atomically. Only its owner may read it.
 pub(crate) fn write_private(path: &Path, contents: &[u8]) -> io::Result<()> {
-    // A temporary name for each file: two files of the directory may be written at the same time.
+    // Each file has its own temporary name, because two files of the directory may be written at the same time.
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
     let mut file = private_files::create(temporary.as_ref(), private_files::OWNER_ONLY)?;
@@ -41,7 +41,7 @@ pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// A record that cannot be read, as an I/O error.
+/// Wraps a [`CodecError`] in an I/O error of the kind [`io::ErrorKind::InvalidData`].
 pub(crate) fn invalid(error: CodecError) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }

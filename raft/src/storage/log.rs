@@ -1,4 +1,5 @@
-//! openraft's log storage: the log entries, the vote, and marks.
+//! openraft's log storage: the log entries, the vote, and two marks, which name the last committed and the last purged
+//! entry.
 //!
 //! [`LogBackend`] is the interface to the disk; the simulation has another one. [`LogStore`] implements
 //! openraft's traits on it. New entries can be read at once; they are durable when the flusher has synced
@@ -28,8 +29,8 @@ use crate::storage::purge_gate::PurgeGate;
 pub(crate) use backend::LogBackend;
 use cache::EntryCache;
 
-/// The most bytes that one read returns, so that a message never becomes too large. One entry is always
-/// returned.
+/// Maximum size of one read, so that a message to a follower never becomes too large. A read always returns at least
+/// one entry.
 const READ_BYTES_MAX: usize = 1024 * 1024;
 
 pub(crate) const VOTE: &str = "vote";
@@ -46,10 +47,10 @@ pub(crate) struct LogStore {
     first: Arc<AtomicU64>,
     /// Index after the last entry.
     end: Arc<AtomicU64>,
-    /// The last entry to purge, until that is done.
-    due: Arc<Mutex<Option<LogId>>>,
+    /// The last entry of a purge that was requested and has not finished yet.
+    pending_purge: Arc<Mutex<Option<LogId>>>,
     /// Locked during a purge.
-    cutting: Arc<Mutex<()>>,
+    purge_lock: Arc<Mutex<()>>,
     purge_gate: Option<PurgeGate>,
     notifier: AppendNotifier,
 }
@@ -67,8 +68,8 @@ impl LogStore {
             cache: Arc::default(),
             first: Arc::default(),
             end: Arc::default(),
-            due: Arc::default(),
-            cutting: Arc::default(),
+            pending_purge: Arc::default(),
+            purge_lock: Arc::default(),
             purge_gate: None,
             notifier: AppendNotifier::default(),
         };
@@ -95,54 +96,55 @@ impl LogStore {
             }
         }
         let last = log.backend.last()?.map_or(0, |(last, _)| last).max(log.purged()?.map_or(0, |purged| purged.index));
-        let term = log.hard::<VoteRecord>(VOTE)?.map_or(0, |vote| vote.term);
+        let term = log.read_value::<VoteRecord>(VOTE)?.map_or(0, |vote| vote.term);
         let reached = log.backend.reached();
         if last < reached.last || term < reached.term {
             let was = format!("entry {} in term {}", reached.last, reached.term);
-            return Err(corrupted(format!("log ends at entry {last} in term {term}, but it reached {was}")));
+            return Err(corrupted(format!("log ends at entry {last} in term {term}, but it previously reached {was}")));
         }
-        log.hard::<Option<LogIdRecord>>(COMMITTED)?;
+        log.read_value::<Option<LogIdRecord>>(COMMITTED)?;
         log.end.store(last + 1, Ordering::Release);
         Ok(log)
     }
 
-    /// Purges only entries that are in a durable snapshot.
+    /// Makes every purge wait until its entries are in a durable snapshot.
     pub(crate) fn with_purge_gate(self, snapshots: PurgeGate) -> Self {
         Self { purge_gate: Some(snapshots), ..self }
     }
 
-    /// Receives new entries as soon as they are appended.
+    /// The notifier to which this log announces new entries as soon as they are appended.
     pub(crate) fn notifier(&self) -> AppendNotifier {
         self.notifier.clone()
     }
 
     /// Whether nothing was ever written.
     pub(crate) fn is_pristine(&self) -> io::Result<bool> {
-        Ok(self.backend.last()?.is_none() && self.hard::<VoteRecord>(VOTE)?.is_none() && self.purged()?.is_none())
+        Ok(self.backend.last()?.is_none() && self.read_value::<VoteRecord>(VOTE)?.is_none() && self.purged()?.is_none())
     }
 
     /// The last purged entry.
     pub(crate) fn purged(&self) -> io::Result<Option<LogId>> {
-        Ok(self.hard::<LogIdRecord>(PURGED)?.map(log_id))
+        Ok(self.read_value::<LogIdRecord>(PURGED)?.map(log_id))
     }
 
     /// Removes all entries. The log continues after `last`, which is in a snapshot.
     pub(crate) fn restart_after(&self, last: LogId, vote: &Vote) -> io::Result<()> {
-        self.set_hard(VOTE, &vote_record(vote))?;
-        self.set_hard(COMMITTED, &Some(log_id_record(&last)))?;
-        self.set_hard(PURGED, &log_id_record(&last))?;
+        self.write_value(VOTE, &vote_record(vote))?;
+        self.write_value(COMMITTED, &Some(log_id_record(&last)))?;
+        self.write_value(PURGED, &log_id_record(&last))?;
         self.backend.purge(last.index)?;
         self.backend.sync()
     }
 
-    fn hard<T: serde::de::DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
+    /// Reads a named value: the vote or a mark.
+    fn read_value<T: serde::de::DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
         match self.backend.get(name)? {
             None => Ok(None),
             Some(bytes) => codec::decode(&bytes).map(Some).map_err(invalid),
         }
     }
 
-    fn set_hard<T: serde::Serialize>(&self, name: &str, value: &T) -> io::Result<()> {
+    fn write_value<T: serde::Serialize>(&self, name: &str, value: &T) -> io::Result<()> {
         self.backend.put(name, &codec::encode(value).map_err(invalid)?)
     }
 
@@ -183,8 +185,8 @@ impl LogStore {
         Ok(())
     }
 
-    fn due(&self) -> Option<LogId> {
-        *self.due.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pending_purge(&self) -> Option<LogId> {
+        *self.pending_purge.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn wait_for_purge_gate(&self, upto: LogId) -> io::Result<()> {
@@ -194,27 +196,27 @@ impl LogStore {
         }
     }
 
-    /// Purges entries that are in a snapshot. The mark is written first: after a crash in between, the next
-    /// start purges the rest.
+    /// Purges the entries up to `upto`, which must be in a snapshot. The purge mark is written first, so that the next
+    /// start finishes a purge that a crash has interrupted.
     fn cut(&self, upto: LogId) -> io::Result<()> {
-        let _alone = self.cutting.lock().unwrap_or_else(PoisonError::into_inner);
-        // Purges may run in another order than they were requested; the mark must not go back.
+        let _guard = self.purge_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        // Purges may run out of order, and the mark must never move backwards.
         if self.purged()? < Some(upto) {
-            self.set_hard(PURGED, &log_id_record(&upto))?;
+            self.write_value(PURGED, &log_id_record(&upto))?;
         }
         self.backend.purge(upto.index)?;
-        let mut due = self.due.lock().unwrap_or_else(PoisonError::into_inner);
-        due.take_if(|due| *due <= upto);
+        let mut pending_purge = self.pending_purge.lock().unwrap_or_else(PoisonError::into_inner);
+        pending_purge.take_if(|last| *last <= upto);
         Ok(())
     }
 
     /// If there is a gap between the log and the new entry, waits for the pending purge first. A crash
     /// would otherwise leave the gap in the log.
-    async fn reach(&self, first: &Entry) -> io::Result<()> {
-        match self.due() {
-            Some(due) if first.log_id.index > self.end.load(Ordering::Acquire) => {
-                self.wait_for_purge_gate(due).await?;
-                self.cut(due)
+    async fn close_gap_before(&self, first: &Entry) -> io::Result<()> {
+        match self.pending_purge() {
+            Some(pending_purge) if first.log_id.index > self.end.load(Ordering::Acquire) => {
+                self.wait_for_purge_gate(pending_purge).await?;
+                self.cut(pending_purge)
             }
             _ => Ok(()),
         }
@@ -280,7 +282,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         if start >= end {
             return Ok(Vec::new());
         }
-        // No entries is not an error: a former leader may read entries that the new leader has replaced.
+        // An empty result is not an error: a previous leader may ask for entries that the new leader has replaced.
         self.read(start, end, READ_BYTES_MAX).map_err(|e| read_error(&e))
     }
 }
@@ -289,7 +291,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
-        let purged = self.purged().map_err(|e| read_error(&e))?.max(self.due());
+        let purged = self.purged().map_err(|e| read_error(&e))?.max(self.pending_purge());
         let last = self.backend.last().map_err(|e| read_error(&e))?;
         let last = match last {
             Some((_, bytes)) => {
@@ -307,28 +309,28 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
         let error = |e: io::Error| storage_error(ErrorVerb::Write, ErrorSubject::Vote, &e);
-        self.set_hard(VOTE, &vote_record(vote)).map_err(error)?;
+        self.write_value(VOTE, &vote_record(vote)).map_err(error)?;
         self.synced().await.map_err(error)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        let record = self.hard(VOTE).map_err(|e| storage_error(ErrorVerb::Read, ErrorSubject::Vote, &e))?;
-        // openraft reads the vote once, at the start. It would let a leader lead on after a restart. But
-        // the former leader may have acknowledged more than it remembers as committed, and its disk may
-        // have lost entries that followers have. So `committed` is cleared, and the replica needs a new
-        // election.
+        let record = self.read_value(VOTE).map_err(|e| storage_error(ErrorVerb::Read, ErrorSubject::Vote, &e))?;
+        // openraft reads the vote once, at startup, and would let a leader continue to lead after a restart. But that
+        // leader may have acknowledged more entries than it remembers as committed, and its disk may have lost entries
+        // that followers have. So `committed` is cleared, which forces a new election.
         Ok(record.map(|record| vote(VoteRecord { committed: false, ..record })))
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
         self.notifier.committed(committed);
-        // Synced a moment later: if it is lost, a restarted replica learns it from the leader.
+        // The mark is only a hint, and is synced later. If a crash loses it, the replica learns it again from the
+        // leader.
         let record = codec::encode(&committed.as_ref().map(log_id_record)).map_err(|e| write_error(&invalid(e)))?;
         self.backend.hint(COMMITTED, &record).map_err(|e| write_error(&e))
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
-        let record: Option<Option<LogIdRecord>> = self.hard(COMMITTED).map_err(|e| read_error(&e))?;
+        let record: Option<Option<LogIdRecord>> = self.read_value(COMMITTED).map_err(|e| read_error(&e))?;
         // The mark may be newer than the last entry that survived a crash.
         let last = self.get_log_state().await?.last_log_id;
         Ok(record.flatten().map(log_id).min(last))
@@ -341,7 +343,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let entries: Vec<_> = entries.into_iter().collect();
         if let Some(first) = entries.first() {
-            self.reach(first).await.map_err(|e| write_error(&e))?;
+            self.close_gap_before(first).await.map_err(|e| write_error(&e))?;
         }
         self.notifier.appended(&entries);
         self.append_entries(entries).map_err(|e| write_error(&e))?;
@@ -357,7 +359,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         self.first.fetch_max(log_id.index + 1, Ordering::AcqRel);
-        *self.due.lock().unwrap_or_else(PoisonError::into_inner) = Some(log_id);
+        *self.pending_purge.lock().unwrap_or_else(PoisonError::into_inner) = Some(log_id);
         // Writers do not wait for the purge.
         let log = self.clone();
         tokio::spawn(async move {
@@ -366,7 +368,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 fs::run_blocking(move || log.cut(log_id)).await
             };
             if let Err(error) = cut.await {
-                tracing::warn!(%error, "could not purge the log, the next start does it");
+                tracing::warn!(%error, "could not purge the log, will retry at the next start");
             }
         });
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);

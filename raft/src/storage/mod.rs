@@ -1,4 +1,4 @@
-//! What a replica stores on disk: the log, the vote, snapshots and its identity.
+//! The data of a replica on disk: the log, the vote, snapshots, its identity, and the IDs of removed replicas.
 
 pub(crate) mod data_dir;
 pub(crate) mod flusher;

@@ -16,7 +16,8 @@ fn next_of(last: Option<LogId>) -> u64 {
     last.map_or(0, |id| id.index + 1)
 }
 
-/// The side of the state machine. When it is dropped, waiting purges fail.
+/// The state machine's end of the gate: it reports how far snapshots cover the log. When it is dropped, waiting purges
+/// fail.
 #[derive(Debug)]
 pub(crate) struct PurgeLimit(watch::Sender<Next>);
 
@@ -26,12 +27,12 @@ impl PurgeLimit {
         Self(watch::Sender::new(Some(next_of(last))))
     }
 
-    /// A snapshot that ends with this entry is durable.
+    /// Reports that a snapshot that ends with this entry is durable.
     pub(crate) fn advance(&self, last: Option<LogId>) {
         self.0.send_modify(|next| *next = next.map(|next| next.max(next_of(last))));
     }
 
-    /// A snapshot could not be stored: the replica stops.
+    /// Reports that a snapshot could not be stored, which fails all waiting and later purges.
     pub(crate) fn fail(&self) {
         self.0.send_replace(None);
     }
@@ -41,7 +42,7 @@ impl PurgeLimit {
     }
 }
 
-/// The side of the log.
+/// The log's end of the gate, at which purges wait.
 #[derive(Clone, Debug)]
 pub(crate) struct PurgeGate(watch::Receiver<Next>);
 
@@ -49,7 +50,7 @@ impl PurgeGate {
     /// Waits until this entry is in a durable snapshot.
     ///
     /// # Errors
-    /// If that will never happen.
+    /// If a snapshot could not be stored, or the state machine was dropped.
     pub(crate) async fn until(&self, index: u64) -> io::Result<()> {
         let failed = || io::Error::other(format!("the snapshot with log entry {index} was not stored"));
         let mut covered = self.0.clone();

@@ -1,8 +1,8 @@
-//! The ids of replicas that were removed from the group.
+//! The IDs of replicas that were removed from the group.
 //!
-//! Ids are never used again, so the set only grows and needs no agreement. Every replica adds who leaves
-//! when it applies a membership change, and replicas exchange their sets. A removed replica is rejected by
-//! the id in its certificate.
+//! IDs are never reused, so the set only grows and needs no consensus. Each replica adds the members that leave when it
+//! applies a membership change, and replicas exchange their sets in their reports. The server rejects a removed replica
+//! by the ID in its certificate.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use crate::format::raft_types::{Membership, ReplicaId};
 use crate::storage::fs::write_private;
 
-/// The set. Clones share it.
+/// The IDs of the removed replicas. Clones share the set.
 #[derive(Clone, Debug)]
 pub(crate) struct Removed {
     ids: Arc<watch::Sender<BTreeSet<ReplicaId>>>,
@@ -39,7 +39,7 @@ impl Removed {
         self.ids.borrow().iter().copied().collect()
     }
 
-    /// Adds ids that another replica reported.
+    /// Adds IDs that another replica reported.
     pub(crate) fn add(&self, ids: impl IntoIterator<Item = ReplicaId>) {
         let mut ids = ids.into_iter().peekable();
         if ids.peek().is_some() {
@@ -57,10 +57,10 @@ impl Removed {
         self.add(before.nodes().map(|(id, _)| *id).filter(|id| !stays.contains(id)));
     }
 
-    /// Adds the ids in a file, if it exists.
+    /// Adds the IDs in a file, if it exists.
     pub(crate) fn load(&self, path: &Path) -> io::Result<()> {
         match std::fs::read_to_string(path) {
-            // Lines that are no number are ignored. The other replicas know the ids too.
+            // Invalid lines are ignored, because the other replicas report the IDs again.
             Ok(text) => self.add(text.lines().filter_map(|line| line.parse().ok())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
@@ -68,13 +68,13 @@ impl Removed {
         Ok(())
     }
 
-    /// Writes the file, one id per line.
+    /// Writes the file, one ID per line.
     pub(crate) fn save(&self, path: &Path) -> io::Result<()> {
         let text: String = self.all().iter().map(|id| format!("{id}\n")).collect();
         write_private(path, text.as_bytes())
     }
 
-    /// A channel that changes when an id is added.
+    /// A channel that changes when an ID is added.
     pub(crate) fn watch(&self) -> watch::Receiver<BTreeSet<ReplicaId>> {
         self.ids.subscribe()
     }

@@ -1,6 +1,6 @@
-//! Snapshot files.
+//! Writes and reads snapshot files. A backup has the same format.
 //!
-//! A file is `magic | frames | xxh3-64 of all before`, and a frame is `length (4 bytes, little endian) |
+//! A file is `magic | frames | xxh3-64 of all preceding bytes`, and a frame is `length (4 bytes, little endian) |
 //! record`. The first record is the header; each other one is a resource, ordered by key. A file is written
 //! under a temporary name, synced, renamed, and its directory is synced. Only then may the log be purged.
 
@@ -24,8 +24,8 @@ const MAGIC: &[u8; 8] = b"kumasnap";
 const SUFFIX: &str = "snapshot";
 const TEMPORARY: &str = "tmp";
 
-/// With fewer resources another thread does not pay off.
-const SHARE_MIN: usize = 1000;
+/// Minimum number of resources per decoding thread. For fewer, another thread does not pay off.
+const RESOURCES_PER_THREAD_MIN: usize = 1000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Header {
@@ -127,7 +127,7 @@ pub(crate) fn write_file(path: &Path, meta: &SnapshotMeta, state: &State, keys: 
     }
 }
 
-/// Passes data on and hashes it.
+/// A writer that hashes all data that passes through it.
 struct Hashing<W> {
     inner: W,
     hash: Xxh3,
@@ -205,7 +205,8 @@ fn parse(bytes: &[u8], keys: &Keyring, threads: usize) -> Result<Contents, Codec
         frames = rest;
         Ok(Some(frame))
     };
-    // Before the checksum, so that a file of a newer version is not reported as damaged.
+    // Decode the header before verifying the checksum, so that a file from a newer version is not reported as
+    // corrupted.
     let header: Header = codec::decode(next()?.ok_or_else(short)?)?;
     if xxhash_rust::xxh3::xxh3_64(bytes) != u64::from_le_bytes(*digest) {
         return Err(CodecError::Corrupted("checksum of the snapshot does not match".to_owned()));
@@ -216,7 +217,9 @@ fn parse(bytes: &[u8], keys: &Keyring, threads: usize) -> Result<Contents, Codec
     }
     let resources = resources(&records, keys, threads)?;
     if resources.len() as u64 != header.resources {
-        return Err(CodecError::Corrupted("resources are missing".to_owned()));
+        return Err(CodecError::Corrupted(
+            "the snapshot does not have the number of resources that its header states".to_owned(),
+        ));
     }
     Ok(Contents {
         meta: SnapshotMeta {
@@ -241,7 +244,7 @@ fn resources(records: &[&[u8]], keys: &Keyring, threads: usize) -> Result<Vec<Re
     let decode = |records: &[&[u8]]| -> Result<Vec<Resource>, CodecError> {
         records.iter().map(|record| codec::decode::<ResourceRecord>(record)?.resource(keys)).collect()
     };
-    let share = records.len().div_ceil(threads).max(SHARE_MIN);
+    let share = records.len().div_ceil(threads).max(RESOURCES_PER_THREAD_MIN);
     if share >= records.len() {
         return decode(records);
     }
@@ -321,7 +324,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let keys = Keyring::generate();
         let snapshots = SnapshotDir::open(dir.path().to_owned()).unwrap();
-        let written = contents(3 * SHARE_MIN as u64 + 1);
+        let written = contents(3 * RESOURCES_PER_THREAD_MIN as u64 + 1);
         let file = snapshots.write(&written.meta, &written.state, &keys).unwrap();
         same(&read(&file, &keys).unwrap(), &written);
         same(&read_on(&file, &keys, 2).unwrap(), &written);

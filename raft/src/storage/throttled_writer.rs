@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
-/// Bytes between two syncs. A sync of the log may have to wait for them.
+/// The number of bytes between two syncs. A sync of the log may have to wait until that many are written.
 const CHUNK_BYTES: usize = 512 * 1024;
 
 /// The longest pause between two chunks.
@@ -37,8 +37,9 @@ impl ThrottledDisk for &File {
 /// Syncs the file in chunks, and after each chunk pauses for as long as it took.
 pub(crate) struct ThrottledWriter<D> {
     disk: D,
-    /// Bytes since the last sync, and its time.
+    /// The number of bytes written since the last sync.
     unsynced: usize,
+    /// When the current chunk began.
     since: Instant,
 }
 

@@ -1,8 +1,8 @@
-//! The log on disk: entries in append-only files, named values in sled.
+//! The write-ahead log on disk: entries in append-only files, and named values in sled.
 //!
 //! ```text
 //! entries/00000000000000000001.log   see [`segment`]; named by their first entry
-//! db, conf, snap.*                   sled's: the vote, and marks
+//! db, conf, snap.*                   the files of sled: the vote, and the commit and purge marks
 //! reached                            how far the log was durable, see [`crate::storage::watermark`]
 //! probe                              one byte that is rewritten to test the disk
 //! ```
@@ -52,8 +52,8 @@ struct Entries {
     segments: VecDeque<Segment>,
     /// Entries before this index are purged, although they may still be in a file.
     first: u64,
-    /// Whether this process wrote everything after the last record. Otherwise a crash may have left a part
-    /// of a later record there, which would become valid again behind a new record.
+    /// Whether the last file is known to hold no stale data after its last record. A crash may have left later records
+    /// there, which would become valid again once a new record fills the gap.
     is_trimmed: bool,
     buffer: Vec<u8>,
 }
@@ -71,12 +71,12 @@ impl Entries {
     }
 
     /// The file with this entry, or with the next existing one.
-    fn holder(&self, index: u64) -> Option<&Segment> {
+    fn segment_of(&self, index: u64) -> Option<&Segment> {
         self.segments.get(self.segments.partition_point(|segment| segment.next() <= index))
     }
 }
 
-/// What the next sync must include.
+/// The files that the next sync must include, and whether it must include their directory.
 #[derive(Debug, Default)]
 struct Unsynced {
     files: Vec<Arc<File>>,
@@ -138,17 +138,24 @@ impl Wal {
         self.unsynced.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn is_changed(&self, segment: &Segment) {
-        let (file, mut unsynced) = (segment.file(), self.unsynced());
+    /// Adds a file to those that the next sync must include.
+    fn mark_unsynced(&self, segment: &Segment) {
+        let file = segment.file();
+        let mut unsynced = self.unsynced();
         if !unsynced.files.iter().any(|known| Arc::ptr_eq(known, &file)) {
             unsynced.files.push(file);
         }
     }
 
-    /// The file for the next entries, which start with index `first`.
-    fn growing<'a>(&self, entries: &'a mut Entries, first: u64) -> io::Result<(&'a mut Segment, &'a mut Vec<u8>)> {
+    /// Returns the file to which entries from index `first` on are appended, and a reusable buffer. Starts a new file
+    /// if the last one is full or does not end right before `first`.
+    fn segment_for_append<'a>(
+        &self,
+        entries: &'a mut Entries,
+        first: u64,
+    ) -> io::Result<(&'a mut Segment, &'a mut Vec<u8>)> {
         if entries.next().is_some_and(|next| next > first) {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("log entry {first} is there already")));
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("log entry {first} already exists")));
         }
         let fits = |last: &Segment| last.next() == first && last.used() < self.segment_bytes;
         if !entries.segments.back().is_some_and(fits) {
@@ -169,9 +176,9 @@ impl LogBackend for Wal {
     fn append(&self, values: &[(u64, Vec<u8>)]) -> io::Result<()> {
         let (Some((first, _)), Some((last, _))) = (values.first(), values.last()) else { return Ok(()) };
         let mut entries = self.write();
-        let (segment, buffer) = self.growing(&mut entries, *first)?;
+        let (segment, buffer) = self.segment_for_append(&mut entries, *first)?;
         segment.append(values.iter().map(|(_, value)| value.as_slice()), buffer)?;
-        self.is_changed(segment);
+        self.mark_unsynced(segment);
         drop(entries);
         self.watermark.note_last(*last);
         Ok(())
@@ -180,10 +187,12 @@ impl LogBackend for Wal {
     fn range(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<(u64, Vec<u8>)>> {
         let entries = self.read();
         let present = entries.present();
-        let (mut from, to) = (from.max(present.start), to.min(present.end));
-        let (mut found, mut bytes) = (Vec::new(), 0);
+        let mut from = from.max(present.start);
+        let to = to.min(present.end);
+        let mut found = Vec::new();
+        let mut bytes = 0;
         while from < to && (found.is_empty() || bytes < bytes_max) {
-            let Some(segment) = entries.holder(from).filter(|segment| segment.first() < to) else { break };
+            let Some(segment) = entries.segment_of(from).filter(|segment| segment.first() < to) else { break };
             from = from.max(segment.first());
             let part = segment.read(from, to.min(segment.next()), bytes_max - bytes)?;
             from += part.len() as u64;
@@ -204,19 +213,19 @@ impl LogBackend for Wal {
     fn truncate(&self, from: u64) -> io::Result<()> {
         self.watermark.lower(from.saturating_sub(1))?;
         let mut entries = self.write();
-        let mut is_fewer = false;
+        let mut has_deleted_files = false;
         // Deletes from the end and syncs each step, so that a crash leaves no gap.
         while let Some(last) = entries.segments.pop_back_if(|last| last.first() >= from) {
             last.delete()?;
             sync_dir(&self.dir)?;
-            is_fewer = true;
+            has_deleted_files = true;
         }
-        if is_fewer {
+        if has_deleted_files {
             entries.is_trimmed = false;
         }
         if let Some(last) = entries.segments.back_mut().filter(|last| last.next() > from) {
             last.truncate(from)?;
-            self.is_changed(last);
+            self.mark_unsynced(last);
         }
         Ok(())
     }

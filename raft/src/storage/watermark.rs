@@ -1,9 +1,9 @@
 //! Remembers in a separate file how far the log was durable.
 //!
-//! A damaged record looks like the incomplete end that a crash leaves, so the log would end there without
-//! notice, and sled treats a damaged file as a new one. The replica would have lost acknowledged writes. So
-//! a small file next to the log stores its end. It is written after each sync of the log but not synced
-//! itself: after a power cut it may be too old, but it is never too new.
+//! A damaged record looks like the incomplete end that a crash leaves, so the log would silently end there, and sled
+//! treats a damaged file as a new one. In both cases the replica would lose acknowledged writes. To detect that, a
+//! small file next to the log stores the last index and term. The file is written after each sync of the log, but is
+//! not synced itself: after a power failure it may be behind the log, but never ahead of it.
 
 use std::fs::File;
 use std::io;
@@ -28,7 +28,7 @@ pub(crate) struct DurableMark {
 #[derive(Debug)]
 pub(crate) struct Watermark {
     file: File,
-    /// What was written to the log, durable or not.
+    /// The last index and term that were written to the log, whether or not they are durable yet.
     noted: Mutex<DurableMark>,
 }
 
@@ -53,7 +53,7 @@ impl Watermark {
         self.noted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What was recorded so far; right after opening, what the file says.
+    /// The last index and term that were recorded. Right after opening, these are the values in the file.
     pub(crate) fn noted(&self) -> DurableMark {
         *self.lock()
     }
@@ -81,7 +81,7 @@ impl Watermark {
         self.file.sync_data()
     }
 
-    /// Writes what was recorded before a sync.
+    /// Writes a mark to the file, without syncing it. The log must be durable up to that mark.
     pub(crate) fn keep(&self, reached: DurableMark) -> io::Result<()> {
         self.file.write_all_at(&codec::encode(&reached).map_err(invalid)?, 0)
     }

@@ -21,8 +21,8 @@ pub(crate) trait LogBackend: Debug + Send + Sync + 'static {
     fn purge(&self, upto: u64) -> io::Result<()>;
     /// Sets a named value.
     fn put(&self, name: &str, value: &[u8]) -> io::Result<()>;
-    /// Sets a named value that need not survive a crash. Afterwards it may be older than the last sync, or
-    /// newer than the last entry.
+    /// Sets a hint: a named value that need not survive a crash. After a crash, the value may be older than the last
+    /// sync, or newer than the last entry.
     fn hint(&self, name: &str, value: &[u8]) -> io::Result<()>;
     fn get(&self, name: &str) -> io::Result<Option<Vec<u8>>>;
     /// Makes all earlier writes durable.
@@ -35,7 +35,7 @@ pub(crate) trait LogBackend: Debug + Send + Sync + 'static {
     fn probe(&self) -> io::Result<()> {
         Ok(())
     }
-    /// How far the log was durable, as a separate file remembers it. If the log ends earlier, it has lost
-    /// entries.
+    /// How far the log was durable before it was opened, according to a separate file. If the log ends earlier, it has
+    /// lost entries.
     fn reached(&self) -> DurableMark;
 }

@@ -6,7 +6,7 @@ use openraft::EntryPayload;
 
 use crate::format::raft_types::Entry;
 
-/// The most entries in the cache, and their bytes.
+/// The limits of the cache: the number of entries, and their total size.
 const RECENT_ENTRIES_MAX: usize = 128;
 const RECENT_BYTES_MAX: usize = 8 * 1024 * 1024;
 

@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 
 use sled::{Db, Tree};
 
-/// sled's cache; a few values need little.
+/// The size of sled's cache, which is small because there are only a few values.
 const CACHE_BYTES: u64 = 1024 * 1024;
 
-/// How long to wait for the former owner in this process to release the file.
+/// How long to wait for a previous owner in this process to release the database.
 const OPEN_WAIT: Duration = Duration::from_secs(2);
 
 /// How often hints are written to disk.
@@ -26,10 +26,10 @@ const HINT_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct HardState {
     db: Db,
     values: Tree,
-    /// The file of sled, to sync it.
+    /// sled's data file, opened a second time in order to sync it.
     file: File,
     is_unsynced: AtomicBool,
-    /// Locked during a sync, so that a caller who finds nothing to sync can rely on it.
+    /// Held during a sync, so that a caller that finds nothing to sync knows that the previous sync has finished.
     syncing: Mutex<()>,
     hinted: Mutex<Option<Instant>>,
 }
@@ -43,7 +43,9 @@ impl HardState {
         let db = open_db(dir)?;
         let values = db.open_tree("hard").map_err(io_error)?;
         let file = File::options().read(true).write(true).open(dir.join("db"))?;
-        let (is_unsynced, syncing, hinted) = (AtomicBool::default(), Mutex::default(), Mutex::default());
+        let is_unsynced = AtomicBool::default();
+        let syncing = Mutex::default();
+        let hinted = Mutex::default();
         let state = Self { db, values, file, is_unsynced, syncing, hinted };
         state.sync_all()?;
         Ok(state)
@@ -73,7 +75,7 @@ impl HardState {
 
     /// Makes all values durable, except hints.
     pub(super) fn sync(&self) -> io::Result<()> {
-        let _alone = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         if !self.is_unsynced.swap(false, Ordering::AcqRel) {
             return Ok(());
         }

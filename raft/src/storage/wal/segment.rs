@@ -21,7 +21,7 @@ const FORMAT: u8 = 1;
 const FILE_HEAD_BYTES: usize = 16;
 const RECORD_HEAD_BYTES: usize = 12;
 
-/// How many zeros are written in advance.
+/// How many bytes of zeros are preallocated after the last record.
 const AHEAD_BYTES: u64 = 256 * 1024;
 
 /// An open log file.
@@ -30,7 +30,7 @@ pub(super) struct Segment {
     path: PathBuf,
     file: Arc<File>,
     first: u64,
-    /// The end of each record.
+    /// The offset of the end of each record.
     ends: Vec<u64>,
     /// The size of the file, zeros included.
     len: u64,
@@ -41,7 +41,8 @@ fn name(first: u64) -> String {
 }
 
 impl Segment {
-    /// Creates the file; replaces one without entries.
+    /// Creates the file for the entries from index `first` on. An existing file of that name, which has no entries, is
+    /// replaced.
     pub(super) fn create(dir: &Path, first: u64) -> io::Result<Self> {
         let path = dir.join(name(first));
         let file = File::options().read(true).write(true).create(true).truncate(true).mode(0o600).open(&path)?;
@@ -63,7 +64,7 @@ impl Segment {
             Self { path: path.to_owned(), file: Arc::new(file), first, ends: Vec::new(), len: bytes.len() as u64 };
         let Some(head) = bytes.first_chunk::<FILE_HEAD_BYTES>().filter(|head| head.iter().any(|byte| *byte != 0))
         else {
-            // A crash came before the first record was durable.
+            // The header is missing: the process crashed before the first record was durable.
             return Ok(segment);
         };
         let (magic, rest) = head.split_at(MAGIC.len());
@@ -75,7 +76,7 @@ impl Segment {
             return Err(invalid(CodecError::Newer { found: format[0], reads: FORMAT }));
         }
         if index != first.to_le_bytes() {
-            return Err(corrupted("it starts with another entry than its name says"));
+            return Err(corrupted("its first entry does not match its file name"));
         }
         let mut at = FILE_HEAD_BYTES;
         while let Some(value) = record(&bytes[at..], segment.next()) {
@@ -94,7 +95,7 @@ impl Segment {
         self.first + self.ends.len() as u64
     }
 
-    /// The end of the last record.
+    /// The offset of the end of the last record.
     pub(super) fn used(&self) -> u64 {
         self.ends.last().copied().unwrap_or_default()
     }
@@ -104,12 +105,12 @@ impl Segment {
         Arc::clone(&self.file)
     }
 
-    /// The start of a record.
+    /// The offset at which the record of an entry starts.
     fn start(&self, index: u64) -> u64 {
         if index == self.first { FILE_HEAD_BYTES as u64 } else { self.end_of(index - 1) }
     }
 
-    /// The end of the record of an existing entry.
+    /// The offset at which the record of an existing entry ends.
     pub(super) fn end_of(&self, index: u64) -> u64 {
         self.ends[(index - self.first) as usize]
     }
@@ -131,7 +132,8 @@ impl Segment {
             buffer.push(FORMAT);
             buffer.extend_from_slice(&self.first.to_le_bytes());
         }
-        let (mut index, count) = (self.next(), self.ends.len());
+        let mut index = self.next();
+        let count = self.ends.len();
         for value in values {
             let len = u32::try_from(value.len()).map_err(|_| io::Error::other("log entry is too large"))?;
             buffer.extend_from_slice(&len.to_le_bytes());

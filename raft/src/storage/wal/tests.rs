@@ -165,7 +165,7 @@ fn a_damaged_header_and_a_newer_format_are_rejected() {
     let said = refused(&|files| changed(&files[1], 0, b'X'));
     assert!(said.contains("does not start like a log file"), "{said}");
     let said = refused(&|files| changed(&files[1], 8, 99));
-    assert!(said.contains("another entry than its name says"), "{said}");
+    assert!(said.contains("does not match its file name"), "{said}");
     let said = refused(&|files| changed(&files[1], 7, 2));
     assert!(said.contains("newer version"), "{said}");
 }
