@@ -220,7 +220,7 @@ mod tests {
         let to_do = |own: &CaStatus, others: [&CaStatus; 2]| {
             let of = |trust: &CaStatus| ReplicaReport { trust: trust.clone(), ..ReplicaReport::default() };
             let others = (1..).zip(others).map(|(id, trust)| (id, (String::new(), of(trust)))).collect();
-            stages(own, &others)
+            remaining_stages(own, &others)
         };
         for (own, others, left) in [
             (&plain, [&plain, &plain], 3),

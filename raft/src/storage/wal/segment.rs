@@ -132,15 +132,13 @@ impl Segment {
             buffer.push(FORMAT);
             buffer.extend_from_slice(&self.first.to_le_bytes());
         }
-        let mut index = self.next();
         let count = self.ends.len();
-        for value in values {
+        for (index, value) in (self.next()..).zip(values) {
             let len = u32::try_from(value.len()).map_err(|_| io::Error::other("log entry is too large"))?;
             buffer.extend_from_slice(&len.to_le_bytes());
             buffer.extend_from_slice(&xxh3_64_with_seed(value, index).to_le_bytes());
             buffer.extend_from_slice(value);
             self.ends.push(at + buffer.len() as u64);
-            index += 1;
         }
         let end = at + buffer.len() as u64;
         let len = if end > self.len { end + AHEAD_BYTES } else { self.len };
