@@ -11,12 +11,13 @@ use tracing::{Instrument, Span};
 /// The default of actix.
 const MAILBOX_LEN_MAX: usize = 16;
 
-/// A thread runs up to 61 actors, and then so many other tasks: enough to send what these actors have queued.
+/// An actor thread runs up to 61 actors in a turn, and then this many other tasks: enough to send what those actors have queued.
 const TASKS_PER_TURN: u32 = 256;
 
+/// The threads on which actors run. Actix calls such a thread an arbiter.
 #[derive(Debug)]
 pub enum Arbiters {
-    /// On their own threads.
+    /// Actors run on dedicated threads.
     Threads {
         /// One per thread.
         handles: Vec<ArbiterHandle>,
@@ -26,7 +27,7 @@ pub enum Arbiters {
         /// Stops all threads.
         system: System,
     },
-    /// On the current thread, which must run a `LocalSet`: for deterministic tests.
+    /// Actors run on the current thread, which must run a `LocalSet`. This is for deterministic tests.
     Local,
 }
 
@@ -34,10 +35,10 @@ pub enum Arbiters {
 #[derive(Debug, thiserror::Error)]
 pub enum RuntimeError {
     /// The operating system could not start a thread.
-    #[error("cannot start the thread of the actors: {0}")]
+    #[error("cannot start the actor threads: {0}")]
     Thread(#[from] std::io::Error),
     /// The thread ended during startup.
-    #[error("the thread of the actors ended during startup")]
+    #[error("the thread of the actor system ended during startup")]
     Ended,
 }
 
@@ -83,13 +84,14 @@ impl Arbiters {
         }
     }
 
-    /// Starts an actor on the current thread if that is one of these, or else on the next one. It runs in `span` until it stops.
+    /// Starts an actor on the current thread if that is an arbiter, or else on the next arbiter in turn. The actor runs in
+    /// `span` until it stops.
     pub fn spawn<A, F>(&self, span: Span, make: F) -> Addr<A>
     where
         A: Actor<Context = Context<A>>,
         F: FnOnce(&mut Context<A>) -> A + Send + 'static,
     {
-        // The steps of `Actor::start_in_arbiter`, which cannot take a span.
+        // This repeats the steps of `Actor::start_in_arbiter`, which cannot take a span.
         let (sender, receiver) = actix::dev::channel::channel(MAILBOX_LEN_MAX);
         let start = move || {
             let mut context = Context::with_receiver(receiver);

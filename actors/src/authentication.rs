@@ -12,7 +12,7 @@ use crate::proxy_id::ProxyId;
 /// How proxies authenticate.
 #[derive(Clone, Debug)]
 pub enum Authentication {
-    /// Not at all: every Dataplane is accepted.
+    /// No authentication: every Dataplane is accepted.
     None,
     /// With a dataplane token.
     Token {
@@ -20,44 +20,43 @@ pub enum Authentication {
         public_keys: Vec<PublicKeyEntry>,
         /// Whether signing keys stored in the mesh are tried as well.
         use_secrets: bool,
-        /// Whether the store is lost when the process ends. It only adds a hint to error messages.
+        /// Whether the store is lost when the process ends. This only adds a hint to error messages.
         in_memory: bool,
     },
     /// With a service account token of their Pod, which the cluster checks.
     ServiceAccount(Arc<dyn TokenReviewer>),
 }
 
-/// Who a service account token belongs to.
+/// The service account that a token belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReviewedAccount {
     /// The namespace of the service account.
     pub namespace: String,
     pub name: String,
-    /// The Pod that the token was made for; `None` when it was made for none.
+    /// The Pod that the token is bound to, if any.
     pub pod: Option<String>,
 }
 
-/// Why a token has no service account.
+/// Why a TokenReview returned no service account.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReviewError {
-    /// The cluster does not accept it.
+    /// The Kubernetes API server does not accept the token.
     #[error("{0}")]
     Refused(String),
-    /// The cluster could not be asked.
+    /// The Kubernetes API server could not be asked.
     #[error("{0}")]
     Unavailable(String),
 }
 
-/// Asks the cluster whose token it is.
+/// Asks the Kubernetes API server which service account a token belongs to (TokenReview).
 #[async_trait]
 pub trait TokenReviewer: std::fmt::Debug + Send + Sync {
-    /// The service account of a token, or why it has none. An earlier answer counts only if the cluster gave it after
-    /// `since`.
+    /// Returns the service account of a token. A cached answer may be used only if the API server gave it after `since`.
     async fn review(&self, token: &str, since: Timestamp) -> Result<ReviewedAccount, ReviewError>;
 }
 
 impl ReviewedAccount {
-    /// Whether the Dataplane stands for a Pod of this service account. Its name and labels were made from the Pod.
+    /// Whether the Dataplane represents a Pod of this service account. The name and labels of the Dataplane come from its Pod.
     pub(crate) fn may_be(&self, id: &ProxyId, labels: &Labels) -> bool {
         let Some((pod, namespace)) = id.name.rsplit_once('.') else { return false };
         let account = labels.get(SERVICE_ACCOUNT).map_or("default", String::as_str);

@@ -1,4 +1,5 @@
-//! What all actors of a control plane share: settings, store, publishers, certificate issuer.
+//! The state that all actors of a control plane share, such as the settings, the store, the publishers and the certificate
+//! issuer.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,7 +22,8 @@ use crate::publisher::MeshPublisher;
 use crate::settings::ActorSettings;
 use crate::token_status::{Lockouts, TokenLifetimes};
 
-/// A proxy has two streams, ADS and HDS. Those of its former connections may not have ended yet.
+/// Maximum number of streams of one proxy and token. A proxy has two, ADS and HDS, but the streams of its previous
+/// connections may not have ended yet.
 const STREAMS_OF_PROXY_MAX: usize = 8;
 
 pub(crate) struct SharedContext {
@@ -29,28 +31,28 @@ pub(crate) struct SharedContext {
     pub(crate) store: Arc<dyn Store>,
     /// The runtime of tasks that are not actors.
     pub(crate) runtime: Handle,
-    /// They run the actors of proxies, and their connections.
+    /// The threads for dataplane actors and their connections.
     pub(crate) arbiters: Arbiters,
-    /// Meshes have their own threads, so that they never queue behind thousands of proxies. An ingress replica has none.
+    /// The threads for mesh actors, which must never queue behind thousands of proxies. An ingress replica has none.
     pub(crate) mesh_arbiters: Arbiters,
     pub(crate) insights: InsightRecorder,
     pub(crate) certificate_issuer: CertificateIssuer,
     pub(crate) lockouts: Lockouts,
     last_ended_streams: Mutex<BTreeMap<ProxyId, u64>>,
     pub(crate) token_lifetimes: TokenLifetimes,
-    /// The streams of each token for each proxy. Those of a token with a name count before they are admitted.
+    /// Counts the streams of each proxy and token. Streams of a token with a name are counted even before they are admitted.
     pub(crate) streams_by_token: OpenCalls,
-    /// TokenReviews, by client address.
+    /// Queues TokenReviews by client address.
     pub(crate) token_reviews: RequestQueue,
-    /// DNS lookups, by the zone or token that named the host.
+    /// Queues DNS lookups by the zone or token that supplied the host name.
     pub(crate) dns_lookups: RequestQueue,
     /// Cancelled when the store is known to have current endpoints, see [`store::ReconnectPeriod`].
     pub(crate) endpoints_current: CancellationToken,
     /// Cancelled at shutdown: streams end, Dataplanes stay registered.
     pub(crate) draining: CancellationToken,
     /// Notified when the propagation of a revision may have changed.
-    pub(crate) moved: Arc<Notify>,
-    /// Searches for the causes of NACKs, by namespace or token.
+    pub(crate) propagation_changed: Arc<Notify>,
+    /// Runs the diagnoses of NACKs, queued by namespace or token.
     pub(crate) nack_diagnoses: BlockingPool,
     pub(crate) start_permits: Permits,
     pub(crate) write_permits: Permits,
@@ -88,7 +90,7 @@ impl SharedContext {
             dns_lookups: RequestQueue::new("dns_lookups", 128, 16),
             endpoints_current: CancellationToken::new(),
             draining: CancellationToken::new(),
-            moved: Arc::default(),
+            propagation_changed: Arc::default(),
             nack_diagnoses: BlockingPool::new("nack_diagnoses"),
             token_secrets: watch::Sender::new(0),
             differences: AtomicU64::new(0),
@@ -98,13 +100,15 @@ impl SharedContext {
         }
     }
 
+    /// The publisher of a mesh, which is created on first use.
     pub(crate) fn publisher(&self, mesh: &Arc<str>) -> Arc<MeshPublisher> {
         let mut publishers = self.publishers.lock().unwrap_or_else(PoisonError::into_inner);
-        let new = || Arc::new(MeshPublisher::new(Arc::clone(mesh), Arc::clone(&self.moved)));
+        let new = || Arc::new(MeshPublisher::new(Arc::clone(mesh), Arc::clone(&self.propagation_changed)));
         Arc::clone(publishers.entry(Arc::clone(mesh)).or_insert_with(new))
     }
 
-    /// The same for a name that may be of no mesh: publishers are never dropped.
+    /// Looks up a publisher without creating it. Use this for a name that may not be a mesh, because publishers are never
+    /// dropped.
     pub(crate) fn existing_publisher(&self, mesh: &str) -> Option<Arc<MeshPublisher>> {
         self.publishers.lock().unwrap_or_else(PoisonError::into_inner).get(mesh).cloned()
     }
@@ -121,7 +125,7 @@ impl SharedContext {
         }
     }
 
-    /// The same on the runtime of the caller.
+    /// Starts a task that is not an actor, on the runtime of the caller.
     pub(crate) fn spawn_here(&self, task: impl Future<Output = ()> + Send + 'static) {
         match &self.arbiters {
             Arbiters::Threads { .. } => drop(tokio::spawn(Box::pin(task))),
@@ -143,7 +147,7 @@ impl SharedContext {
     }
 
     /// Counts a difference between incremental and full computation.
-    pub(crate) fn found_difference(&self, of: &'static str) {
+    pub(crate) fn count_difference(&self, of: &'static str) {
         self.differences.fetch_add(1, Ordering::Relaxed);
         metrics::counter!("xds_verify_differences_total", "of" => of).increment(1);
     }
@@ -153,7 +157,7 @@ impl SharedContext {
         self.differences.load(Ordering::Relaxed)
     }
 
-    /// The number of a new stream.
+    /// Allocates the number of a new stream.
     pub(crate) fn next_stream(&self) -> u64 {
         self.streams.fetch_add(1, Ordering::Relaxed)
     }

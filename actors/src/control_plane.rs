@@ -25,11 +25,12 @@ use crate::settings::ActorSettings;
 
 /// Interval at which shutdown checks whether all streams have ended.
 const DRAIN_STEP: Duration = Duration::from_millis(20);
-/// A leader ends a [`ReconnectPeriod`] earlier than this. Without one, proxies still need new certificates.
+/// How long to wait for the end of a [`ReconnectPeriod`]. A leader ends the period sooner. Without a leader, proxies must
+/// not wait forever, because they still need new certificates.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(150);
 
-/// The part of a control plane that serves proxies: actors of meshes and of connected proxies. Clones
-/// share it.
+/// The part of a control plane that serves proxies: the actors of meshes and of connected proxies. Clones are handles to
+/// the same actors.
 #[derive(Clone, Debug)]
 pub struct ControlPlane {
     shared: Arc<SharedContext>,
@@ -38,7 +39,7 @@ pub struct ControlPlane {
 }
 
 impl ControlPlane {
-    /// Starts it on a tokio runtime.
+    /// Starts the actors on their own threads, and their background tasks on the current tokio runtime.
     ///
     /// # Errors
     /// When the threads of the actors cannot start.
@@ -49,7 +50,7 @@ impl ControlPlane {
         Ok(Self::start_tasks(Arc::new(shared)))
     }
 
-    /// Starts it on the current thread, which must run a tokio `LocalSet`: for deterministic tests.
+    /// Starts everything on the current thread, which must run a tokio `LocalSet`. This is for deterministic tests.
     pub fn start_local(store: Arc<dyn Store>, settings: ActorSettings) -> Self {
         Self::start_tasks(Arc::new(SharedContext::new(settings, store, Arbiters::Local)))
     }
@@ -79,15 +80,16 @@ impl ControlPlane {
         Some(HealthService::new(Arc::clone(&self.shared), Arc::clone(&self.watchers)))
     }
 
-    /// Moves the callers of a proxy that is about to stop to other instances. `headers` have its token.
+    /// Handles a stop notice: moves the callers of a proxy that is about to stop to other instances. `headers` contain the
+    /// proxy's token.
     ///
     /// # Errors
     /// When the token does not belong to the proxy, or another process than `agent_id` has registered it.
     pub async fn stops(&self, headers: &HeaderMap, id: &ProxyId, agent_id: &str) -> Result<(), AdmissionError> {
-        health::take_from_service(&self.shared, headers, id, agent_id).await
+        health::handle_stop_notice(&self.shared, headers, id, agent_id).await
     }
 
-    /// Whether callers get the instance of the process `agent_id`. `headers` have its token.
+    /// Whether the instance that the process `agent_id` runs is an endpoint for callers yet. `headers` contain the proxy's token.
     ///
     /// # Errors
     /// When the token does not belong to the proxy.
@@ -100,10 +102,10 @@ impl ControlPlane {
         health::read_instance_state(&self.shared, headers, id, agent_id).await
     }
 
-    /// Checks that the token in `headers` is that of a proxy with a stored Dataplane.
+    /// Checks that the token in `headers` is valid for the stored Dataplane of this proxy.
     ///
     /// # Errors
-    /// When it is not.
+    /// The token is not valid for the Dataplane, or the Dataplane does not exist.
     pub fn authenticate(&self, headers: &HeaderMap, id: &ProxyId) -> Result<(), AdmissionError> {
         let token = PresentedToken::from_headers(headers, model::Timestamp::now())?;
         admit_reporter(&self.shared, token, id).map(drop)
@@ -119,7 +121,7 @@ impl ControlPlane {
         self.shared.token_lifetimes.list()
     }
 
-    /// The proxies that this process refuses.
+    /// The proxies that this process rejects, with the reasons.
     pub fn lockouts(&self) -> Vec<model::Unapplied> {
         let state = self.shared.store.snapshot();
         self.shared.lockouts.report(|key| state.is_proxy_online(key))
@@ -130,7 +132,7 @@ impl ControlPlane {
         self.shared.existing_publisher(mesh)?.current_view()
     }
 
-    /// The calls that the proxies of this process have reported. Its times are those of [`crate::read_traffic_clock`].
+    /// The calls that the proxies of this process have reported. Times in the table come from [`crate::read_traffic_clock`].
     pub fn traffic(&self) -> Arc<traffic::TrafficTable> {
         Arc::clone(&self.shared.traffic)
     }
@@ -140,7 +142,7 @@ impl ControlPlane {
         self.shared.publishers().iter().flat_map(|publisher| publisher.list_connected(None)).collect()
     }
 
-    /// Those of [`Self::proxies`] that have these names in a mesh.
+    /// The connected proxies of a mesh that have one of these names.
     pub fn find_proxies(&self, mesh: &str, names: &BTreeSet<String>) -> Vec<ConnectedProxy> {
         self.shared.existing_publisher(mesh).map(|publisher| publisher.list_connected(Some(names))).unwrap_or_default()
     }
@@ -152,7 +154,7 @@ impl ControlPlane {
         publishers.flat_map(|publisher| publisher.list_unapplied()).collect()
     }
 
-    /// At least the items of [`Self::unapplied`] that concern these resources of a mesh.
+    /// The items of [`Self::unapplied`] that concern these resources of a mesh. The result may contain further items.
     pub fn list_unapplied_for(&self, mesh: &str, keys: &[model::Key]) -> Vec<model::Unapplied> {
         let published = self.shared.existing_publisher(mesh).and_then(|publisher| publisher.newest());
         published.map(|it| it.list_unapplied_for(keys)).unwrap_or_default()
@@ -191,12 +193,12 @@ impl ControlPlane {
         }
         drop(feed);
         loop {
-            let moved = self.shared.moved.notified();
+            let propagation_changed = self.shared.propagation_changed.notified();
             let state = store.snapshot();
             if state.list_kind(MESH).all(|mesh| self.shared.publisher(&mesh.key.name).is_settled(query)) {
                 return;
             }
-            moved.await;
+            propagation_changed.await;
         }
     }
 
@@ -236,7 +238,8 @@ impl ControlPlane {
         self.shared.mesh_arbiters.stop();
     }
 
-    /// Where the connections of proxies should run. Each then shares a thread with its actor, and none competes with the API.
+    /// The runtimes on which the connections of proxies should run. Each connection then shares a thread with its actor,
+    /// and does not compete with the API.
     pub fn runtimes(&self) -> Vec<tokio::runtime::Handle> {
         self.shared.arbiters.runtimes()
     }

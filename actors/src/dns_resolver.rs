@@ -12,15 +12,16 @@ use server::limits::Lookups;
 
 static LOOKUPS: Lookups = Lookups::at_most(128);
 
-/// Who has named a host.
+/// Who supplied a host name. DNS lookups are queued by origin.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum NameOrigin {
-    /// This zone, as one of its addresses.
+    /// The zone with this name, in a MeshZoneAddress.
     Zone(Arc<str>),
-    /// A proxy with the token of this id, or else a user.
+    /// A Dataplane, registered by the token with this id; `None` if a user has stored it.
     Dataplane(Option<Arc<str>>),
 }
 
+/// Resolves host names. Tests replace [`SystemResolver`] with their own implementation.
 pub trait DnsResolver: fmt::Debug + Send + Sync {
     /// The addresses of a name; empty when it is not found.
     fn look_up(&self, name: &str) -> BoxFuture<'static, Vec<IpAddr>>;

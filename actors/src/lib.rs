@@ -1,23 +1,72 @@
-//! The running control plane: an actor for each mesh and for each connected proxy, and the discovery service
-//! that proxies connect to.
+//! The part of the control plane that serves proxies: an actor for each mesh, an actor for each connected proxy, and the gRPC
+//! services that proxies connect to. [`ControlPlane`] starts all of it, and is the handle that other crates use.
 //!
-//! A change flows in one direction. The store's watch wakes the actor of the mesh, which updates the view
-//! of the mesh and notifies the affected proxies. The actor of each proxy generates its configuration and
-//! passes it to its session, which sends the difference. Answers are reported to `propagation` and to
-//! `insights`. Decisions are made by plain types such as `xds::Session`; actors only receive and send.
+//! ```text
+//! store --changes--> MeshActor --views--> MeshPublisher --views--> DataplaneActor <--delta xDS--> Envoy
+//!                                               ^                        |
+//!                                               +------ACKs, NACKs-------+--> insight writer --> store
+//! ```
 //!
-//! | directory | what it contains |
+//! Actors only receive, call and send. The decisions are made by plain types such as `xds::MeshView` and `xds::Session`.
+//!
+//! # The mesh actor
+//!
+//! `MeshActor` in `mesh/actor.rs`; one for each mesh. It applies the changes of the store to an immutable view of the mesh, and
+//! publishes each new view to the proxies that it affects.
+//!
+//! - **State:** the current `MeshView` and its revision, the resolved addresses of host names, and the changes that it holds
+//!   back while DNS lookups are pending or many proxies start at once.
+//! - **Messages:** `StoreEvents` (a snapshot or changes), `LookupResults` (from DNS), and `MeshDeleted`.
+//! - **Supervision:** `mesh/supervisor.rs` starts the actor when its Mesh is stored, and stops it when the Mesh is deleted.
+//!   After a panic it restarts the actor with a backoff, and the new actor reads a snapshot of the store. Proxies stay
+//!   connected, because they subscribe to the mesh's publisher, which outlives the actor.
+//!
+//! # The dataplane actor
+//!
+//! `DataplaneActor` in `dataplane/actor.rs`; one for each xDS stream. It generates the configuration of its proxy from the newest
+//! view, sends Envoy the difference, and reports Envoy's answers.
+//!
+//! - **State**, with a file for each part in `dataplane/actor/`: `Authorization` (whether the Dataplane still belongs to the
+//!   proxy), `Certificates`, `Generator` (the newest view and the last configuration), `Delivery` (directly or through an ingress
+//!   replica), `Exchange` (the xDS session), `Rejections` (NACKs and the policies that caused them), `Startup`, and
+//!   `ReportedStatus`.
+//! - **Messages:** `WireRequest` (from the proxy), `NewView` (from the publisher), `ClockJumped`, and `EndStream` (the token is
+//!   no longer valid, or the control plane shuts down).
+//! - **Supervision:** `ads/stream.rs` starts the actor after admission. The actor is never restarted: when it stops or panics,
+//!   its stream ends and its connection slot is released. The proxy keeps its configuration, reconnects, and gets a new actor.
+//!
+//! # The zone actor
+//!
+//! `ZoneActor` is in the crate `zones`, in `zones/src/global/zone_actor.rs`. A global control plane runs one for each connected
+//! zone, on this crate's [`Arbiters`].
+//!
+//! - **State:** the link to the zone, its subscription for the ZoneInsight, and the changes and questions that the zone has not
+//!   answered yet.
+//! - **Messages:** `ZoneMessage` (from the zone), `AskedQuestion` (for the zone), `Shipped` (changes were sent), and `EndLink`.
+//! - **Supervision:** like a dataplane actor, it ends with its connection, and the zone reconnects.
+//!
+//! # Modules
+//!
+//! A module imports only from the rows below its own, and from the small files beside `lib.rs`.
+//!
+//! | module | what it contains |
 //! |---|---|
-//! | `admission` | who may open a stream: the token is checked in `authenticate.rs`, the inline Dataplane stored, and each proxy gets one connection |
-//! | `ads` | the aggregated discovery service: gRPC streams in, encoded responses out |
-//! | `dataplane` | the actor of one connected proxy; `nack_diagnosis.rs` finds the cause of a NACK, and `call_reports.rs` takes its reports |
+//! | `control_plane.rs` | [`ControlPlane`]: starts the actors and tasks, and answers questions about connected proxies |
+//! | `ingress_replica` | the non-voting replica on the machine of a zone ingress, with its log on disk |
+//! | `ads` | the aggregated discovery service (ADS): admits each stream, and starts its actor |
 //! | `health` | the health discovery service (HDS): proxies report the health of their workloads |
-//! | `identities` | certificates of proxies, and the certificate authority of a mesh |
-//! | `ingress_replica` | the non-voting replica of a zone ingress: its feed in the group, its log on disk, and its reports |
+//! | `dataplane` | the dataplane actor; `nack_diagnosis.rs` finds the cause of a NACK, and `call_reports.rs` records reported calls |
+//! | `mesh` | the mesh actor, its supervisor, and its DNS lookups |
+//! | `ingress_feed` | the protocol of ingress replicas, and the control plane's side of it |
+//! | `admission` | who may open a stream: checks the token (`authenticate.rs`), stores the inline Dataplane, and allows one stream per proxy |
+//! | `context.rs` | the state that all actors share |
 //! | `insights` | DataplaneInsights and the presence of connected proxies, written in batches |
-//! | `mesh` | the actor of one mesh, and the publisher that notifies proxies of changes |
+//! | `identities` | issues and caches the certificates of proxies |
+//! | `publisher` | passes views from a mesh actor to its dataplane actors, and collects their answers |
 //! | `propagation` | which proxies run a revision, and which rejected it |
 //! | `token_status` | which proxies are locked out and why, and when the tokens of the others expire |
+//! | `credentials` | the token that a proxy presents, and what it grants |
+//! | `transport` | reads and decodes gRPC requests, and encodes and writes responses |
 
 mod admission;
 mod ads;

@@ -7,7 +7,7 @@ use metrics::{Counter, Histogram, counter, histogram};
 use server::measure::elapsed_ms;
 use xds::{ProxyConfig, ResourceType};
 
-/// A metric with a series for each type URL. Each appears when it is first used.
+/// A metric with a series for each type URL. A series is registered when it is first used.
 pub(crate) struct ByType<T = Counter> {
     register: fn(&'static str) -> T,
     series: [OnceLock<T>; ResourceType::ALL.len()],
@@ -51,11 +51,12 @@ fn generation(result: &'static str) -> Histogram {
     histogram!("xds_generation", "proxy_type" => "dataplane", "result" => result)
 }
 
-/// Records a configuration that was generated since `started`, and returns whether it differs from the former one.
-pub(crate) fn record_generation(config: &ProxyConfig, former: Option<&ProxyConfig>, started: Instant) -> bool {
-    let is_same =
-        |former: &ProxyConfig| ResourceType::ALL.iter().all(|ty| config.resources(*ty).is_same(former.resources(*ty)));
-    if former.is_some_and(is_same) {
+/// Records a configuration that was generated since `started`, and returns whether it differs from the previous one.
+pub(crate) fn record_generation(config: &ProxyConfig, previous: Option<&ProxyConfig>, started: Instant) -> bool {
+    let is_same = |previous: &ProxyConfig| {
+        ResourceType::ALL.iter().all(|ty| config.resources(*ty).is_same(previous.resources(*ty)))
+    };
+    if previous.is_some_and(is_same) {
         UNCHANGED.record(elapsed_ms(started));
         return false;
     }

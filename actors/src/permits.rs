@@ -1,7 +1,8 @@
-//! Only a few proxies at a time connect, or are sent large responses.
+//! Limits how many proxies at a time may connect, or be sent large responses.
 //!
-//! Tasks run in the order in which they were woken. If thousands of proxies did that at once, a moved endpoint would wait for all of
-//! them. Work that waits for a permit has not begun, so it needs no memory, and small changes overtake it.
+//! Tasks run in the order in which they were woken. If thousands of proxies connected at once, a small change such as a
+//! moved endpoint would wait for all of them. Work that waits for a permit has not begun, so it needs no memory, and small
+//! changes overtake it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,23 +15,23 @@ use tokio_util::task::AbortOnDropHandle;
 #[derive(Clone, Debug)]
 pub(crate) struct Permits {
     free: Arc<Semaphore>,
-    /// A permit is returned after this time at the latest. A holder that is so slow uses little CPU time.
+    /// A permit is released after this time at the latest. A holder that is so slow uses little CPU time.
     hold_max: Duration,
 }
 
-/// It is returned when the last clone is dropped, or after [`Permits::hold_max`].
+/// A permit. It is released when its last clone is dropped, or after [`Permits::hold_max`].
 #[derive(Clone, Debug)]
 pub(crate) struct Permit {
     _holder: Arc<AbortOnDropHandle<()>>,
 }
 
 impl Permits {
-    /// Each is held until large responses are written.
+    /// Permits that are held until large responses are written.
     pub(crate) fn for_responses(threads: usize) -> Self {
         Self { free: Arc::new(Semaphore::new(16 * threads)), hold_max: Duration::from_millis(50) }
     }
 
-    /// Each is held from the first request of a stream until its first configuration is answered.
+    /// Permits that are held from the first request of a stream until the proxy has answered its first configuration.
     pub(crate) fn for_new_streams(threads: usize) -> Self {
         Self { free: Arc::new(Semaphore::new(32 * threads)), hold_max: Duration::from_millis(150) }
     }
@@ -40,7 +41,7 @@ impl Permits {
         Some(self.hold(Arc::clone(&self.free).try_acquire_owned().ok()?))
     }
 
-    /// Waits for a permit. There always is one, because nothing closes the semaphore.
+    /// Waits for a permit. The result is never `None`, because nothing closes the semaphore.
     pub(crate) async fn acquire(self) -> Option<Permit> {
         Some(self.hold(Arc::clone(&self.free).acquire_owned().await.ok()?))
     }

@@ -18,7 +18,7 @@ pub struct ProxyId {
 pub enum ProxyIdError {
     #[error("Envoy ID must not be nil")]
     Empty,
-    /// It has no dot.
+    /// The id has no dot.
     #[error("the name should be provided after the dot")]
     NoName,
     /// Nothing follows the dot.
@@ -27,7 +27,7 @@ pub enum ProxyIdError {
 }
 
 impl ProxyId {
-    /// Names the proxy in the current span, which is that of its stream. Call it only after the proxy was admitted.
+    /// Adds the mesh and name to the current span, which must be the span of the proxy's stream. Call this only after admission.
     pub(crate) fn record_in_span(&self) {
         tracing::Span::current().record("mesh", &*self.mesh).record("dataplane", &*self.name);
     }
@@ -47,10 +47,12 @@ impl ProxyId {
         Ok(Self { mesh: mesh.into(), name: name.into() })
     }
 
+    /// The key of the proxy's Dataplane.
     pub fn dataplane(&self) -> Key {
         Key { kind: DATAPLANE, mesh: Arc::clone(&self.mesh), name: Arc::clone(&self.name) }
     }
 
+    /// The key of the proxy's DataplaneInsight.
     pub fn insight(&self) -> Key {
         Key { kind: DATAPLANE_INSIGHT, mesh: Arc::clone(&self.mesh), name: Arc::clone(&self.name) }
     }

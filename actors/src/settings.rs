@@ -39,8 +39,8 @@ pub struct ActorSettings {
     /// `policies.resumeTls12Sessions`: whether proxies resume sessions where TLS is limited to version 1.2.
     pub resumes_tls12_sessions: bool,
     pub authentication: Authentication,
-    /// Whether inline Dataplanes are trusted as by Kuma. Otherwise the proxy's token must grant the labels that decide
-    /// its identity, and its roles.
+    /// Whether inline Dataplanes are trusted as in Kuma. Otherwise the proxy's token must grant its roles, and the labels
+    /// that decide its identity.
     pub trust_inline_dataplanes: bool,
     /// How long a stream may continue after its token has expired; `None` means no limit.
     pub expired_token_grace_period: Option<Duration>,
@@ -48,7 +48,8 @@ pub struct ActorSettings {
     pub deregistration_delay: Duration,
     /// How long changes of an insight are collected before they are written.
     pub status_flush_interval: Duration,
-    /// A heartbeat is written to insights three times in this time.
+    /// After this time without a heartbeat, the proxies of a replica count as disconnected. A heartbeat is written to insights
+    /// three times in this period.
     pub idle_timeout: Duration,
     /// Back-off after the first failure to issue an identity; it doubles up to `backoff_max`.
     pub backoff_base: Duration,
@@ -60,9 +61,9 @@ pub struct ActorSettings {
     pub names: Arc<dyn DnsResolver>,
     /// How long a resolved address is used before it is looked up again.
     pub names_ttl: Duration,
-    /// What resources may read of this machine.
+    /// The files and environment variables of this machine that resources may read.
     pub local_sources: LocalSources,
-    /// `quotas.token`: what proxies may register.
+    /// `quotas.token`: limits on what proxies may register.
     pub quotas: store::QuotaTracker,
     /// Maximum number of certificates that are issued at the same time; `None` means one per core.
     pub issuers: Option<usize>,
@@ -76,8 +77,8 @@ pub struct ActorSettings {
 }
 
 impl ActorSettings {
-    /// Reads the settings of a control plane. The caller adds the instance id, the quotas, and other ways to authenticate than
-    /// tokens that the signing keys in the store verify.
+    /// Reads the settings of a control plane. The caller must add the instance id and the quotas. The caller also sets the
+    /// authentication, unless proxies use tokens that the signing keys in the store verify.
     pub fn from_tree(tree: &SettingsTree) -> Self {
         let view = ViewSettings::from_tree(tree);
         let use_secrets = tree.get(keys::DP_TOKEN_USE_SECRETS);

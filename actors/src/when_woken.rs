@@ -1,7 +1,8 @@
 //! Polls a stream only after it was woken.
 //!
-//! A task polls all that it waits for at each event. For timers, channels and cancellation tokens that means locks and cache misses, with
-//! each message of each proxy. `FuturesUnordered` avoids that too, but costs about as much itself.
+//! A task polls everything that it waits for whenever any event arrives. For timers, channels and cancellation tokens, that
+//! costs locks and cache misses with each message of each proxy. `FuturesUnordered` avoids these polls too, but its own
+//! overhead is about as high.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,11 +12,11 @@ use std::task::{Context, Poll, Wake, Waker};
 use futures::Stream;
 use futures::task::AtomicWaker;
 
-/// Yields what the inner stream yields.
+/// Yields the items of the inner stream, but polls it only if it has signalled progress.
 pub(crate) struct WhenWoken<S> {
     inner: Pin<Box<S>>,
     signal: Arc<Signal>,
-    /// Whether the last poll of the inner stream has promised to wake it.
+    /// Whether the last poll of the inner stream returned `Pending`, so that a wake-up will follow.
     is_pending: bool,
 }
 
@@ -42,7 +43,7 @@ impl<S: Stream> Stream for WhenWoken<S> {
     type Item = S::Item;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<S::Item>> {
-        // First, so that no wake-up is lost after the check.
+        // Register the waker first, so that no wake-up is lost after the check.
         self.signal.task.register(cx.waker());
         if !self.signal.is_woken.swap(false, Ordering::Acquire) && self.is_pending {
             return Poll::Pending;

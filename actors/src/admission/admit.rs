@@ -28,25 +28,25 @@ use crate::insights::{DeferredRegistration, OpenedStream};
 use crate::proxy_id::{ProxyId, ProxyIdError};
 use crate::transport::WireRequest;
 
-/// Kubernetes tells when an object was made in whole seconds.
+/// Kubernetes records the creation time of an object in whole seconds.
 const CREATION_TIME_STEP: SignedDuration = SignedDuration::from_secs(1);
 
 /// A proxy that passed admission.
 #[derive(Debug)]
 pub(crate) struct Admitted {
-    /// Its slot among the connected proxies of the mesh.
+    /// The proxy's slot among the connected proxies of the mesh.
     pub(crate) slot: ConnectionSlot,
     /// The node metadata.
     pub(crate) metadata: Arc<ProxyMetadata>,
     /// The node metadata as JSON, for the DataplaneInsight.
     pub(crate) raw_metadata: NodeMetadata,
-    /// What its credential grants.
+    /// What the proxy's credential grants.
     pub(crate) grants: Grants,
-    /// Which Dataplane it may be served.
+    /// Which Dataplane the proxy may be served.
     pub(crate) dataplane: OwnDataplane,
-    /// What is left to write into that Dataplane.
+    /// The registration that must still be written into that Dataplane.
     pub(crate) deferred: Option<Arc<DeferredRegistration>>,
-    /// Its credential. The stream ends when it is withdrawn.
+    /// The proxy's credential. The stream ends when the credential is revoked.
     pub(crate) token: StreamToken,
 }
 
@@ -64,8 +64,8 @@ impl Admitted {
     }
 }
 
-/// Checks the first request of a stream, stores the inline Dataplane if there is one, and takes the
-/// connection slot of the proxy. It stops waiting for the slot when `closed` ends.
+/// Checks the first request of a stream, stores the inline Dataplane if there is one, and takes the connection slot of the
+/// proxy. The wait for the slot is cancelled when `closed` resolves.
 pub(crate) async fn admit(
     shared: &Arc<SharedContext>,
     credential: Arc<PresentedToken>,
@@ -87,7 +87,7 @@ pub(crate) async fn admit(
         return Err(AdmissionError::ProxyType(metadata.proxy_type));
     }
     if token.account().is_some() && inline.is_some() {
-        let why = "a proxy in a Pod cannot bring its own Dataplane: the control plane makes it from the Pod";
+        let why = "a proxy in a Pod cannot bring its own Dataplane: the control plane generates it from the Pod";
         return Err(AdmissionError::Authentication(why.to_owned()));
     }
     let state = shared.store.snapshot();
@@ -101,13 +101,15 @@ pub(crate) async fn admit(
         }
         inline.check_limits(&shared.settings)?;
     }
-    let (metadata, raw_metadata) = (Arc::new(metadata), raw_metadata.ok_or(AdmissionError::NoMetadata)?);
+    let metadata = Arc::new(metadata);
+    let raw_metadata = raw_metadata.ok_or(AdmissionError::NoMetadata)?;
     if let Some(key_hash) = &credential.standby_key_hash {
         let dataplane = check_standby(shared, &state, &id, inline.as_ref(), &grants, key_hash)?;
-        let (slot, token) = (ConnectionSlot::standby(shared, id.clone()), StreamToken { id, token: credential });
+        let slot = ConnectionSlot::standby(shared, id.clone());
+        let token = StreamToken { id, token: credential };
         return Ok(Admitted { slot, metadata, raw_metadata, grants, dataplane, deferred: None, token });
     }
-    // The state holds former versions of all resources while the stream waits.
+    // Release the snapshot: while the stream waits, it would keep old versions of all resources in memory.
     drop(state);
     if let Some(inline) = &inline {
         register::precheck(shared, inline, &grants)?;
@@ -118,26 +120,28 @@ pub(crate) async fn admit(
         slot = ConnectionSlot::take(shared, id) => slot.ok_or(AdmissionError::Duplicate)?,
         () = closed => return Err(AdmissionError::Closed),
     };
-    // The proxy may have waited for the slot. What its token grants by now counts.
+    // Check the token again: its permissions may have changed while the proxy waited for the slot.
     let Registered { grants, dataplane, deferred } = if let Some(inline) = &inline {
-        let (agent_id, is_resumed) = (metadata.agent_id(), first.has_initial_versions());
+        let agent_id = metadata.agent_id();
+        let is_resumed = first.has_initial_versions();
         let registered = register::register(shared, inline, &credential, agent_id, is_resumed).await?;
-        slot.deregisters(registered.grants.clone(), Arc::clone(&credential));
+        slot.deregister_on_drop(registered.grants.clone(), Arc::clone(&credential));
         registered
     } else {
         let state = shared.store.snapshot();
-        let account = account(shared, &state, &credential.text, &slot.id).await?;
+        let account = review_account(shared, &state, &credential.text, &slot.id).await?;
         let presented = Credential { token: &credential, account: account.as_ref() };
         let grants = authenticate(shared, &state, &presented, Ok(&slot.id), None)?;
         let dataplane = OwnDataplane::stored(&grants);
         dataplane.check(&state, &slot.id)?;
         Registered { grants, dataplane, deferred: None }
     };
-    let (token, deferred) = (StreamToken { id: slot.id.clone(), token: credential }, deferred.map(Arc::new));
+    let token = StreamToken { id: slot.id.clone(), token: credential };
+    let deferred = deferred.map(Arc::new);
     Ok(Admitted { slot, metadata, raw_metadata, grants, dataplane, deferred, token })
 }
 
-/// A standby stream writes nothing. It is checked against the store, because the main stream may be at another replica.
+/// Checks a standby stream, which writes nothing. The check uses the store, because the main stream may be at another replica.
 fn check_standby(
     shared: &SharedContext,
     state: &State,
@@ -158,16 +162,18 @@ fn check_standby(
     grants.check_stored(state, settings, id, stored)?;
     let own = match inline {
         Some(inline) => {
-            let (labels, spec) = (inline.stored_labels(settings), inline.stored_spec(settings, Some(stored))?);
+            let labels = inline.stored_labels(settings);
+            let spec = inline.stored_spec(settings, Some(stored))?;
             let token_ids = registering_token(stored).map(str::to_owned).into_iter().collect();
-            OwnDataplane::brought(grants, labels, spec, token_ids, state.revision())
+            OwnDataplane::inline(grants, labels, spec, token_ids, state.revision())
         }
         None => OwnDataplane::stored(grants),
     };
-    if own.is(stored) { Ok(own) } else { Err(AdmissionError::ChangedStandby(id.clone())) }
+    if own.may_serve(stored) { Ok(own) } else { Err(AdmissionError::ChangedStandby(id.clone())) }
 }
 
-/// Admits the Envoy of an ingress to the replica on its machine. The group checks it when the replica connects.
+/// Admits the Envoy of a zone ingress to the ingress replica on its machine. The control plane checks the token later, when
+/// the replica connects to it.
 pub(crate) async fn admit_local(
     shared: &Arc<SharedContext>,
     token: Arc<PresentedToken>,
@@ -176,13 +182,15 @@ pub(crate) async fn admit_local(
     let id = ProxyId::parse(first.node.as_ref().map_or("", |node| &node.id)).map_err(AdmissionError::InvalidNode)?;
     let metadata = Arc::new(ProxyMetadata::parse(&first.metadata()?.map_or(Value::Null, Value::Object))?);
     let slot = ConnectionSlot::take(shared, id.clone()).await.ok_or(AdmissionError::Duplicate)?;
-    let (grants, dataplane, token) = (Grants::everything(), OwnDataplane::Any, StreamToken { id, token });
+    let grants = Grants::everything();
+    let dataplane = OwnDataplane::Any;
+    let token = StreamToken { id, token };
     Ok(Admitted { slot, metadata, raw_metadata: NodeMetadata::default(), grants, dataplane, deferred: None, token })
 }
 
-/// The account of a Pod. A token counts only if the cluster has accepted it since the Dataplane was made: a former Pod of
-/// this name may have had it.
-async fn account(
+/// Looks up the service account of a Pod. A cached TokenReview is used only if it is newer than the Dataplane, because the
+/// token may belong to a previous Pod with the same name.
+async fn review_account(
     shared: &SharedContext,
     state: &State,
     token: &str,
@@ -194,8 +202,8 @@ async fn account(
     Ok(Some(reviewer.review(token, since).await?))
 }
 
-/// Checks that a stream may report the health of a stored Dataplane, and returns its token and what that grants. Pods
-/// report theirs to Kubernetes, so tokens of service accounts are refused.
+/// Checks that a stream may report the health of a stored Dataplane, and returns its token and grants. Service account
+/// tokens are rejected, because Pods report their health to Kubernetes.
 pub(crate) fn admit_reporter(
     shared: &SharedContext,
     token: Arc<PresentedToken>,
@@ -216,7 +224,7 @@ pub(crate) fn check_node(authenticated: &ProxyId, request: &WireRequest) -> Resu
     Err(AdmissionError::NodeChanged { authenticated: authenticated.clone(), received: received.to_owned() })
 }
 
-/// Checks the token against the inline Dataplane, or else against the stored one. Returns what it grants.
+/// Checks the token against the inline Dataplane, or else against the stored one. Returns what the token grants.
 fn authenticate(
     shared: &SharedContext,
     state: &State,
@@ -235,7 +243,7 @@ fn authenticate(
     check(Claimant::stored(id, stored))
 }
 
-/// A MeshIdentity whose SPIFFE ID contains the workload needs the workload label.
+/// Requires the workload label if the matching MeshIdentity uses the workload in its SPIFFE ID.
 fn require_workload_label(
     shared: &SharedContext,
     state: &State,

@@ -7,16 +7,16 @@ use crate::authentication::{Authentication, ReviewedAccount};
 use crate::credentials::{AdmissionError, Claimant, Grants, NotGranted, PresentedToken, Proof, TokenProof};
 use crate::settings::ActorSettings;
 
-/// What a proxy presents.
+/// The credential that a proxy presents.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Credential<'a> {
     pub(crate) token: &'a PresentedToken,
-    /// Who it belongs to, where the cluster was asked.
+    /// The service account of the token, if Kubernetes has reviewed it.
     pub(crate) account: Option<&'a ReviewedAccount>,
 }
 
 /// Checks that the credential belongs to the Dataplane, and that it grants the identity and the roles of the Dataplane.
-/// Returns what it grants.
+/// Returns the grants.
 pub(super) fn check_claimant(
     settings: &ActorSettings,
     state: &State,
@@ -29,7 +29,7 @@ pub(super) fn check_claimant(
     Ok(grants)
 }
 
-/// Checks that the credential is valid. Whether it belongs to the Dataplane is up to [`Grants`].
+/// Checks that the credential is valid. [`Grants`] checks whether it belongs to the Dataplane.
 fn prove(
     settings: &ActorSettings,
     state: &State,
@@ -43,7 +43,7 @@ fn prove(
     }
     let claims = credential.token.claims(settings, state, &claimant.id.mesh);
     let claims = claims.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
-    let is_of_member = JoinedMember::key_of_token(&credential.token.id()).is_some();
+    let is_from_joining = JoinedMember::key_of_token(&credential.token.id()).is_some();
     let issued = validity(&credential.token.text).map(|(issued, _)| issued);
-    Ok(claims.map_or(Proof::Unneeded, |claims| Proof::Token(TokenProof { claims, is_of_member, issued })))
+    Ok(claims.map_or(Proof::Unneeded, |claims| Proof::Token(TokenProof { claims, is_from_joining, issued })))
 }

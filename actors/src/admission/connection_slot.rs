@@ -1,4 +1,4 @@
-//! Connection slots: a proxy has one stream at a time, besides the standby streams of a reload.
+//! Connection slots: a proxy has one stream at a time, apart from the standby streams during a reload.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,29 +29,30 @@ pub(crate) struct ConnectionSlot {
     pub(crate) departure: Departure,
     publisher: Arc<MeshPublisher>,
     shared: Arc<SharedContext>,
-    /// The grants with which it has registered its Dataplane, and its token.
+    /// The grants and the token with which the proxy registered its Dataplane; `None` without an inline Dataplane.
     registered: Option<(Grants, Arc<PresentedToken>)>,
 }
 
 impl ConnectionSlot {
-    /// Takes the slot of the proxy; `None` when another stream keeps it.
+    /// Takes the slot of the proxy; `None` if another stream still holds it after [`HANDOVER_TIMEOUT`].
     pub(crate) async fn take(shared: &Arc<SharedContext>, id: ProxyId) -> Option<Self> {
         let stream = shared.next_stream();
         let publisher = shared.publisher(&id.mesh);
         let joined = async {
             loop {
-                let left = publisher.left.notified();
+                let slot_freed = publisher.slot_freed.notified();
                 if let Some(offers) = publisher.join(&id.name, stream) {
                     return offers;
                 }
-                left.await;
+                slot_freed.await;
             }
         };
         let offers = tokio::time::timeout(HANDOVER_TIMEOUT, joined).await.ok()?;
         Some(Self::new(shared, id, stream, offers, false))
     }
 
-    /// A slot for an Envoy that starts or drains during a reload. It gets all changes, but counts in no status or insight.
+    /// A slot for an Envoy that starts or drains during a reload. That Envoy gets all changes, but appears in no status or
+    /// insight.
     pub(crate) fn standby(shared: &Arc<SharedContext>, id: ProxyId) -> Self {
         let stream = shared.next_stream();
         let offers = shared.publisher(&id.mesh).join_as_standby(&id.name, stream);
@@ -59,7 +60,8 @@ impl ConnectionSlot {
     }
 
     fn new(shared: &Arc<SharedContext>, id: ProxyId, stream: u64, offers: ViewReceiver, is_standby: bool) -> Self {
-        let (publisher, shared) = (shared.publisher(&id.mesh), Arc::clone(shared));
+        let publisher = shared.publisher(&id.mesh);
+        let shared = Arc::clone(shared);
         Self { id, stream, is_standby, offers, departure: Departure::default(), publisher, shared, registered: None }
     }
 
@@ -67,8 +69,8 @@ impl ConnectionSlot {
         &self.publisher
     }
 
-    /// Deletes the Dataplane some time after the stream ended, if the proxy has stopped.
-    pub(crate) fn deregisters(&mut self, grants: Grants, token: Arc<PresentedToken>) {
+    /// Arranges that the Dataplane is deleted some time after the stream ends, if the proxy has stopped.
+    pub(crate) fn deregister_on_drop(&mut self, grants: Grants, token: Arc<PresentedToken>) {
         self.registered = Some((grants, token));
     }
 }
@@ -79,7 +81,7 @@ impl Drop for ConnectionSlot {
             self.shared.last_ended_streams().insert(self.id.clone(), self.stream);
         }
         self.publisher.leave(&self.id.name, self.stream);
-        self.shared.insights.disconnected(self.stream, Timestamp::now());
+        self.shared.insights.record_disconnect(self.stream, Timestamp::now());
         if let Some((grants, token)) = self.registered.take() {
             self.shared.spawn(deregister_later(
                 Arc::clone(&self.shared),

@@ -1,5 +1,5 @@
-//! Tells a proxy that has stopped from one that may only have lost its connection. Kuma's `kuma-dp` sends no stop notice, and neither
-//! does a process that crashes.
+//! Distinguishes a proxy that has stopped from one that may only have lost its connection. Kuma's `kuma-dp` sends no stop
+//! notice, and neither does a process that crashes.
 
 use std::error::Error;
 use std::io::ErrorKind;
@@ -10,23 +10,26 @@ use model::kinds::dataplane::{Dataplane, ListenerState};
 use tokio::net::TcpStream;
 use tonic::Status;
 
-/// A machine that has not refused a connection in this time may be behind a firewall. Its proxy counts as offline, not as stopped.
+/// A machine that has not refused the connection within this time may be behind a firewall. Its proxy counts as offline,
+/// not as stopped.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How the stream of a proxy ended.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Departure {
-    /// The address from which it had connected.
+    /// The address from which the proxy had connected.
     pub(crate) peer: Option<IpAddr>,
-    /// Whether the other side closed it, as the kernel does for a process that exits. A reset or a timeout does not count.
+    /// Whether the client closed the connection, as the kernel does for a process that exits. A reset or a timeout does not
+    /// count.
     pub(crate) is_closed_by_peer: bool,
 }
 
 impl Departure {
     /// Whether the proxy certainly answers no calls: it has no ready port, or its machine has closed the stream and refuses
-    /// connections. Only the peer is asked, so that a proxy cannot direct the control plane to other machines.
+    /// connections. Only the address of the peer is probed, so that a proxy cannot direct the control plane to other
+    /// machines.
     pub(crate) async fn has_stopped(self, dataplane: &Dataplane) -> bool {
-        // A pure client has no port that could show it. It may still call others, so a new CA has to wait for it.
+        // A proxy that is only a client has no port to probe. It may still call others, so a CA rotation has to wait for it.
         if dataplane.inbounds().is_empty() && dataplane.listeners().is_empty() {
             return self.is_closed_by_peer;
         }
@@ -50,7 +53,7 @@ fn ready_port(dataplane: &Dataplane) -> Option<(&str, u32)> {
         .or_else(|| listener.map(|it| (networking.listener_address(it), it.port)))
 }
 
-/// Whether a stream has failed because its connection was closed in order.
+/// Whether a stream failed because the peer closed its connection in an orderly way.
 pub(crate) fn is_end_of_file(status: &Status) -> bool {
     let mut causes = std::iter::successors(status.source(), |cause| (*cause).source());
     let io = causes.find_map(|cause| {

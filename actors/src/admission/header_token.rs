@@ -1,5 +1,5 @@
-//! What the token of a stream is worth before anything is read from the stream. Whose stream it is can only be checked
-//! with the first request.
+//! Checks the token in the headers, before anything is read from the stream. Whether the token belongs to the proxy can
+//! only be checked later, with the first request.
 
 use identity::token::claimed_mesh;
 use model::Timestamp;
@@ -13,8 +13,8 @@ use crate::credentials::{AdmissionError, PresentedToken};
 /// Maximum number of meshes whose keys are tried for a token without a mesh.
 const MESHES_TRIED: usize = 8;
 
-/// Counts a stream of the proxy `mesh/name` until the result is dropped. Each token has its own count, so that a stolen one
-/// cannot lock out its replacement.
+/// Counts a stream of the proxy `mesh/name` until the result is dropped. Each token has its own count, so that a stolen
+/// token cannot lock out its replacement.
 pub(crate) fn count_stream(streams: &OpenCalls, proxy: &str, token_id: &str) -> Result<OpenCall, AdmissionError> {
     streams.open(&format!("{proxy} {token_id}")).ok_or(AdmissionError::Duplicate)
 }
@@ -22,27 +22,27 @@ pub(crate) fn count_stream(streams: &OpenCalls, proxy: &str, token_id: &str) -> 
 /// The token in the headers of a stream.
 #[derive(Debug)]
 pub(crate) enum HeaderToken {
-    /// A valid token of some Dataplane, or proxies need none.
+    /// The token is valid for some Dataplane, or proxies need no token.
     Valid {
         /// Counts the stream, see [`require_token_of_mesh`].
         _call: Option<OpenCall>,
     },
     /// A token of this service account.
     Account(ReviewedAccount),
-    /// Invalid. The client gets the reason after its first request, which must be small.
+    /// The token is invalid. The client gets the reason after its first request, which must be small.
     Invalid,
 }
 
 impl HeaderToken {
-    /// Checks the token. The cluster is asked about tokens of service accounts, which can take a while.
+    /// Checks the token. A service account token needs a TokenReview by Kubernetes, which can take a while.
     ///
     /// # Errors
-    /// When the cluster does not accept the token, or its proxy has too many streams.
+    /// Kubernetes does not accept the token, or the proxy has too many streams.
     pub(crate) async fn check(shared: &SharedContext, token: &PresentedToken) -> Result<Self, AdmissionError> {
         if let Authentication::ServiceAccount(reviewer) = &shared.settings.authentication {
             return Ok(Self::Account(reviewer.review(&token.text, Timestamp::MIN).await?));
         }
-        match mesh_of(shared, token) {
+        match find_mesh(shared, token) {
             Some(mesh) => require_token_of_mesh(shared, token, &mesh).map(|call| Self::Valid { _call: call }),
             None if matches!(shared.settings.authentication, Authentication::None) => Ok(Self::Valid { _call: None }),
             None => Ok(Self::Invalid),
@@ -55,7 +55,7 @@ impl HeaderToken {
 }
 
 /// The mesh in which a token is valid.
-fn mesh_of(shared: &SharedContext, token: &PresentedToken) -> Option<String> {
+fn find_mesh(shared: &SharedContext, token: &PresentedToken) -> Option<String> {
     let claimed = claimed_mesh(&token.text)?;
     let state = shared.store.snapshot();
     let is_valid = |mesh: &String| token.claims(&shared.settings, &state, mesh).is_ok();
@@ -66,18 +66,18 @@ fn mesh_of(shared: &SharedContext, token: &PresentedToken) -> Option<String> {
     }
 }
 
-/// The same as [`require_token_of_mesh`], for any mesh.
+/// Calls [`require_token_of_mesh`] with the mesh that the token itself is valid for or claims.
 pub(crate) fn require_token(
     shared: &SharedContext,
     token: &PresentedToken,
 ) -> Result<Option<OpenCall>, AdmissionError> {
-    let mesh = mesh_of(shared, token).or_else(|| claimed_mesh(&token.text));
+    let mesh = find_mesh(shared, token).or_else(|| claimed_mesh(&token.text));
     require_token_of_mesh(shared, token, &mesh.unwrap_or_default())
 }
 
-/// Refuses a client without a valid dataplane token of this mesh. Tokens of service accounts are none.
+/// Rejects a client without a valid dataplane token of this mesh. Service account tokens are rejected too.
 ///
-/// A token with a name is for one proxy, and may have only a few streams. This one counts until the result is dropped.
+/// A token with a name belongs to one proxy, and may have only a few streams. This stream counts until the result is dropped.
 pub(super) fn require_token_of_mesh(
     shared: &SharedContext,
     token: &PresentedToken,

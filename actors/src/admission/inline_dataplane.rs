@@ -16,14 +16,14 @@ use crate::settings::ActorSettings;
 /// Fields of the document that do not belong to the spec.
 const ENVELOPE: [&str; 7] = ["type", "mesh", "name", "labels", "kri", "creationTime", "modificationTime"];
 
-/// A proxy registers at most so many inbounds. Each new one is a listener and a cluster in all other Envoys, and hundreds at once
-/// keep these busy for seconds. A user can store a Dataplane with more.
+/// Maximum number of inbounds that a proxy may register. Each inbound adds a listener and a cluster to all other Envoys,
+/// and hundreds at once keep them busy for seconds. A user can store a Dataplane with more.
 const INBOUNDS_MAX: usize = 32;
 
 /// Checks the JSON document of a Dataplane as if a proxy registered it.
 ///
 /// # Errors
-/// Why the proxy would be refused with any token.
+/// The reason why the proxy would be rejected, whatever its token.
 pub fn check_inline_dataplane(text: &str, settings: &ActorSettings) -> Result<(), RegistrationError> {
     InlineDataplane::parse(text)?.check_limits(settings)
 }
@@ -43,7 +43,7 @@ impl InlineDataplane {
     /// Reads the JSON document of a Dataplane.
     ///
     /// # Errors
-    /// When it is not a valid Dataplane.
+    /// The text is not a valid Dataplane.
     pub(crate) fn parse(text: &str) -> Result<Self, RegistrationError> {
         let invalid = |why: String| RegistrationError::Invalid(why);
         let mut fields: Map<String, Value> = serde_json::from_str(text).map_err(|e| invalid(e.to_string()))?;
@@ -69,18 +69,18 @@ impl InlineDataplane {
         Ok(Self { id, labels, spec, stored_labels: OnceLock::new() })
     }
 
-    /// Checks the name and the labels as if a user wrote them. Other proxies get the labels with each endpoint, so they
-    /// must also be short, and the inbounds few.
+    /// Validates the name and the labels as if a user had written them. Other proxies receive the labels with each
+    /// endpoint, so the size of the labels and the number of inbounds are limited too.
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// The error lists all violations.
     pub(crate) fn check_limits(&self, settings: &ActorSettings) -> Result<(), RegistrationError> {
         if settings.trust_inline_dataplanes {
             return Ok(());
         }
         let mut violations = names::check_name(&self.id.name);
         let mut own = self.labels.clone();
-        // The control plane replaces these.
+        // The control plane overwrites these two labels.
         own.retain(|key, _| key != ORIGIN && key != DISPLAY_NAME);
         violations.append(labels::check_syntax(&own));
         violations.append(labels::check_known(&own));
@@ -128,7 +128,7 @@ impl InlineDataplane {
 
     fn compute_labels(&self, given: &Labels, settings: &ActorSettings) -> Labels {
         let subject = LabelSubject::new(DATAPLANE, &self.spec, &self.id.mesh, &self.id.name);
-        // Only policies have roles, so a Dataplane cannot mix them.
+        // Computing labels fails only for a policy that mixes roles, and never for a Dataplane.
         labels::compute(given, &subject, &settings.site()).unwrap_or_else(|_| given.clone())
     }
 }

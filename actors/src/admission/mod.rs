@@ -1,4 +1,5 @@
-//! Admission: who may open a stream. The first request is checked here, before an actor is started.
+//! Admission decides who may open a stream: it checks the token and the first request, stores the inline Dataplane, and takes the
+//! connection slot of the proxy, all before an actor is started. `admit.rs` has the steps in order.
 
 mod admit;
 mod authenticate;

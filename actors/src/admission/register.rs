@@ -23,7 +23,7 @@ use crate::credentials::{
 use crate::insights::DeferredRegistration;
 use crate::proxy_id::ProxyId;
 
-/// How often a write is retried after a conflict.
+/// Maximum number of attempts at a write that conflicts with others.
 const ATTEMPTS_MAX: usize = 5;
 
 /// The result of [`register`].
@@ -33,8 +33,9 @@ pub(super) struct Registered {
     pub(super) deferred: Option<DeferredRegistration>,
 }
 
-/// Stores the Dataplane, unless it is stored already. The token must grant the Dataplane in the state that is changed. It must also
-/// belong to the Dataplane that is replaced: otherwise a token for a whole mesh could take over any name in it.
+/// Stores the inline Dataplane, unless it is already stored. The token is checked against the same state that the
+/// transaction changes. It must also be valid for the Dataplane that is replaced: otherwise a token for a whole mesh could
+/// take over any name in that mesh.
 pub(super) async fn register(
     shared: &SharedContext,
     inline: &InlineDataplane,
@@ -42,7 +43,9 @@ pub(super) async fn register(
     agent_id: &str,
     is_resumed: bool,
 ) -> Result<Registered, AdmissionError> {
-    let (settings, key, mesh) = (&shared.settings, inline.id.dataplane(), Key::global(MESH, &inline.id.mesh));
+    let settings = &shared.settings;
+    let key = inline.id.dataplane();
+    let mesh = Key::global(MESH, &inline.id.mesh);
     let labels = inline.stored_labels(settings);
     let presented = Credential { token: credential, account: None };
     for _ in 0..ATTEMPTS_MAX {
@@ -51,16 +54,17 @@ pub(super) async fn register(
             return Err(RegistrationError::NoMesh(inline.id.mesh.to_string()).into());
         }
         let claimant = Claimant { id: &inline.id, labels: &labels, spec: &inline.spec, created: None };
-        let (grants, stored) = (check_claimant(settings, &state, &presented, claimant)?, state.get(&key));
+        let grants = check_claimant(settings, &state, &presented, claimant)?;
+        let stored = state.get(&key);
         let spec = choose_spec(shared, &state, inline, is_resumed)?;
         let registered = |since, deferred: Option<DeferredRegistration>| {
             let previous = deferred.as_ref().and_then(|it| registering_token(&it.known)).map(str::to_owned);
             let token_ids = previous.into_iter().chain([credential.id()]).collect();
-            let dataplane = OwnDataplane::brought(&grants, labels.clone(), spec.clone(), token_ids, since);
+            let dataplane = OwnDataplane::inline(&grants, labels.clone(), spec.clone(), token_ids, since);
             Ok(Registered { grants: grants.clone(), dataplane, deferred })
         };
-        // The labels of a Dataplane without an owner are granted by the user who stored it. With other labels it becomes
-        // the proxy's own, and only a new resource gets an owner.
+        // A Dataplane without an owner has labels that a user has granted. With other labels it becomes the proxy's own. It
+        // is then deleted and created again, because only a new resource gets an owner.
         let takes_over = stored.is_some_and(|stored| stored.meta.owner.is_none() && stored.meta.labels != labels);
         let claimed_labels = grants.claimed_labels(&state, settings, claimant);
         check_name_at_global(&inline.id, &grants, &claimed_labels)?;
@@ -69,7 +73,7 @@ pub(super) async fn register(
             Registration { presence, claimed_labels, token_id: credential.id(), agent_id: agent_id.to_owned() };
         let deferred = stored.filter(|_| !settings.kubernetes).and_then(|it| defer(it, &labels, &spec, &registration));
         let replaced = stored.map(Arc::as_ref).filter(|_| !takes_over);
-        let has_no_status = replaced.is_some_and(|stored| is_as_user_stored(stored, &spec));
+        let has_no_status = replaced.is_some_and(|stored| is_unchanged_user_dataplane(stored, &spec));
         let status = if has_no_status { StatusChange::Keep } else { status_change(replaced, registration)? };
         if let Some(stored) = stored {
             check_replacement(shared, &state, inline, &grants, stored)?;
@@ -95,7 +99,7 @@ pub(super) async fn register(
             Err(CommitError::Guard(GuardFailure::NoTarget(_))) => {
                 return Err(RegistrationError::NoMesh(inline.id.mesh.to_string()).into());
             }
-            // Only its token or its health has changed, which can wait.
+            // Only the token or the health has changed, so the write can wait for the end of the outage.
             Err(error) if error.is_outage() && deferred.is_some() => return registered(state.revision(), deferred),
             Err(CommitError::Guard(_) | CommitError::Unknown) => {}
             Err(error) => return Err(RegistrationError::Store(error).into()),
@@ -104,7 +108,8 @@ pub(super) async fn register(
     Err(RegistrationError::Contended.into())
 }
 
-/// The spec to store. A restore has lost the results of probes, so a running instance keeps its calls until it reports again.
+/// Chooses the spec to store. After a restore the results of probes are lost, so an instance that was already running keeps
+/// getting calls until its next health report.
 fn choose_spec(
     shared: &SharedContext,
     state: &State,
@@ -118,7 +123,8 @@ fn choose_spec(
     inline.stored_spec(&shared.settings, stored)
 }
 
-/// `None` if the stored Dataplane would give the proxy another configuration or other rights than its own.
+/// Returns a registration that can be written later. `None` if the stored Dataplane would give the proxy a different
+/// configuration or different permissions than its inline Dataplane.
 fn defer(
     stored: &Arc<Resource>,
     labels: &Labels,
@@ -134,7 +140,8 @@ fn defer(
     })
 }
 
-/// Name and namespace decide the name of a copy at the global control plane. A proxy could hide there by choosing one that is refused.
+/// The name and the namespace decide the name of the Dataplane's copy at the global control plane. A proxy could hide from
+/// the global control plane by choosing values that are rejected there.
 fn check_name_at_global(
     id: &ProxyId,
     grants: &Grants,
@@ -152,7 +159,7 @@ fn check_name_at_global(
     Ok(())
 }
 
-/// Refuses a proxy that may not bring its Dataplane in place of the stored one.
+/// Rejects a proxy that may not replace the stored Dataplane with its inline Dataplane.
 fn check_replacement(
     shared: &SharedContext,
     state: &State,
@@ -165,17 +172,19 @@ fn check_replacement(
     if !is_protected_from(grants, stored) {
         return Ok(());
     }
-    let (labels, spec) = (inline.stored_labels(settings), inline.stored_spec(settings, Some(stored))?);
+    let labels = inline.stored_labels(settings);
+    let spec = inline.stored_spec(settings, Some(stored))?;
     if is_same_but_for_health(stored, &labels, &spec) { Ok(()) } else { Err(RegistrationError::OfUser) }
 }
 
 /// Whether a user has stored the Dataplane with this spec, and no proxy has written it since.
-fn is_as_user_stored(stored: &Resource, spec: &Spec) -> bool {
+fn is_unchanged_user_dataplane(stored: &Resource, spec: &Spec) -> bool {
     let is_unregistered = Presence::default().in_status_of(stored) == Registration::default();
     stored.meta.owner.is_none() && is_unregistered && stored.spec == *spec
 }
 
-/// A new process, or one with other ports, gets calls once it has its configuration. One that reconnects changes nothing.
+/// A new process, or one with a changed spec, is pending: it gets calls once it has its configuration. A process that only
+/// reconnects keeps its presence.
 fn presence(stored: Option<&Arc<Resource>>, spec: &Spec, agent_id: &str) -> Presence {
     let is_same_agent = |stored: &Resource| stored.status::<Registration>().map_or("", |it| &it.agent_id) == agent_id;
     match stored {
@@ -186,14 +195,14 @@ fn presence(stored: Option<&Arc<Resource>>, spec: &Spec, agent_id: &str) -> Pres
 }
 
 fn status_change(stored: Option<&Resource>, registration: Registration) -> Result<StatusChange, RegistrationError> {
-    let former = stored.and_then(Resource::status::<Registration>);
-    if *former.unwrap_or(&Registration::default()) == registration {
+    let previous = stored.and_then(Resource::status::<Registration>);
+    if *previous.unwrap_or(&Registration::default()) == registration {
         return Ok(StatusChange::Keep);
     }
     Spec::from_typed(registration).map(StatusChange::Set).map_err(|why| RegistrationError::Invalid(why.to_string()))
 }
 
-/// Refuses a proxy that may not replace the stored Dataplane, before it can take the connection slot of that name.
+/// Rejects a proxy that may not replace the stored Dataplane, before it can take the connection slot of that name.
 pub(crate) fn precheck(
     shared: &SharedContext,
     inline: &InlineDataplane,
@@ -206,8 +215,9 @@ pub(crate) fn precheck(
     state.get(&inline.id.dataplane()).map_or(Ok(()), |stored| check_replacement(shared, &state, inline, grants, stored))
 }
 
-/// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica, or it has become that of another proxy.
-/// That of a proxy that may still answer calls is left to the leader, unless its token was revoked.
+/// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica, or another proxy has taken it
+/// over. If the proxy may still answer calls, the Dataplane is left for the leader to clean up, unless the token was
+/// revoked.
 pub(crate) async fn deregister_later(
     shared: Arc<SharedContext>,
     id: ProxyId,
@@ -220,7 +230,7 @@ pub(crate) async fn deregister_later(
         () = tokio::time::sleep(shared.settings.deregistration_delay) => {}
         () = shared.draining.cancelled() => return,
     }
-    // If a later stream has ended too, the proxy gets the full delay of that one to reconnect.
+    // If a later stream has also ended, the delay of that stream applies, so that the proxy has the full time to reconnect.
     let is_last = shared.last_ended_streams().extract_if(&id..=&id, |_, last| *last == stream).count() > 0;
     if !is_last || shared.publisher(&id.mesh).has(&id.name) {
         return;
@@ -233,18 +243,19 @@ pub(crate) async fn deregister_later(
         if !is_final && !departure.has_stopped(dataplane).await {
             return;
         }
-        // Only now, because the proxy may have reconnected while its port was probed.
-        let Some(txn) = deregistration(&shared, &state, &id, &grants, &token) else { return };
+        // Build the transaction only now, because the proxy may have reconnected while its port was probed.
+        let Some(txn) = build_deregistration(&shared, &state, &id, &grants, &token) else { return };
         match shared.store.commit(txn).await {
             Ok(committed) => return info!(proxy = %id, revision = %committed.revision, "deregistered"),
             Err(CommitError::Guard(_)) => {}
-            Err(error) => return warn!(proxy = %id, %error, "could not deregister"),
+            Err(error) => return warn!(proxy = %id, %error, "could not deregister the Dataplane"),
         }
     }
-    warn!(proxy = %id, "could not deregister: others keep writing the Dataplane or its insight");
+    warn!(proxy = %id, "could not deregister the Dataplane: every attempt conflicted with another write");
 }
 
-pub(super) fn deregistration(
+/// The transaction that deletes the Dataplane; `None` if it must stay.
+pub(super) fn build_deregistration(
     shared: &SharedContext,
     state: &State,
     id: &ProxyId,
@@ -257,7 +268,7 @@ pub(super) fn deregistration(
     let stored = state.get(&id.dataplane())?;
     let txn = match registering_token(stored) {
         Some(registered) => (registered == token.id()).then(Txn::new)?,
-        // Only a token that is still valid has a say about what a user has written.
+        // A Dataplane that a user has written may only be deleted for a token that is still valid.
         None => {
             token.find_error(&shared.settings, state, &id.mesh).is_none().then(|| token.guard(Txn::new(), state))?
         }

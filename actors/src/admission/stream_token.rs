@@ -1,4 +1,4 @@
-//! How long an open stream may go on with the token that it began with.
+//! Ends an open stream when its token is revoked, loses its signing key, or has been expired for too long.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,20 +14,20 @@ use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, PresentedToken, TokenHash};
 use crate::proxy_id::ProxyId;
 
-/// How long a signing key may be missing before its streams end. Some tools replace a Secret by deleting and creating
-/// it, and the proxies of a whole mesh depend on it.
+/// How long a signing key may be missing before the streams that depend on it end. Some tools replace a Secret by deleting
+/// and creating it, and that must not disconnect the proxies of a whole mesh.
 const MISSING_KEY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The longest time between two reviews of the token of a Pod. Kubernetes tells nobody when it revokes one.
+/// The longest time between two reviews of a Pod's token. Kubernetes sends no notification when it revokes a token.
 const REVIEW_INTERVAL: Duration = Duration::from_mins(15);
 
-/// The same after a review that the cluster did not answer.
+/// The longest time until the next review, after one that the API server did not answer.
 const REVIEW_RETRY: Duration = Duration::from_mins(2);
 
 /// The token that a stream began with.
 #[derive(Clone, Debug)]
 pub(crate) struct StreamToken {
-    /// The proxy that presented it.
+    /// The proxy that presented the token.
     pub(super) id: ProxyId,
     pub(super) token: Arc<PresentedToken>,
 }
@@ -37,24 +37,25 @@ impl StreamToken {
         self.token.hash()
     }
 
-    /// Reports the expiry of a dataplane token until the result is dropped. Kubernetes renews the tokens of Pods.
+    /// Lists the expiry of a dataplane token in the status until the result is dropped. The tokens of Pods are not listed,
+    /// because Kubernetes renews them.
     pub(crate) fn track_expiry(&self, shared: &SharedContext) -> Option<Arc<()>> {
         let is_dataplane_token = matches!(shared.settings.authentication, Authentication::Token { .. });
         is_dataplane_token.then(|| shared.token_lifetimes.track(&self.id, &self.token.text))
     }
 
-    /// Waits until the stream must end, and says why. What happened before the first call counts as well.
+    /// Waits until the stream must end, and returns the reason. A revocation before this call is noticed too.
     pub(crate) async fn end(&self, shared: &SharedContext) -> AdmissionError {
         let why = tokio::select! {
-            error = self.withdrawn(shared) => error.to_string(),
-            why = self.refused_by_cluster(shared) => why,
-            () = self.long_expired(shared) => JwtError::Expired.to_string(),
+            error = self.wait_for_revocation(shared) => error.to_string(),
+            why = self.wait_for_failed_review(shared) => why,
+            () = self.wait_for_end_of_grace_period(shared) => JwtError::Expired.to_string(),
         };
         AdmissionError::Authentication(why)
     }
 
     /// Waits until somebody has revoked the token, or deleted or replaced its signing key.
-    async fn withdrawn(&self, shared: &SharedContext) -> TokenError {
+    async fn wait_for_revocation(&self, shared: &SharedContext) -> TokenError {
         let mut changes = shared.token_secrets.subscribe();
         let mut key_deadline = None;
         loop {
@@ -77,9 +78,9 @@ impl StreamToken {
         }
     }
 
-    /// Waits until the cluster refuses a service account token. It also refuses one that has expired: a Pod then connects again
-    /// with its new one.
-    async fn refused_by_cluster(&self, shared: &SharedContext) -> String {
+    /// Waits until Kubernetes rejects a service account token. That also happens when the token expires: the Pod then
+    /// reconnects with its new token.
+    async fn wait_for_failed_review(&self, shared: &SharedContext) -> String {
         let settings = &shared.settings;
         let (Authentication::ServiceAccount(reviewer), Some(_)) =
             (&settings.authentication, settings.expired_token_grace_period)
@@ -98,7 +99,7 @@ impl StreamToken {
         }
     }
 
-    /// Why the token would not be accepted again, if it had not expired.
+    /// Why the token would be rejected now. Expiry since it was presented is ignored.
     fn find_error(&self, shared: &SharedContext) -> Option<TokenError> {
         self.token.find_error(&shared.settings, &shared.store.snapshot(), &self.id.mesh)
     }
@@ -106,7 +107,7 @@ impl StreamToken {
     /// Waits until the token has been expired for the grace period. Many proxies cannot get a new token before they
     /// restart, so they keep their streams for a while. The period varies, because proxies with the same token must not
     /// lose their streams at the same time.
-    async fn long_expired(&self, shared: &SharedContext) {
+    async fn wait_for_end_of_grace_period(&self, shared: &SharedContext) {
         let settings = &shared.settings;
         let token = self.token.text.strip_prefix("Bearer ").unwrap_or(&self.token.text);
         let needs_token = !matches!(settings.authentication, Authentication::None);
@@ -117,11 +118,12 @@ impl StreamToken {
         };
         let valid_for = Duration::try_from(expiry.duration_since(Timestamp::now())).unwrap_or_default();
         tokio::time::sleep(valid_for).await;
-        // The proxy may have a renewed token.
+        // Do not warn if kuma-dp has reported a renewed token in the meantime.
         if shared.token_lifetimes.expires(&self.id) == Some(expiry) {
             warn!(proxy = %self.id, "the token of a connected proxy has expired: it needs a new one to connect again");
         }
-        // ADS and HDS of one proxy end together and return with the same renewed token. Only that token gets health checks.
+        // The delay depends only on the proxy's id, so its ADS and HDS streams end together and reconnect with the same
+        // renewed token. Health checks are sent only to the token that registered the Dataplane.
         let [high, low, ..] = *blake3::hash(self.id.to_string().as_bytes()).as_bytes();
         let share = 0.5 + 0.5 * f64::from(u16::from_be_bytes([high, low])) / f64::from(u16::MAX);
         tokio::time::sleep(grace_period.mul_f64(share)).await;

@@ -109,11 +109,11 @@ impl World {
     async fn refusal_after(&self, inline: Option<&str>, meanwhile: impl Future<Output = ()>) -> Option<String> {
         let first = first_request(inline);
         let token = HeaderToken::Valid { _call: None };
-        let former = ConnectionSlot::take(&self.shared, ProxyId::parse(WEB).unwrap()).await.unwrap();
+        let previous = ConnectionSlot::take(&self.shared, ProxyId::parse(WEB).unwrap()).await.unwrap();
         let mut admission = pin!(admit(&self.shared, self.token(), &first, &token, std::future::pending()));
         assert!(poll!(&mut admission).is_pending(), "it waits for the slot");
         meanwhile.await;
-        drop(former);
+        drop(previous);
         admission.await.err().map(|error| error.to_string())
     }
 }
@@ -212,8 +212,9 @@ async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected
             let (world, id) = (World::new().await, ProxyId::parse(WEB).unwrap());
             world.put_dataplane(&document(&json!([]))).await;
             let (store, token, grants) = (&world.shared.store, world.token(), Grants::everything());
-            let deregistration = || register::deregistration(&world.shared, &store.snapshot(), &id, &grants, &token);
-            let forwarded = deregistration().unwrap();
+            let deregistration =
+                || register::build_deregistration(&world.shared, &store.snapshot(), &id, &grants, &token);
+            let forwarded = build_deregistration().unwrap();
             world
                 .put(
                     id.insight(),
@@ -229,7 +230,7 @@ async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected
                 let status =
                     model::Spec::from_typed(Registration { token_id: token_id.to_owned(), ..Registration::default() });
                 store.commit(Txn::new().put_status(id.dataplane(), status.unwrap())).await.unwrap();
-                deregistration().is_some()
+                build_deregistration().is_some()
             };
             assert!(!deletes("other").await && deletes(&token.id()).await && deletes("").await);
             world.revoke().await;
@@ -247,7 +248,7 @@ async fn the_deregistration_delay_starts_again_when_another_stream_ends() {
             for (reconnects, is_kept) in [(true, true), (true, true), (false, false)] {
                 if reconnects {
                     let mut slot = ConnectionSlot::take(&world.shared, id.clone()).await.unwrap();
-                    slot.deregisters(Grants::everything(), world.token());
+                    slot.deregister_on_drop(Grants::everything(), world.token());
                     slot.departure.is_closed_by_peer = true;
                 }
                 let time = world.shared.settings.deregistration_delay * 2 / 3;

@@ -1,4 +1,4 @@
-//! Explains why a dataplane token is refused. The errors of streams have Kuma's texts, which often do not.
+//! Explains why a dataplane token is rejected. Streams end with Kuma's error messages, which often do not name the cause.
 
 use std::sync::Arc;
 
@@ -17,11 +17,11 @@ use crate::token_status::Lockout;
 /// The answer to a `kuma-dp` that presents its current token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TokenCheck {
-    /// The proxy can connect with it, and its expiry was recorded; or proxies need no dataplane token.
+    /// The proxy can connect with the token, and its expiry was recorded; or proxies need no dataplane token.
     Accepted,
-    /// It is valid, but the proxy is not connected to this replica.
+    /// The token is valid, but the proxy is not connected to this replica.
     NotConnected,
-    /// Why the proxy cannot connect with it.
+    /// The proxy cannot connect with the token, for this reason.
     Refused(String),
 }
 
@@ -44,7 +44,8 @@ pub(crate) fn check_token(shared: &SharedContext, headers: &HeaderMap, id: &Prox
     TokenCheck::Accepted
 }
 
-/// Records a refused stream, unless the next attempt may succeed by itself. The tokens of Pods are left to Kubernetes.
+/// Records a rejected stream as a lockout, unless the error is transient. Service account tokens are not recorded:
+/// Kubernetes manages them.
 pub(crate) fn record_refusal(shared: &SharedContext, token: &PresentedToken, node: &str, error: &AdmissionError) {
     let is_transient = matches!(
         error,
@@ -67,14 +68,15 @@ pub(crate) fn record_refusal(shared: &SharedContext, token: &PresentedToken, nod
 /// Records a stream whose token is invalid and whose first request was not read. In a large mesh that request exceeds the limit
 /// for anonymous clients, so only the token can name the proxy.
 pub(crate) fn record_unread_refusal(shared: &SharedContext, token: &PresentedToken) {
-    let (Some(mesh), state) = (claimed_mesh(&token.text), shared.store.snapshot()) else { return };
+    let Some(mesh) = claimed_mesh(&token.text) else { return };
+    let state = shared.store.snapshot();
     let Err(error) = token.claims(&shared.settings, &state, &mesh) else { return };
     let key =
         claimed_name(&token.text).map_or_else(|| Key::global(MESH, &mesh), |name| Key::new(DATAPLANE, &mesh, &name));
     shared.lockouts.record(&state, key, &Lockout::for_token(&state, &KeyRing::dataplane(&mesh), &token.text, &error));
 }
 
-/// What is wrong with the token, whatever the Dataplane contains.
+/// Finds a problem with the token itself, whatever the Dataplane contains.
 fn find_lockout(shared: &SharedContext, token: &PresentedToken, id: &ProxyId) -> Option<Lockout> {
     let state = shared.store.snapshot();
     let mesh = claimed_mesh(&token.text).filter(|mesh| !mesh.is_empty()).unwrap_or_else(|| id.mesh.to_string());

@@ -1,4 +1,4 @@
-//! Tells open streams when Secrets change on which dataplane tokens depend.
+//! Notifies open streams when the signing keys or revocation lists of dataplane tokens change.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use store::{Event, KindFilter};
 
 use crate::context::SharedContext;
 
-/// Makes all open streams check their tokens when such a Secret changes, or a member is revoked.
+/// Makes all open streams check their tokens when such a Secret changes, or when a machine that has joined is revoked.
 pub(crate) async fn follow(shared: Arc<SharedContext>) {
     let mut watch = shared.store.watch(None, KindFilter::Only(vec![SECRET, GLOBAL_SECRET, CONFIG]));
     while let Some(event) = watch.next().await {

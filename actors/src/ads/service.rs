@@ -31,7 +31,7 @@ const OUTGOING_LEN_MAX: usize = 12;
 #[derive(Clone)]
 pub struct AdsService {
     shared: Arc<SharedContext>,
-    /// Set in an ingress replica.
+    /// Only in an ingress replica: announces each stream of the local Envoy to the follower.
     local: Option<EnvoyStreams>,
 }
 

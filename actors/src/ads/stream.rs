@@ -23,12 +23,12 @@ const REQUEST_LEN_MAX: usize = 8 * 1024 * 1024;
 
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 
-/// Who has opened a stream.
+/// The kind of client that opened a stream.
 pub(super) enum Peer {
     Proxy,
-    /// An ingress replica, for its proxy.
+    /// An ingress replica, on behalf of its Envoy.
     Replica,
-    /// The Envoy of the ingress whose replica this process is.
+    /// This process is an ingress replica, and the client is its local Envoy.
     LocalEnvoy(EnvoyStreams),
 }
 
@@ -53,7 +53,7 @@ pub(super) struct Opened<B> {
     pub(super) peer: Peer,
     pub(super) client: Client,
     pub(super) headers: HeaderMap,
-    /// The body with its requests. Nothing of it was read.
+    /// The request body, which is still unread.
     pub(super) requests: B,
 }
 
@@ -69,7 +69,7 @@ where
         Err(error) => return refuse(&out, "", error).await,
     };
     drop(headers);
-    // Requests can be large, so none is decoded while the cluster is asked about the token.
+    // Requests can be large, so none is decoded while Kubernetes reviews the token.
     let token = match client.with_timeout(check_token(&shared, &client, &presented, out.closed())).await {
         Ok(Ok(token)) => token,
         Ok(Err(error)) => return refuse(&out, "", error).await,
@@ -95,7 +95,7 @@ where
             return end(&out, status).await;
         }
     };
-    // A member that is behind its group would replace the state of the replica by an older one.
+    // A control plane that lags behind its group would replace the state of the ingress replica with an older one.
     if matches!(peer, Peer::Replica)
         && !is_anonymous
         && let Err(error) = shared.store.consistent().await
@@ -125,8 +125,8 @@ where
     }
 }
 
-/// Checks the token of a stream. TokenReviews are queued by client address until `closed` resolves. One that has started is
-/// not cancelled, because the API server would still process it.
+/// Checks the token of a stream. TokenReviews are queued by client address, and leave the queue when `closed` resolves. A
+/// review that has started is not cancelled, because the API server would still process it.
 async fn check_token(
     shared: &SharedContext,
     client: &Client,
@@ -145,7 +145,8 @@ async fn check_token(
     HeaderToken::check(shared, presented).await
 }
 
-/// The requests of a stream, and the first of them, which says who it is. `None` when there is none.
+/// Reads the first request, which identifies the proxy, and returns it with the reader for the rest. `None` if the stream
+/// ends before that.
 async fn read_first<B>(
     client: &Client,
     is_anonymous: bool,
@@ -155,7 +156,8 @@ where
     B: HttpBody<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    // A proxy that reconnects names all its resources. The request of an anonymous client is only read to explain the refusal.
+    // A proxy that reconnects names all its resources, so its first request is large. The request of an anonymous client is
+    // read only to explain the rejection, and has a lower limit.
     let length_max = if is_anonymous { client.message_bytes() } else { REQUEST_LEN_MAX };
     let mut requests = RequestReader::new(tonic::body::Body::new(body), length_max);
     let read = requests.next();

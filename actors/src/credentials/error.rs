@@ -7,7 +7,7 @@ use xds::bootstrap::MetadataError;
 use crate::authentication::ReviewError;
 use crate::proxy_id::{ProxyId, ProxyIdError};
 
-/// Why a stream is rejected. It ends with gRPC status `Unknown` and this message, as in Kuma.
+/// Why a stream is rejected. Unless noted otherwise, the stream ends with gRPC status `Unknown` and this message, as in Kuma.
 #[derive(Debug, thiserror::Error)]
 pub enum AdmissionError {
     /// The request has more than one token.
@@ -21,7 +21,7 @@ pub enum AdmissionError {
     /// The node id names no proxy, although there is an inline Dataplane.
     #[error("invalid node ID: {0}")]
     InvalidNode(ProxyIdError),
-    /// Not a sidecar, gateway or zone proxy.
+    /// The proxy is not a sidecar, gateway or zone proxy.
     #[error("unsupported proxy type \"{0}\"")]
     ProxyType(String),
     /// The Dataplane does not exist.
@@ -39,21 +39,21 @@ pub enum AdmissionError {
     /// Another proxy has written the Dataplane.
     #[error(
         "the Dataplane {0} was registered by another proxy: give each proxy its own name, and start this one with its \
-         Dataplane or have a user store that"
+         Dataplane, or store the Dataplane as a user first"
     )]
     OtherProxy(ProxyId),
-    /// The Dataplane that the proxy has brought is gone.
+    /// The inline Dataplane of the proxy was deleted.
     #[error("the Dataplane {0} was deleted: connect again to register it")]
     Deleted(ProxyId),
-    /// A token without a name reports on a proxy that may have another one.
+    /// A health report uses a token without a name, and another token has registered the Dataplane.
     #[error(
         "the Dataplane {0} was not registered with this token: only that token, or one with its name, can report its health"
     )]
     OtherToken(ProxyId),
-    /// A stop notice from a duplicate of the proxy that has registered the Dataplane.
+    /// A stop notice comes from another process than the one that registered the Dataplane.
     #[error("another kuma-dp process has registered the Dataplane {0}, so it stays in service")]
     OtherAgent(ProxyId),
-    /// A notice that a proxy stops, for the Dataplane of a user or of another token.
+    /// A stop notice concerns a Dataplane that a user has written, or that another token has registered.
     #[error(
         "the Dataplane {0} was not registered with this token: only a proxy that has registered it can report that it stops"
     )]
@@ -77,20 +77,20 @@ pub enum AdmissionError {
     /// The node has no metadata.
     #[error("metadata in xDS Node cannot be nil")]
     NoMetadata,
-    /// The node metadata has an unexpected form.
+    /// The node metadata has an unexpected form. The status is `InvalidArgument`.
     #[error(transparent)]
     Metadata(#[from] MetadataError),
     /// The proxy is already connected.
     #[error("there is already an active stream from this node, try again later")]
     Duplicate,
-    /// A standby stream from another `kuma-dp run` than the one that has connected last.
+    /// A standby stream comes from another `kuma-dp run` than the one that connected last.
     #[error("this kuma-dp is not the one that has last connected as {0}, so it cannot reload")]
     ForeignStandby(ProxyId),
-    /// A standby stream with another Dataplane than the registered one.
+    /// A standby stream sends a Dataplane that differs from the registered one.
     #[error("the Dataplane {0} differs from the registered one, and a reload cannot change it: restart the proxy")]
     ChangedStandby(ProxyId),
-    /// The client is gone.
-    #[error("the stream was closed while it waited for its admission")]
+    /// The client closed the stream during admission.
+    #[error("the stream was closed while it was waiting for admission")]
     Closed,
     /// The inline Dataplane could not be stored.
     #[error("could not register proxy passed in kuma-dp run: {0}")]
@@ -100,7 +100,7 @@ pub enum AdmissionError {
 /// Why an inline Dataplane is not stored.
 #[derive(Debug, thiserror::Error)]
 pub enum RegistrationError {
-    /// It does not match the node id.
+    /// The name or mesh of the Dataplane does not match the node id.
     #[error("proxyId {id} does not match proxy resource {resource}")]
     Mismatch {
         /// The node id.
@@ -111,22 +111,22 @@ pub enum RegistrationError {
     /// The token does not belong to the stored Dataplane of this name.
     #[error("you are trying to override existing proxy to which you don't have an access.")]
     Override,
-    /// A token without a name would change the Dataplane of a user.
+    /// A token without a name would change a Dataplane that a user has stored.
     #[error(
         "a user has stored another Dataplane with this name: start the proxy without a Dataplane, use a token with its \
          name, or delete the stored one"
     )]
     OfUser,
-    /// Others changed the Dataplane at the same time, on every attempt.
+    /// Every attempt conflicted with another write of the Dataplane.
     #[error("attempt to concurently register deleted DPP resource, needs retry")]
     Contended,
-    /// It is not a valid Dataplane.
+    /// The Dataplane is not valid.
     #[error("{0}")]
     Invalid(String),
-    /// Its mesh does not exist.
+    /// The mesh of the Dataplane does not exist.
     #[error("mesh of name {0} is not found")]
     NoMesh(String),
-    /// The token has registered too much.
+    /// The write would exceed the quota of the token.
     #[error(transparent)]
     Quota(store::QuotaExceeded),
     /// The store rejected the write.

@@ -1,8 +1,8 @@
-//! What a proxy may claim about itself. Labels that decide its identity, and roles that others rely on, count only if
-//! they are granted: by its token, by the user who stored its Dataplane, or by the import from Kuma.
+//! What a proxy may claim about itself. Labels that decide its identity, and roles that others rely on, are accepted only
+//! if they are granted: by its token, by the user who stored its Dataplane, or by the import from Kuma.
 //!
-//! A Dataplane can change while its proxy is connected, and can even become that of another proxy. So streams check it
-//! again.
+//! A Dataplane can change while its proxy is connected, and another proxy can even take it over. Open streams therefore
+//! repeat the check.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ use crate::authentication::ReviewedAccount;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
-/// Labels of roles that others rely on. Those of zone proxies are computed from the listeners of a Dataplane.
+/// The labels of roles that other proxies rely on. The labels of zone proxies are computed from the listeners of a Dataplane.
 const ROLES: [(&str, &str); 3] =
     [(GATEWAY, "a gateway"), (LISTENER_ZONE_INGRESS, "a zone ingress"), (LISTENER_ZONE_EGRESS, "a zone egress")];
 
@@ -38,25 +38,25 @@ pub(crate) enum NotGranted {
     /// The service account token is for other Pods.
     #[error("invalid service account token")]
     Account,
-    /// The workload label decides the identity of the proxy.
+    /// The workload label decides the identity of the proxy, and is not granted.
     #[error(transparent)]
     Workload(DataplaneRefusal),
-    /// Other labels decide the identity of the proxy.
+    /// Other labels decide the identity of the proxy, and are not granted.
     #[error(
         "the identity of the dataplane depends on its labels {0}: use a token that names them as tags, or store the \
          Dataplane first, with the same labels, and use a token with its name"
     )]
     Labels(String),
-    /// Callers of its service would accept this SPIFFE ID.
+    /// The callers of the proxy's service would accept this SPIFFE ID, which is not granted.
     #[error(
         "MeshIdentity '{identity}' gives the dataplane the SPIFFE ID {id} because of its labels: use a token that names \
          them as tags, or store the Dataplane first, with the same labels, and use a token with its name"
     )]
     Listed { identity: Arc<str>, id: String },
-    /// It would be an endpoint of the service of this workload.
+    /// The proxy would become an endpoint of this workload's service.
     #[error("workloads have identities in this mesh, so an instance of {0:?} requires a workload-bound token")]
     Service(String),
-    /// It has a role.
+    /// The Dataplane has a role that is not granted.
     #[error(
         "dataplane is {role}: use a token with the tag {label}={value}, or store the Dataplane first, with the \
          same labels, and use a token with its name"
@@ -72,12 +72,12 @@ pub(crate) enum NotGranted {
 /// A Dataplane whose proxy presents a credential.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Claimant<'a> {
-    /// Its mesh and name.
+    /// The mesh and name of the Dataplane.
     pub(crate) id: &'a ProxyId,
-    /// Its labels as they are stored.
+    /// The labels in their stored form.
     pub(crate) labels: &'a Labels,
     pub(crate) spec: &'a Spec,
-    /// When it was stored first; `None` for one that a proxy sends.
+    /// The creation time; `None` for an inline Dataplane.
     pub(crate) created: Option<Timestamp>,
 }
 
@@ -97,19 +97,20 @@ impl<'a> Claimant<'a> {
 #[derive(Clone, Debug)]
 pub(crate) struct TokenProof {
     pub(crate) claims: Arc<DataplaneClaims>,
-    /// Whether it was issued by joining. The machine has then chosen the name in it.
-    pub(crate) is_of_member: bool,
+    /// Whether the token was issued to a machine that joined. Such a machine has chosen the name in the token itself.
+    pub(crate) is_from_joining: bool,
     pub(crate) issued: Option<Timestamp>,
 }
 
 /// A valid credential.
 #[derive(Clone, Debug)]
 pub(crate) enum Proof {
-    /// Proxies need none.
+    /// Proxies need no credential.
     Unneeded,
     /// A dataplane token.
     Token(TokenProof),
-    /// The account of a Pod, and when the Dataplane of this Pod was made. A later Pod can have its name.
+    /// The service account of a Pod, and the creation time of its Dataplane. The time tells it from a later Pod with the
+    /// same name.
     Account(ReviewedAccount, Option<Timestamp>),
 }
 
@@ -117,9 +118,9 @@ pub(crate) enum Proof {
 #[derive(Clone, Debug)]
 pub(crate) struct Grants {
     proof: Proof,
-    /// Whether proxies are trusted as Kuma trusts them.
-    as_kuma: bool,
-    /// The labels with which its proxy was admitted, and whether it had inbounds. They decide its identity and its service.
+    /// Whether inline Dataplanes are trusted as in Kuma, see [`ActorSettings::trust_inline_dataplanes`].
+    trusts_like_kuma: bool,
+    /// The labels with which the proxy was admitted, and whether it had inbounds. These decide its identity and its service.
     admitted: Arc<(Labels, bool)>,
 }
 
@@ -127,10 +128,10 @@ impl Grants {
     /// The grants of a credential that is presented for this Dataplane.
     pub(crate) fn new(proof: Proof, settings: &ActorSettings, claimant: Claimant<'_>) -> Self {
         let admitted = Arc::new((claimant.labels.clone(), claimant.has_inbounds()));
-        Self { proof, as_kuma: settings.trust_inline_dataplanes, admitted }
+        Self { proof, trusts_like_kuma: settings.trust_inline_dataplanes, admitted }
     }
 
-    /// Who has this credential.
+    /// Names the holder of the credential: the namespace of a service account, or else the hash of the token.
     pub(crate) fn owner(&self, token: TokenHash) -> String {
         match &self.proof {
             Proof::Account(account, _) => account.namespace.clone(),
@@ -140,13 +141,13 @@ impl Grants {
 
     /// The grants of a proxy that needs no credential.
     pub(crate) fn everything() -> Self {
-        Self { proof: Proof::Unneeded, as_kuma: false, admitted: Arc::default() }
+        Self { proof: Proof::Unneeded, trusts_like_kuma: false, admitted: Arc::default() }
     }
 
     /// Checks a stored Dataplane that has changed, see [`Self::check_again`].
     ///
     /// # Errors
-    /// The stream must end.
+    /// The Dataplane no longer belongs to the proxy, and the stream must end.
     pub(crate) fn check_stored(
         &self,
         state: &State,
@@ -158,12 +159,12 @@ impl Grants {
         checked.map_err(|why| AdmissionError::Changed(id.clone(), why.to_string()))
     }
 
-    /// The token, if only its claims count.
+    /// The dataplane token, if the proxy is trusted only as far as the token's claims go.
     fn token(&self) -> Option<&TokenProof> {
-        if let Proof::Token(token) = &self.proof { Some(token).filter(|_| !self.as_kuma) } else { None }
+        if let Proof::Token(token) = &self.proof { Some(token).filter(|_| !self.trusts_like_kuma) } else { None }
     }
 
-    /// Whether its token is valid for any workload.
+    /// Whether the token is valid for any workload.
     pub(crate) fn leaves_workload_open(&self) -> bool {
         self.token().is_some_and(|token| token.claims.workload.is_empty() && !token.claims.tags.contains_key(WORKLOAD))
     }
@@ -186,14 +187,14 @@ impl Grants {
         claimant: Claimant<'_>,
     ) -> BTreeSet<String> {
         let Some(token) = self.token() else { return BTreeSet::new() };
-        let granted = granted(token, state, settings, claimant);
+        let granted = find_granted_labels(token, state, settings, claimant);
         claimant.labels.keys().filter(|key| !granted.contains_key(*key)).cloned().collect()
     }
 
-    /// Whether the Dataplane belongs to the proxy, and its identity and all roles are granted.
+    /// Checks that the Dataplane belongs to the proxy, and that its identity and all its roles are granted.
     ///
     /// # Errors
-    /// What is not granted.
+    /// The first claim that is not granted.
     pub(crate) fn check(
         &self,
         state: &State,
@@ -206,11 +207,12 @@ impl Grants {
         self.check_roles(state, settings, claimant)
     }
 
-    /// Whether a Dataplane that has changed still belongs to the connected proxy, and its roles are granted. A new MeshIdentity
-    /// ends no stream, so its identity is checked only if the Dataplane claims another one than at first.
+    /// Checks that a changed Dataplane still belongs to the connected proxy, and that its roles are granted. A new
+    /// MeshIdentity must not end streams, so the identity is checked only if the labels have changed since admission, or
+    /// the Dataplane has gained or lost its inbounds.
     ///
     /// # Errors
-    /// What is not granted.
+    /// The first claim that is not granted.
     fn check_again(&self, state: &State, settings: &ActorSettings, claimant: Claimant<'_>) -> Result<(), NotGranted> {
         self.check_credential(state, claimant)?;
         let (labels, has_inbounds) = &*self.admitted;
@@ -226,10 +228,11 @@ impl Grants {
         match &self.proof {
             Proof::Unneeded => Ok(()),
             Proof::Token(TokenProof { claims, .. }) => {
-                let from_workload = self.as_kuma
+                let from_workload = self.trusts_like_kuma
                     && mesh_identity::best_match(state.in_mesh(MESH_IDENTITY, &id.mesh), labels)
                         .is_some_and(|identity| derives_from_workload(path_template(identity, labels)));
-                let (mesh, name) = (&*id.mesh, &*id.name);
+                let mesh = &*id.mesh;
+                let name = &*id.name;
                 let subject = DataplaneSubject { name, mesh, labels, identity_from_workload: from_workload };
                 claims.admit(&subject).map_err(NotGranted::Token)
             }
@@ -248,7 +251,7 @@ impl Grants {
         if ROLES.iter().all(|(label, _)| !claimant.labels.contains_key(*label)) {
             return Ok(());
         }
-        let granted = granted(token, state, settings, claimant);
+        let granted = find_granted_labels(token, state, settings, claimant);
         for (label, role) in ROLES {
             if let Some(value) = claimant.labels.get(label).filter(|_| !granted.contains_key(label)) {
                 return Err(NotGranted::Role { role, label, value: value.clone() });
@@ -257,8 +260,8 @@ impl Grants {
         Ok(())
     }
 
-    /// A service lists the SPIFFE IDs of all MeshIdentities that select its Dataplanes, and its callers accept each of them.
-    /// So those for which the proxy gets no certificate from us must be granted too.
+    /// A service lists the SPIFFE IDs of all MeshIdentities that select its Dataplanes, and its callers accept each of
+    /// them. So every such ID must be granted, even if the control plane issues no certificate for it.
     fn check_listed_ids(
         &self,
         state: &State,
@@ -272,7 +275,7 @@ impl Grants {
             .filter(|best| mesh_ca::has_ca(best))
             .map(|best| &best.key);
         let granted_ids = LazyCell::new(|| -> BTreeSet<String> {
-            let granted = granted(token, state, settings, claimant);
+            let granted = find_granted_labels(token, state, settings, claimant);
             identities().filter_map(|identity| mesh_identity::granted_id(identity, &granted, &settings.zone)).collect()
         });
         for identity in identities().filter(|other| Some(&other.key) != issuing && selects(other, claimant.labels)) {
@@ -284,11 +287,11 @@ impl Grants {
         Ok(())
     }
 
-    /// Whether the proxy has the identity that its Dataplane claims: the granted labels alone give the same SPIFFE
-    /// ID. This includes templates, and the labels by which a MeshIdentity selects.
+    /// Checks that the identity which the Dataplane claims is granted: the granted labels alone must give the same SPIFFE
+    /// ID. This covers the labels in templates, and the labels by which a MeshIdentity selects.
     ///
     /// # Errors
-    /// Which labels would have to be granted.
+    /// The error names the labels that would have to be granted.
     pub(crate) fn check_identity(
         &self,
         state: &State,
@@ -296,11 +299,12 @@ impl Grants {
         claimant: Claimant<'_>,
     ) -> Result<(), NotGranted> {
         let Some(token) = self.token() else { return Ok(()) };
-        let (mesh, zone) = (&*claimant.id.mesh, &*settings.zone);
+        let mesh = &*claimant.id.mesh;
+        let zone = &*settings.zone;
         let Some(claimed) = spiffe_id(state, mesh, zone, claimant.labels) else {
             return check_workload(token, state, settings, claimant);
         };
-        let granted = granted(token, state, settings, claimant);
+        let granted = find_granted_labels(token, state, settings, claimant);
         if spiffe_id(state, mesh, zone, &granted).is_some_and(|id| id == claimed) {
             let identity = mesh_identity::best_match(state.in_mesh(MESH_IDENTITY, mesh), claimant.labels);
             let is_issued = identity.is_some_and(|identity| mesh_ca::has_ca(identity));
@@ -324,8 +328,9 @@ impl Grants {
     }
 }
 
-/// For a proxy that gets no certificate from us. It can arrange that with its labels. Where workloads are identities, it
-/// must not join their services that way: it would keep their callers in plain text.
+/// Checks the workload label of a proxy that gets no certificate from the control plane, which a proxy can arrange with its
+/// labels. If identities depend on workloads, such a proxy must not join the service of a workload: its callers would have
+/// to keep using plaintext.
 fn check_workload(
     token: &TokenProof,
     state: &State,
@@ -338,14 +343,15 @@ fn check_workload(
     let mut identities = state.in_mesh(MESH_IDENTITY, &claimant.id.mesh);
     if claimant.has_inbounds()
         && identities.any(|identity| may_use_workload(identity))
-        && !granted(token, state, settings, claimant).contains_key(WORKLOAD)
+        && !find_granted_labels(token, state, settings, claimant).contains_key(WORKLOAD)
     {
         return Err(NotGranted::Service(workload.clone()));
     }
     Ok(())
 }
 
-/// Whether a MeshIdentity has the workload in its selector or its path. Finds more spellings than Kuma's [`derives_from_workload`].
+/// Whether a MeshIdentity has the workload in its selector or its path. This recognizes more spellings than Kuma's rule,
+/// [`derives_from_workload`].
 fn may_use_workload(identity: &Resource) -> bool {
     let selector = identity.spec::<MeshIdentity>().and_then(|spec| spec.selector.as_ref()?.dataplane.as_ref());
     let selected = selector.and_then(|selector| selector.match_labels.as_ref());
@@ -357,12 +363,12 @@ fn may_use_workload(identity: &Resource) -> bool {
 
 /// The labels of a Dataplane that are granted by the control plane, by the token, or by the user who stored the
 /// Dataplane.
-fn granted(token: &TokenProof, state: &State, settings: &ActorSettings, claimant: Claimant<'_>) -> Labels {
+fn find_granted_labels(token: &TokenProof, state: &State, settings: &ActorSettings, claimant: Claimant<'_>) -> Labels {
     let subject = LabelSubject::new(DATAPLANE, claimant.spec, &claimant.id.mesh, &claimant.id.name);
     let mut granted = labels::compute(&Labels::new(), &subject, &settings.site()).unwrap_or_default();
     granted.retain(|label, _| ROLES.iter().all(|(role, _)| label != role));
     let claims = &token.claims;
-    if claims.name.is_empty() || token.is_of_member {
+    if claims.name.is_empty() || token.is_from_joining {
         granted.remove(DISPLAY_NAME);
     }
     let is_same = |label: &str, value: &String| claimant.labels.get(label) == Some(value);
@@ -372,10 +378,11 @@ fn granted(token: &TokenProof, state: &State, settings: &ActorSettings, claimant
         .iter()
         .filter(|(label, _)| claims.tags.contains_key(*label) || (*label == WORKLOAD && !claims.workload.is_empty()));
     granted.extend(named.map(|(label, value)| (label.clone(), value.clone())));
-    granted.extend(imported(token, state, claimant).unwrap_or_default());
+    granted.extend(find_imported_labels(token, state, claimant).unwrap_or_default());
     // The mesh owns inline Dataplanes. A Dataplane that a user stored has no owner.
     let stored = state.get(&claimant.id.dataplane()).filter(|stored| stored.meta.owner.is_none());
-    // An inline Dataplane with other labels replaces it. Even fewer labels can select another MeshIdentity.
+    // An inline Dataplane with other labels replaces the stored one, and inherits no grants: even dropping a label can
+    // select another MeshIdentity.
     let stored = stored.filter(|stored| claimant.created.is_some() || stored.meta.labels == *claimant.labels);
     if let Some(stored) = stored.filter(|_| !claims.name.is_empty()) {
         let same = stored.meta.labels.iter().filter(|(label, value)| is_same(label, value));
@@ -385,14 +392,15 @@ fn granted(token: &TokenProof, state: &State, settings: &ActorSettings, claimant
 }
 
 /// The labels that the proxy had with this token under Kuma.
-fn imported(token: &TokenProof, state: &State, claimant: Claimant<'_>) -> Option<Labels> {
-    let stored = state.spec::<Config>(&ImportedGrant::key(&claimant.id.dataplane())).filter(|_| !token.is_of_member)?;
+fn find_imported_labels(token: &TokenProof, state: &State, claimant: Claimant<'_>) -> Option<Labels> {
+    let stored =
+        state.spec::<Config>(&ImportedGrant::key(&claimant.id.dataplane())).filter(|_| !token.is_from_joining)?;
     let grant: ImportedGrant = serde_json::from_str(&stored.config).ok()?;
     let DataplaneClaims { name, workload, .. } = &*token.claims;
     grant.applies(!name.is_empty(), workload, token.issued?, claimant.labels).then_some(grant.labels)
 }
 
-/// The identity that a MeshIdentity gives to a dataplane with these labels. SPIRE determines it by itself.
+/// The SPIFFE ID that a MeshIdentity gives to a Dataplane with these labels. `None` with SPIRE, which determines the ID itself.
 fn spiffe_id(state: &State, mesh: &str, zone: &str, labels: &Labels) -> Option<String> {
     let identity = mesh_identity::best_match(state.in_mesh(MESH_IDENTITY, mesh), labels)?;
     let provider = identity.spec::<MeshIdentity>()?.provider.as_ref();

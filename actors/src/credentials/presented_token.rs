@@ -1,5 +1,5 @@
-//! The token that a proxy has presented. It is checked at each step of admission and while its stream is open, but its
-//! signature is verified again only when a Secret that it depends on has changed.
+//! The token that a proxy has presented. The token is checked at each step of admission and while the stream is open, but
+//! its signature is verified again only when a Secret that it depends on has changed.
 
 use std::cell::RefCell;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -21,9 +21,9 @@ use crate::settings::ActorSettings;
 pub(crate) struct PresentedToken {
     /// Empty when the proxy sent none.
     pub(crate) text: String,
-    /// The hash of the key that a standby stream has sent with it.
+    /// The hash of the key that a standby stream sends with the token.
     pub(crate) standby_key_hash: Option<String>,
-    /// It must be valid at this time.
+    /// When the token was presented. The token must be valid at this time.
     presented: Timestamp,
     verified: Mutex<Option<Verified>>,
     id: OnceLock<String>,
@@ -53,7 +53,7 @@ impl PresentedToken {
     /// The token in the headers of a request.
     ///
     /// # Errors
-    /// When there are several.
+    /// The request has more than one token.
     pub(crate) fn from_headers(headers: &HeaderMap, presented: Timestamp) -> Result<Arc<Self>, AdmissionError> {
         let standby_key_hash = headers.get(STANDBY_HEADER).map(short_hash);
         let mut values = headers.get_all(token_header(standby_key_hash.is_some())).iter();
@@ -74,8 +74,9 @@ impl PresentedToken {
         TokenHash(blake3::hash(self.text.as_bytes()).into())
     }
 
-    /// Its id (`jti`); empty unless it was verified as a dataplane token. Other issuers can make tokens without one. A hash stands for
-    /// it then, so that what such a token registers does not pass for the Dataplane of a user.
+    /// The token's id (`jti`); empty unless it was verified as a dataplane token. Tokens of other issuers may have no id. A
+    /// hash is used instead, so that a Dataplane which such a token registers is not mistaken for one that a user has
+    /// written.
     pub(crate) fn id(&self) -> String {
         if self.verified.lock().unwrap_or_else(PoisonError::into_inner).is_none() {
             return String::new();
@@ -84,31 +85,31 @@ impl PresentedToken {
         if id.is_empty() { format!("hash-{}", ContentHash::from_content(self.text.as_bytes())) } else { id.clone() }
     }
 
-    /// Makes a transaction fail unless its key and the lists of revoked tokens are those of `state`. So the leader stores nothing
-    /// for a revoked token, even if this replica lags behind.
+    /// Makes a transaction fail unless the signing key and the revocation lists are still as in `state`. The leader then
+    /// stores nothing for a revoked token, even if this replica lags behind.
     pub(crate) fn guard(&self, txn: Txn, state: &State) -> Txn {
         let verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
         let secrets = verified.iter().flat_map(|verified| &verified.secrets);
         secrets.fold(txn, |txn, (key, _)| txn.require_as_in(state, key.clone()))
     }
 
-    /// Why the token would not be accepted again in this state, if it had not expired.
+    /// Why the token would be rejected in this state. Expiry since it was presented is ignored.
     pub(crate) fn find_error(&self, settings: &ActorSettings, state: &State, mesh: &str) -> Option<TokenError> {
         let is_revoked =
             || KeyRing::dataplane(mesh).has_revoked(&token_id(&self.text), &|key| secret_data(state.get(key)?));
         match self.claims(settings, state, mesh).err()? {
-            // Without a key the lists were not looked at.
+            // Validation stops at a missing key, before it reads the revocation lists.
             TokenError::Key(_) | TokenError::KeyNotFound(_) if is_revoked() => Some(TokenError::Revoked),
-            // A key that cannot be read was stored by mistake. That must not end all streams of a mesh.
+            // An unreadable key was stored by mistake, and must not end all streams of a mesh.
             TokenError::Key(_) => None,
             error => Some(error),
         }
     }
 
-    /// Its claims as a dataplane token of this mesh; `None` when proxies need no dataplane token.
+    /// The claims of the token as a dataplane token of this mesh; `None` when proxies need no dataplane token.
     ///
     /// # Errors
-    /// Why it is not valid.
+    /// The token is not valid.
     pub(crate) fn claims(
         &self,
         settings: &ActorSettings,

@@ -42,11 +42,11 @@ use crate::publisher::PublishedView;
 use crate::transport::{Outgoing, OutgoingSender, RequestReader, WireRequest, delta_request, short_status};
 use crate::when_woken::WhenWoken;
 
-/// The newest view that affects this proxy.
-struct Offered(Option<Arc<PublishedView>>);
+/// Message: the newest view that affects this proxy.
+struct NewView(Option<Arc<PublishedView>>);
 
-/// The stream must end for this reason.
-struct Ended(Status);
+/// Message: the stream must end with this status.
+struct EndStream(Status);
 
 /// Serves one xDS stream. The actor is not restarted: when it stops or panics, the stream ends and the proxy reconnects.
 pub(crate) struct DataplaneActor {
@@ -90,18 +90,18 @@ impl DataplaneActor {
         let is_resumed = is_replica || first.has_initial_versions();
         // The actor continues the span `xds` in which its stream was admitted.
         shared.arbiters.spawn(tracing::Span::current(), move |ctx: &mut Context<Self>| {
-            // First, so that a token that was revoked just now gets nothing.
-            ctx.add_stream(WhenWoken::new(once(ended(Arc::clone(&actor_shared), admitted.token.clone()))));
+            // Add this stream first, so that a token that was just revoked gets no configuration.
+            ctx.add_stream(WhenWoken::new(once(wait_for_end(Arc::clone(&actor_shared), admitted.token.clone()))));
             let requests = rate_limited(requests.into_stream(), format!("proxy {}", admitted.slot.id));
             ctx.add_stream(WhenWoken::new(once(futures::future::ready(Ok(first))).chain(requests)));
-            ctx.add_stream(WhenWoken::new(WatchStream::new(admitted.slot.offers.clone()).map(Offered)));
+            ctx.add_stream(WhenWoken::new(WatchStream::new(admitted.slot.offers.clone()).map(NewView)));
             let clock_jumps = WatchStream::from_changes(background::watch_clock_jumps());
             ctx.add_stream(WhenWoken::new(clock_jumps.map(|()| ClockJumped)));
             metrics::gauge!("xds_streams_active").increment(1.0);
             if !admitted.slot.is_standby {
                 let insight =
                     StreamInsight::open(&actor_shared.settings, admitted.describe_stream(is_resumed), Timestamp::now());
-                actor_shared.insights.connected(insight);
+                actor_shared.insights.record_connect(insight);
             }
             let token_hash = admitted.token.hash();
             let exclusions = admitted.slot.publisher().exclusions(&admitted.slot.id.name, token_hash);
@@ -127,7 +127,7 @@ impl DataplaneActor {
     fn end(&mut self, status: Status, ctx: &mut Context<Self>) {
         self.call_reports.iter_mut().for_each(CallReports::expect_end);
         let status = short_status(status);
-        info!(proxy = %self.slot.id, %status, "stream ends");
+        info!(proxy = %self.slot.id, %status, "closing the stream of a proxy");
         // A proxy that does not read responses sees the end of the stream without the reason.
         drop(self.exchange.out.try_send(Box::new(Outgoing::End(status))));
         ctx.stop();
@@ -158,13 +158,13 @@ impl DataplaneActor {
             return;
         }
         if request.ty == ResourceType::Secret {
-            self.note_secrets(&request.subscribe, ctx);
+            self.record_subscribed_secrets(&request.subscribe, ctx);
         }
-        // A NACK adds to the list; an ACK of a fixed resource removes from it.
+        // A NACK adds to the list of rejected resources, and an ACK of a fixed resource removes from it.
         if matches!(kind, RequestKind::Nack | RequestKind::Ack) {
             self.diagnose_rejections(ctx);
         }
-        self.pump(ctx);
+        self.send_responses(ctx);
         self.retry_excluded(ctx);
     }
 
@@ -180,15 +180,15 @@ impl DataplaneActor {
         self.generate();
         // The new configuration may have dropped a rejected resource.
         self.diagnose_rejections(ctx);
-        self.pump(ctx);
+        self.send_responses(ctx);
     }
 }
 
-/// Waits until the token no longer counts, or the control plane shuts down.
-async fn ended(shared: Arc<SharedContext>, token: StreamToken) -> Ended {
+/// Waits until the token is no longer valid, or the control plane shuts down.
+async fn wait_for_end(shared: Arc<SharedContext>, token: StreamToken) -> EndStream {
     let _tracked = token.track_expiry(&shared);
     let error = shared.draining.run_until_cancelled(token.end(&shared)).await;
-    Ended(error.map_or_else(|| Status::unavailable("the control plane is shutting down"), Status::from))
+    EndStream(error.map_or_else(|| Status::unavailable("the control plane is shutting down"), Status::from))
 }
 
 impl Actor for DataplaneActor {
@@ -211,7 +211,7 @@ impl StreamHandler<Result<WireRequest, Status>> for DataplaneActor {
             Ok(request) => self.receive(request, ctx),
             Err(status) => {
                 self.slot.departure.is_closed_by_peer = is_end_of_file(&status);
-                // The stream broke, so this end is not expected.
+                // The stream broke. Drop the call reports before `end` marks the end as expected.
                 self.call_reports = None;
                 self.end(status, ctx);
             }
@@ -224,15 +224,15 @@ impl StreamHandler<Result<WireRequest, Status>> for DataplaneActor {
     }
 }
 
-impl StreamHandler<Offered> for DataplaneActor {
-    fn handle(&mut self, offered: Offered, ctx: &mut Self::Context) {
-        let Offered(Some(published)) = offered else { return };
+impl StreamHandler<NewView> for DataplaneActor {
+    fn handle(&mut self, offered: NewView, ctx: &mut Self::Context) {
+        let NewView(Some(published)) = offered else { return };
         let are_certificates_current = self.certificates.are_current_for(&published, &self.slot.id.name);
         let epoch = published.identity_epoch;
-        let former = self.generator.newest.replace(published);
+        let previous = self.generator.newest.replace(published);
         if are_certificates_current {
             self.offer_newest(ctx);
-        } else if former.is_some_and(|former| former.identity_epoch == epoch) {
+        } else if previous.is_some_and(|previous| previous.identity_epoch == epoch) {
             self.continue_certificates(ctx);
         } else {
             self.update_certificates(ctx);
@@ -243,8 +243,8 @@ impl StreamHandler<Offered> for DataplaneActor {
     fn finished(&mut self, _: &mut Self::Context) {}
 }
 
-impl StreamHandler<Ended> for DataplaneActor {
-    fn handle(&mut self, Ended(status): Ended, ctx: &mut Self::Context) {
+impl StreamHandler<EndStream> for DataplaneActor {
+    fn handle(&mut self, EndStream(status): EndStream, ctx: &mut Self::Context) {
         self.end(status, ctx);
     }
 

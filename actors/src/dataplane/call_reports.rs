@@ -1,4 +1,4 @@
-//! Takes the reports of a proxy about its calls. Its Dataplane, and not the report, says who made or received them.
+//! Records the reports of a proxy about its calls. The proxy's Dataplane, not the report, decides who made or received the calls.
 
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
@@ -26,7 +26,7 @@ const EXPIRY_INTERVAL: Duration = Duration::from_mins(1);
 
 static START: LazyLock<(Instant, Timestamp)> = LazyLock::new(|| (Instant::now(), Timestamp::now()));
 
-/// The time for the table of traffic, in seconds since 1970. It does not follow jumps of the system clock.
+/// The current time for the traffic table, in seconds since 1970. This clock does not follow jumps of the system clock.
 pub fn read_traffic_clock() -> u32 {
     to_table_time(START.0.elapsed())
 }
@@ -46,17 +46,17 @@ pub(crate) async fn expire_traffic(shared: Arc<SharedContext>) {
     }
 }
 
-/// Counts a proxy as connected until it is dropped.
+/// Records the call reports of one stream. The traffic table counts the proxy as connected until this value is dropped.
 pub(super) struct CallReports {
     table: Arc<TrafficTable>,
     id: ProxyId,
     /// During a reload both Envoys report, but they are one proxy.
     is_standby: bool,
     is_supported: bool,
-    /// Whether its token is valid for any workload.
+    /// Whether the proxy's token is valid for any workload.
     is_unbound: bool,
     requested: Option<ReportRequest>,
-    /// When it last reported, if its loss would not show otherwise.
+    /// When the proxy last reported calls. Always `None` on Kubernetes, where its Dataplane shows that a proxy is lost.
     last_report: Option<u32>,
     is_end_announced: bool,
 }
@@ -67,7 +67,8 @@ impl CallReports {
         Admitted { slot, metadata, grants, .. }: &Admitted,
         is_resumed: bool,
     ) -> Self {
-        let (table, id) = (Arc::clone(&shared.traffic), slot.id.clone());
+        let table = Arc::clone(&shared.traffic);
+        let id = slot.id.clone();
         if !slot.is_standby {
             table.connect(&id.mesh, &id.name, metadata.reports_calls(), !is_resumed);
         }
@@ -86,14 +87,15 @@ impl CallReports {
         }
     }
 
-    /// Asks the proxy for reports, unless that was done.
+    /// Asks the proxy to send reports, unless it was already asked.
     pub(super) fn start(&mut self, out: &OutgoingSender) {
         if self.is_supported && self.requested.is_none() {
             self.update_request(out);
         }
     }
 
-    /// Tells the proxy if its interval has changed. If its queue is full, that is repeated after its next report.
+    /// Tells the proxy if the requested report interval has changed. If the outgoing queue is full, this is retried after
+    /// the next report.
     pub(super) fn update_request(&mut self, out: &OutgoingSender) {
         let request = Some(self.table.request());
         if request != self.requested {
@@ -102,12 +104,12 @@ impl CallReports {
         }
     }
 
-    /// The control plane ends the stream, as when a machine leaves. So the proxy is not lost.
+    /// Records that the control plane ends the stream, for example when a machine leaves. The proxy then does not count as lost.
     pub(super) fn expect_end(&mut self) {
         self.is_end_announced = true;
     }
 
-    /// A proxy can name any caller, but only for its own ports.
+    /// Records who has called the proxy. A proxy can name any caller, but only for its own ports.
     fn record_callers(&self, now: u32, view: &MeshView, own: &DataplaneEntry, report: &CallReport) {
         let find_section = |port: &str| {
             if let Some((_, section)) = own.subject.inbounds().find(|(key, _)| port.parse() == Ok(key.port)) {
@@ -133,12 +135,13 @@ impl CallReports {
         }
     }
 
-    /// A gateway is the server of all its requests, also of those that reach no backend.
+    /// Records the requests that a gateway has received. It is the server of all of them, even of those that reach no backend.
     fn record_gateway_requests(&self, now: u32, own: &DataplaneEntry, proxy: &ReportingProxy, calls: &TargetCalls) {
         if let Some((gateway, port)) = own.gateway.as_ref().zip(calls.port.strip_prefix(GATEWAY_PORT_PREFIX))
             && gateway.spec.conf.listeners.iter().any(|it| it.port.to_string() == port)
         {
-            let (service, mut received) = (Kri::from_resource(&gateway.resource).to_string(), calls.clone());
+            let service = Kri::from_resource(&gateway.resource).to_string();
+            let mut received = calls.clone();
             received.set_side(CallSide::Inbound);
             let port =
                 self.table.add_port(ReportedPort { service, section: port.into(), mesh: Arc::clone(&self.id.mesh) });
@@ -146,11 +149,14 @@ impl CallReports {
         }
     }
 
-    /// Skips calls to ports that do not exist, and those that the Dataplane cannot have received.
+    /// Records a report. Skips calls to ports that do not exist, and calls that the Dataplane cannot have received.
     pub(super) fn record(&mut self, view: &MeshView, own: &DataplaneEntry, report: CallReport) {
-        let (now, mesh, served) = (read_traffic_clock(), &self.id.mesh, view.list_served_ports(own));
+        let now = read_traffic_clock();
+        let mesh = &self.id.mesh;
+        let served = view.list_served_ports(own);
         report.previous_table.into_iter().for_each(|id| self.table.add_previous_table(now, mesh, id));
-        // The Dataplane of a machine disappears with its proxy. That of a Pod stays, and shows that it is offline.
+        // The Dataplane of a machine disappears with its proxy. The Dataplane of a Pod stays, and shows that the proxy is
+        // offline.
         if !report.targets.is_empty() {
             self.last_report = (!view.settings().kubernetes).then_some(now);
         }
@@ -206,7 +212,7 @@ impl CallReports {
     }
 }
 
-/// `None` unless the Dataplane is a zone egress, and the port that of an external service.
+/// Parses the port of an external service; `None` for any other port, or if the Dataplane is not a zone egress.
 fn parse_egress_port(own: &DataplaneEntry, port: &str) -> Option<Kri> {
     Kri::parse(port).filter(|kri| own.spec.has_listener(ListenerType::ZoneEgress) && kri.kind == MESH_EXTERNAL_SERVICE)
 }
@@ -214,7 +220,8 @@ fn parse_egress_port(own: &DataplaneEntry, port: &str) -> Option<Kri> {
 impl Drop for CallReports {
     fn drop(&mut self) {
         if !self.is_standby {
-            let (ProxyId { mesh, name }, now) = (&self.id, read_traffic_clock());
+            let ProxyId { mesh, name } = &self.id;
+            let now = read_traffic_clock();
             self.table.disconnect(now, mesh, name, self.is_end_announced);
             if !self.is_end_announced && self.last_report.is_some_and(|time| now - time <= CURRENT_S) {
                 self.table.add_lost(now, mesh, name);

@@ -1,5 +1,6 @@
-//! Finds the resource that caused a NACK, and the policies to leave out. It runs outside the actors. Proxies share no results: one can make up a rejection, and
-//! choose what is blamed for it by its Dataplane and its timing.
+//! Finds the resource that caused a NACK, and the policies to leave out. The search runs on a blocking thread, outside the
+//! actors. Proxies do not share results: a proxy could fake a rejection, and steer the blame with its Dataplane and its
+//! timing.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use xds::{ExcludedPolicies, MeshView, ProxyInputs};
 pub(super) struct NackDiagnosis {
     /// `None` if all causes are known, and only the policies to leave out are searched.
     pub(super) rejection: Option<Rejection>,
-    /// Stored resources whose change may have caused it; `None` when unknown.
+    /// The stored resources whose change may have caused the rejection; `None` if unknown.
     pub(super) changed: Option<Vec<Key>>,
     pub(super) exclusions: ExcludedPolicies,
     /// The view with all policies.
@@ -29,7 +30,7 @@ pub(super) struct Diagnosed {
 }
 
 impl NackDiagnosis {
-    /// Waits for a thread and searches. `None` after a panic.
+    /// Waits for a thread of the pool, and runs the search. `None` if the search panicked.
     pub(super) async fn run(self, pool: BlockingPool, owner: String) -> Option<Diagnosed> {
         pool.wait_and_run(&owner, move || self.search()).await.ok()
     }
@@ -45,7 +46,8 @@ impl NackDiagnosis {
     }
 
     fn causes(&self, rejection: &Rejection) -> Vec<Key> {
-        let (excluded, former) = (self.exclusions.excluded(), self.exclusions.former());
+        let excluded = self.exclusions.excluded();
+        let previous = self.exclusions.former();
         let view = if excluded.is_empty() { Arc::clone(&self.view) } else { self.view.without(excluded) };
         if rejection.is_about_address() {
             return causes_of_address(&view, &self.inputs, &rejection.name);
@@ -55,14 +57,14 @@ impl NackDiagnosis {
         if !patches.is_empty() {
             return patches;
         }
-        let again = former_causes(&view, &self.inputs, refused, former);
+        let again = former_causes(&view, &self.inputs, refused, previous);
         if !again.is_empty() {
             return again;
         }
         let changed: Vec<_> = self.changed.iter().flatten().filter(|key| !excluded.contains(key)).cloned().collect();
         // If all changed policies are excluded already, the cause is older: then all policies are searched.
         let mut found = causes(&view, &self.inputs, refused, (!changed.is_empty()).then_some(&changed));
-        found.extend(older_cause(&view, &self.inputs, refused, &found, former));
+        found.extend(older_cause(&view, &self.inputs, refused, &found, previous));
         found
     }
 }

@@ -13,8 +13,8 @@ use crate::propagation::RejectedResource;
 
 type ResourceName = (ResourceType, Arc<str>);
 
-/// The causes of rejections are searched in two queues, so that others cannot delay a changed permission with rejections of their
-/// services.
+/// Rejections are diagnosed in two queues. Otherwise the owner of another service could cause many rejections, and so delay
+/// a changed permission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Queue {
     /// Resources that control access.
@@ -36,32 +36,32 @@ pub(super) struct Nacks {
     /// The rejections that were not diagnosed yet, each with its place in the queue.
     unsearched: BTreeMap<ResourceName, u64>,
     last_place: u64,
-    /// What this proxy adds to the metric, by type and kind of the cause.
+    /// This proxy's share of the gauge `xds_refused_resources`: the type and the kind of the cause of each rejection.
     counted: Vec<(ResourceType, &'static str)>,
     /// Whether the list has changed since it was last read.
-    has_news: bool,
+    has_changed: bool,
 }
 
 impl Nacks {
-    /// Replaces the list. `reasons` are rejections
-    /// because of which the proxy runs without some policies: it is not sent the same again.
+    /// Replaces the list with the session's `rejections`, plus `reasons`: the earlier rejections because of which policies
+    /// are excluded. Those stay listed although the rejected resources are no longer sent.
     pub(super) fn update<'a>(&mut self, rejections: impl Iterator<Item = &'a Rejection>, reasons: &[BlamedRejection]) {
         let mut rejections = rejections.peekable();
         if self.resources.is_empty() && rejections.peek().is_none() && reasons.is_empty() {
             return;
         }
-        let mut former = std::mem::take(&mut self.resources);
+        let mut previous = std::mem::take(&mut self.resources);
         let mut waiting = std::mem::take(&mut self.unsearched);
         for rejection in rejections {
             let name = (rejection.ty, Arc::clone(&rejection.name));
-            let known = former.remove(&name).filter(|known| known.rejection.version == rejection.version);
+            let known = previous.remove(&name).filter(|known| known.rejection.version == rejection.version);
             let is_new = known.as_ref().is_none_or(|known| known.rejection != *rejection);
-            self.has_news |= is_new;
+            self.has_changed |= is_new;
             self.last_place += 1;
             // A resource keeps its place when a newer version is rejected.
             let place = waiting.remove(&name).or(is_new.then_some(self.last_place));
             self.unsearched.extend(place.map(|place| (name.clone(), place)));
-            // A version that is rejected again shows its former causes until the new search ends.
+            // A version that is rejected again shows its previous causes until the new search ends.
             let causes = known.map(|known| known.causes).unwrap_or_default();
             self.resources.insert(name, RejectedResource { rejection: rejection.clone(), causes });
         }
@@ -71,14 +71,14 @@ impl Nacks {
                 continue;
             }
             let reason = RejectedResource { rejection: rejection.clone(), causes: Arc::clone(causes) };
-            self.has_news |= former.remove(&name).is_none_or(|known| known != reason);
+            self.has_changed |= previous.remove(&name).is_none_or(|known| known != reason);
             self.resources.insert(name, reason);
         }
-        self.has_news |= !former.is_empty();
+        self.has_changed |= !previous.is_empty();
         self.count();
     }
 
-    /// Takes the rejection of this queue that has waited longest for the search of its causes.
+    /// Takes the rejection in this queue that has waited longest for its diagnosis.
     pub(super) fn next_unsearched(&mut self, queue: Queue) -> Option<Rejection> {
         let waiting = self.unsearched.iter().filter(|((_, name), _)| Queue::for_resource(name) == queue);
         let name = waiting.min_by_key(|(_, place)| **place)?.0.clone();
@@ -91,21 +91,21 @@ impl Nacks {
         let refused = self.resources.get_mut(&(rejection.ty, Arc::clone(&rejection.name)));
         let Some(refused) = refused.filter(|refused| refused.rejection == *rejection) else { return false };
         refused.causes = causes;
-        self.has_news = true;
+        self.has_changed = true;
         self.count();
         true
     }
 
     /// The list, ordered by type and name; `None` when it has not changed since the last call.
-    pub(super) fn news(&mut self) -> Option<Arc<[RejectedResource]>> {
-        std::mem::take(&mut self.has_news).then(|| self.resources.values().cloned().collect())
+    pub(super) fn take_if_changed(&mut self) -> Option<Arc<[RejectedResource]>> {
+        std::mem::take(&mut self.has_changed).then(|| self.resources.values().cloned().collect())
     }
 
     fn count(&mut self) {
         let cause = |refused: &RejectedResource| refused.causes.first().map_or("unknown", |key| key.kind.name);
         let counted = self.resources.values().map(|refused| (refused.rejection.ty, cause(refused))).collect();
-        for (former, step) in [(std::mem::replace(&mut self.counted, counted), -1.0), (self.counted.clone(), 1.0)] {
-            for (ty, cause) in former {
+        for (previous, step) in [(std::mem::replace(&mut self.counted, counted), -1.0), (self.counted.clone(), 1.0)] {
+            for (ty, cause) in previous {
                 metrics::gauge!("xds_refused_resources", "type_url" => ty.type_url(), "cause" => cause).increment(step);
             }
         }
@@ -146,17 +146,17 @@ mod tests {
         let policy = Key::new(model::registry::MESH_PROXY_PATCH, "m", "p");
         assert!(rejections.blame(&a, [policy.clone()].into()));
         assert_eq!(update(&mut rejections, &[&a, &b], &[]), vec![b.clone()]);
-        let found = rejections.news().expect("it is new");
+        let found = rejections.take_if_changed().expect("it is new");
         assert!(found[0].causes.iter().eq([&policy]));
         assert_eq!(update(&mut rejections, &[&a, &b], &[]), []);
-        assert_eq!(rejections.news(), None);
+        assert_eq!(rejections.take_if_changed(), None);
         assert_eq!(rejections.counted, [(ResourceType::Cluster, "MeshProxyPatch"), (ResourceType::Cluster, "unknown")]);
         let newer = rejection("a", 2);
         assert_eq!(update(&mut rejections, &[&newer], &[]), [newer]);
-        assert!(!rejections.blame(&a, [policy].into()), "that was the former one");
-        assert!(rejections.news().expect("another one")[0].causes.is_empty());
+        assert!(!rejections.blame(&a, [policy].into()), "that was the previous one");
+        assert!(rejections.take_if_changed().expect("another one")[0].causes.is_empty());
         rejections.update([].into_iter(), &[]);
-        assert_eq!(rejections.news().as_deref(), Some(&[][..]));
+        assert_eq!(rejections.take_if_changed().as_deref(), Some(&[][..]));
         assert!(rejections.counted.is_empty());
     }
 
@@ -167,12 +167,12 @@ mod tests {
         rejections.update([&refused].into_iter(), &[]);
         let policy: Arc<[Key]> = [Key::new(model::registry::MESH_PROXY_PATCH, "m", "p")].into();
         rejections.blame(&refused, Arc::clone(&policy));
-        rejections.news();
+        rejections.take_if_changed();
         let reasons = [BlamedRejection { rejection: refused, causes: policy }];
         assert_eq!(update(&mut rejections, &[], &reasons), []);
-        assert_eq!(rejections.news(), None, "it runs something else now, for the same reason");
+        assert_eq!(rejections.take_if_changed(), None, "it runs something else now, for the same reason");
         rejections.update([].into_iter(), &[]);
-        assert_eq!(rejections.news().as_deref(), Some(&[][..]));
+        assert_eq!(rejections.take_if_changed().as_deref(), Some(&[][..]));
     }
 
     #[test]
@@ -183,7 +183,7 @@ mod tests {
         rejections.blame(&first, Arc::clone(&policy));
         let again = Rejection { spans: Arc::default(), ..first };
         assert_eq!(update(&mut rejections, &[&again], &[]), [again]);
-        assert_eq!(rejections.news().expect("it is new")[0].causes, policy);
+        assert_eq!(rejections.take_if_changed().expect("it is new")[0].causes, policy);
     }
 
     #[test]

@@ -33,7 +33,7 @@ pub(super) struct PropagationTimer {
 impl PropagationTimer {
     /// Records that the configuration of a view was generated since `started`. A second configuration for
     /// the same view, after a new certificate, is ignored.
-    pub(super) fn made(&mut self, published: &PublishedView, started: Instant, is_changed: bool) {
+    pub(super) fn record_generation(&mut self, published: &PublishedView, started: Instant, is_changed: bool) {
         if published.revision.0 <= self.newest {
             return;
         }
@@ -45,14 +45,14 @@ impl PropagationTimer {
         }
         HOP_GENERATE.record(made_at.saturating_duration_since(started).as_secs_f64());
         if self.views.len() < VIEWS_LEN_MAX {
-            let (revision, propagation) = (published.revision.0, published.propagation.clone());
+            let revision = published.revision.0;
+            let propagation = published.propagation.clone();
             self.views.push_back(View { revision, propagation, committed_at, is_changed, made_at });
         }
     }
 
-    /// Records that the proxy answered everything up to `revision`; returns the number of timed views in
-    /// it.
-    pub(super) fn answered(&mut self, revision: u64, latency: &CommitLatency) -> usize {
+    /// Records that the proxy answered everything up to `revision`. Returns the number of timed views that this completes.
+    pub(super) fn record_answer(&mut self, revision: u64, latency: &CommitLatency) -> usize {
         let before = self.views.len();
         while let Some(view) = self.views.pop_front_if(|view| view.revision <= revision) {
             HOP_ACK.record(view.made_at.elapsed().as_secs_f64());

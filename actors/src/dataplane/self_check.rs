@@ -10,38 +10,40 @@ use crate::publisher::PublishedView;
 /// A configuration that is not as expected.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Mismatch {
-    /// `configuration`: it differs from one generated from scratch. `touched`: it changed, although the
-    /// view does not affect the proxy.
+    /// The label of the failed check. `configuration`: the configuration differs from one generated from scratch.
+    /// `touched`: it changed, although the view does not affect the proxy.
     pub(super) of: &'static str,
     /// The first resource that differs; `None` when only the reported faults differ.
     pub(super) resource: Option<String>,
 }
 
 /// Compares the configuration with one generated from scratch.
-pub(super) fn with_rebuilt(config: &ProxyConfig, rebuilt: &MeshView, inputs: &ProxyInputs) -> Option<Mismatch> {
-    let anew = xds::generate(rebuilt, inputs, &mut ProxyCache::default())?;
-    (*anew != *config).then(|| Mismatch { of: "configuration", resource: first_difference(config, &anew) })
+pub(super) fn compare_with_rebuilt(config: &ProxyConfig, rebuilt: &MeshView, inputs: &ProxyInputs) -> Option<Mismatch> {
+    let from_scratch = xds::generate(rebuilt, inputs, &mut ProxyCache::default())?;
+    (*from_scratch != *config)
+        .then(|| Mismatch { of: "configuration", resource: first_difference(config, &from_scratch) })
 }
 
 /// Compares the configuration with the previous one, if the view is the next one and does not affect the
 /// proxy.
-pub(super) fn with_former(
+pub(super) fn compare_with_previous(
     config: &ProxyConfig,
-    former: Option<&(u64, Arc<ProxyConfig>)>,
+    previous: Option<&(u64, Arc<ProxyConfig>)>,
     published: &PublishedView,
     proxy: &str,
 ) -> Option<Mismatch> {
-    let (_, former) = former.filter(|(number, _)| published.number == number + 1)?;
+    let (_, previous) = previous.filter(|(number, _)| published.number == number + 1)?;
     let must_be_same = !published.touched.contains(proxy);
-    (must_be_same && **former != *config)
-        .then(|| Mismatch { of: "touched", resource: first_difference(former, config) })
+    (must_be_same && **previous != *config)
+        .then(|| Mismatch { of: "touched", resource: first_difference(previous, config) })
 }
 
 fn first_difference(a: &ProxyConfig, b: &ProxyConfig) -> Option<String> {
     let resources = |config: &ProxyConfig| -> Vec<_> {
         config.iter().map(|e| (e.resource.ty, Arc::clone(&e.resource.name), e.version)).collect()
     };
-    let (a, b) = (resources(a), resources(b));
+    let a = resources(a);
+    let b = resources(b);
     let only = a.iter().find(|of_a| !b.contains(of_a)).or_else(|| b.iter().find(|of_b| !a.contains(of_b)));
     only.map(|(ty, name, _)| format!("{ty:?} {name}"))
 }
@@ -87,14 +89,14 @@ mod tests {
     fn configuration_that_is_not_the_one_made_from_nothing_is_told() {
         let inputs = ProxyInputs::new("web", Arc::new(ProxyMetadata::default()));
         let config = xds::generate(&view(), &inputs, &mut ProxyCache::default()).unwrap();
-        assert_eq!(with_rebuilt(&config, &view().rebuilt(), &inputs), None);
-        let wrong = with_rebuilt(&with_other(&config), &view(), &inputs).unwrap();
+        assert_eq!(compare_with_rebuilt(&config, &view().rebuilt(), &inputs), None);
+        let wrong = compare_with_rebuilt(&with_other(&config), &view(), &inputs).unwrap();
         assert_eq!((wrong.of, wrong.resource.as_deref()), ("configuration", Some("Cluster other")));
     }
 
     #[test]
     fn view_that_changes_a_proxy_that_it_does_not_touch_is_told() {
-        let (former, config) = (Arc::new(ProxyConfig::default()), with_other(&ProxyConfig::default()));
+        let (previous, config) = (Arc::new(ProxyConfig::default()), with_other(&ProxyConfig::default()));
         let published = |number: u64, touched: Touched| PublishedView {
             expected: None,
             view: Arc::new(view()),
@@ -109,8 +111,8 @@ mod tests {
             folded_at: Instant::now(),
             propagation: metrics::Histogram::noop(),
         };
-        let last = (7, former);
-        let difference = |published: &PublishedView| with_former(&config, Some(&last), published, "web");
+        let last = (7, previous);
+        let difference = |published: &PublishedView| compare_with_previous(&config, Some(&last), published, "web");
         assert_eq!(difference(&published(8, Touched::None)).map(|found| found.of), Some("touched"));
         assert_eq!(difference(&published(8, Touched::All)), None);
         assert_eq!(difference(&published(9, Touched::None)), None, "a view between them may have touched it");

@@ -1,4 +1,4 @@
-//! Tells a proxy that starts whether callers get its instance yet. It reports that it is ready only then.
+//! Tells a starting `kuma-dp` whether its instance is an endpoint for callers yet. `kuma-dp` reports that it is ready only then.
 
 use std::sync::Arc;
 
@@ -13,12 +13,12 @@ use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, PresentedToken};
 use crate::proxy_id::ProxyId;
 
-/// Whether the start of a proxy is complete in the store.
+/// Whether the store shows that a proxy has finished starting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InstanceState {
-    /// It has its configuration, and its probes have passed.
+    /// The proxy has its configuration, and its probes have passed.
     InService,
-    /// Not yet. The probes of these hosts and ports, if any, have not passed.
+    /// The proxy gets no calls yet. The list has the hosts and ports whose probes have not passed, and may be empty.
     OutOfService(Vec<(String, u16)>),
     /// The store has no quorum, or is unreachable.
     Unknown,
@@ -34,8 +34,9 @@ pub(crate) async fn read_instance_state(
     let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
     let reporter = Reporter::new(id, &token, grants, agent_id);
     let Ok(state) = shared.store.caught_up().await else { return Ok(InstanceState::Unknown) };
-    // What is stored about the previous process says nothing about this one.
-    let own = state.get(&id.dataplane()).filter(|it| !reporter.is_of_other_agent(it) && reporter.may_probe(it));
+    // Ignore a Dataplane that a previous process has registered: its state says nothing about this process.
+    let own =
+        state.get(&id.dataplane()).filter(|it| !reporter.is_registered_by_other_agent(it) && reporter.may_probe(it));
     let Some(stored) = own else { return Ok(InstanceState::OutOfService(Vec::new())) };
     reporter.check(shared, &state, stored)?;
     let probes = shared.settings.health.and(stored.spec()).map(pending_probes).unwrap_or_default();

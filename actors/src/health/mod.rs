@@ -1,5 +1,5 @@
-//! Health discovery (HDS): proxies report the health of their workloads, and the Dataplanes are updated. A proxy that
-//! is about to stop says so, and gets no new requests.
+//! Health discovery (HDS): proxies report the health of their workloads, and their Dataplanes are updated. A proxy that is
+//! about to stop sends a stop notice, and then gets no new requests.
 
 mod instance_state;
 mod message;
@@ -11,5 +11,5 @@ mod watchers;
 pub use instance_state::InstanceState;
 pub(crate) use instance_state::read_instance_state;
 pub use service::HealthService;
-pub(crate) use stop_notice::take_from_service;
+pub(crate) use stop_notice::handle_stop_notice;
 pub(crate) use watchers::{Watchers, follow};

@@ -39,7 +39,8 @@ const MESSAGE_LEN_MAX: usize = 256 * 1024;
 /// How long a stream waits for its Dataplane. The proxy may still be registering it over ADS.
 const DATAPLANE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// An instance gets calls after its first healthy report, so one that starts reports this often, up to so many times.
+/// An instance gets calls only after its first healthy report. A starting instance therefore reports at this shorter
+/// interval, at most [`START_REPORTS_MAX`] times.
 const START_REPORT_INTERVAL: Duration = Duration::from_millis(250);
 const START_REPORTS_MAX: u32 = 20;
 
@@ -79,7 +80,9 @@ where
 
     fn call(&mut self, request: http::Request<B>) -> Self::Future {
         if request.uri().path() != STREAM {
-            return Box::pin(ready(Ok(Status::unimplemented("health checks are streamed").into_http())));
+            return Box::pin(ready(Ok(
+                Status::unimplemented("only the method StreamHealthCheck is served").into_http()
+            )));
         }
         let service = self.clone();
         let open = tower::service_fn(move |request| ready(Ok(service.open(request))));
@@ -131,7 +134,7 @@ async fn serve(
     drop(headers);
     let call = require_token(shared, &token)?;
     let _authenticated = client.authenticated_stream();
-    let first = client.with_timeout(introduction(&mut requests)).await;
+    let first = client.with_timeout(read_first_message(&mut requests)).await;
     let Some((id, metadata)) = first.map_err(unauthenticated)?? else {
         return Ok(());
     };
@@ -151,7 +154,7 @@ async fn serve(
     let (stream_token, grants) = admit_reporter(shared, Arc::clone(&token), &id)?;
     id.record_in_span();
     let reporter = Reporter::new(&id, &token, grants, metadata.agent_id());
-    // Before it takes anything from that proxy.
+    // Check the permission now, before the stream uses up any of the stream limit of that proxy.
     reporter.check_now(shared)?;
     // The streams of a token with a name are counted already.
     let count = || count_stream(&shared.streams_by_token, &format!("{}/{}", id.mesh, id.name), &token.id());
@@ -163,7 +166,7 @@ async fn serve(
     }
 }
 
-/// Sends the proxy what to check, and stores what it reports.
+/// Sends the proxy its health checks, and stores its reports.
 async fn exchange(
     shared: &SharedContext,
     reporter: &Reporter<'_>,
@@ -172,13 +175,14 @@ async fn exchange(
     requests: Streaming<HealthMessage>,
     out: &Out,
 ) -> Result<(), Status> {
-    let (id, mut sent) = (reporter.id, None);
-    // Whether the Dataplane has taken requests since the last report.
+    let id = reporter.id;
+    let mut sent = None;
+    // Whether the Dataplane was serving at any time since the last report.
     let mut was_serving = false;
     let mut start_reports = START_REPORTS_MAX;
     let mut requests = rate_limited(requests, format!("proxy {id}"));
     loop {
-        // The state is not kept while the stream waits: it holds former versions of all resources.
+        // Drop the snapshot before waiting: it would keep old versions of all resources in memory.
         let stored = {
             let state = shared.store.snapshot();
             let stored = state.get(&id.dataplane()).ok_or_else(|| Status::unknown("the dataplane is gone"))?;
@@ -194,7 +198,8 @@ async fn exchange(
         }
         // A proxy without health checks is not asked to report.
         if (has_probes(dataplane) || sent.is_some()) && reporter.may_probe(&stored) {
-            // The view has an IP address in place of a host name. Until it has one, each report brings another look at it.
+            // Prefer the Dataplane in the view, which has an IP address in place of a host name. Until the name is
+            // resolved, the view is checked again after each report.
             let view = shared.existing_publisher(&id.mesh).and_then(|publisher| publisher.newest());
             let entry = view.as_ref().and_then(|published| {
                 let entry = published.view.dataplane(&id.name)?;
@@ -234,10 +239,10 @@ async fn exchange(
     }
 }
 
-/// Stores a report, and returns whether the Dataplane takes requests now.
+/// Stores a report, and returns whether the Dataplane is serving now.
 ///
-/// The first report after a stop notice is left out. It may tell of checks from before the notice, and would lead callers
-/// back to a proxy that is gone before its next report. The notice may have come to another replica.
+/// The first report after a stop notice is ignored. It may contain results from before the notice, and would send callers
+/// back to a proxy that is gone before its next report. The notice may have arrived at another replica.
 async fn store_report(
     shared: &SharedContext,
     reporter: &Reporter<'_>,
@@ -259,7 +264,9 @@ fn is_serving(dataplane: &Dataplane) -> bool {
 }
 
 /// Reads the first message: the proxy's id and metadata.
-async fn introduction(requests: &mut Streaming<HealthMessage>) -> Result<Option<(ProxyId, ProxyMetadata)>, Status> {
+async fn read_first_message(
+    requests: &mut Streaming<HealthMessage>,
+) -> Result<Option<(ProxyId, ProxyMetadata)>, Status> {
     let Some(first) = requests.message().await? else { return Ok(None) };
     let HealthRequest { node } =
         first.request.ok_or_else(|| Status::unknown("HDS request must have a valid Proxy Id"))?;

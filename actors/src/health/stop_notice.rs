@@ -1,5 +1,5 @@
-//! A proxy reports that it is about to stop. Without the report, callers would notice only when it no longer answers:
-//! its Dataplane stays for a while after its stream has ended.
+//! Handles the notice that a proxy is about to stop. Without the notice, callers would find out only when the proxy no
+//! longer answers, because its Dataplane stays for a while after its stream has ended.
 
 use std::sync::Arc;
 
@@ -13,9 +13,9 @@ use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, PresentedToken};
 use crate::proxy_id::ProxyId;
 
-/// Removes the proxy from the endpoints of its services. `kuma-dp` asks for that only with an inline Dataplane, which is
-/// replaced at its next start.
-pub(crate) async fn take_from_service(
+/// Removes the proxy from the endpoints of its services. `kuma-dp` requests this only for an inline Dataplane, which it
+/// registers again at its next start.
+pub(crate) async fn handle_stop_notice(
     shared: &SharedContext,
     headers: &HeaderMap,
     id: &ProxyId,

@@ -8,7 +8,7 @@ use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, Grants, PresentedToken};
 use crate::proxy_id::ProxyId;
 
-/// How often a write is retried after a conflict.
+/// Maximum number of attempts at a write that conflicts with others.
 const ATTEMPTS_MAX: usize = 5;
 
 /// A proxy that reports the health of its workload.
@@ -16,11 +16,11 @@ pub(super) struct Reporter<'a> {
     pub(super) id: &'a ProxyId,
     pub(super) grants: Grants,
     pub(super) token: &'a PresentedToken,
-    /// The id of its token. Empty if proxies need no token.
+    /// The id of the token. Empty if proxies need no token.
     pub(super) token_id: String,
-    /// The id of its `kuma-dp` process. Empty for Kuma's, and without an inline Dataplane.
+    /// The id of the `kuma-dp` process. Empty for Kuma's `kuma-dp`, and without an inline Dataplane.
     pub(super) agent_id: &'a str,
-    /// Whether it reports that it stops.
+    /// Whether the report is a stop notice.
     pub(super) stops: bool,
 }
 
@@ -29,34 +29,38 @@ impl<'a> Reporter<'a> {
         Self { id, grants, token, token_id: token.id(), agent_id, stops: false }
     }
 
-    /// Whether its token is valid for other proxies too, and another token has registered the Dataplane.
-    fn is_of_other_token(&self, stored: &Resource) -> bool {
+    /// Whether the reporter's token is valid for any name, and another token has registered the Dataplane.
+    fn is_registered_by_other_token(&self, stored: &Resource) -> bool {
         self.grants.is_for_any_name() && registering_token(stored).is_some_and(|id| id != self.token_id)
     }
 
-    /// Whether another process has registered the Dataplane: this one was rejected, replaced, or has not connected yet.
-    pub(super) fn is_of_other_agent(&self, stored: &Resource) -> bool {
+    /// Whether another process has registered the Dataplane. The reporting process was then rejected or replaced, or has
+    /// not connected yet.
+    pub(super) fn is_registered_by_other_agent(&self, stored: &Resource) -> bool {
         let registration = stored.status::<Registration>().filter(|it| it.is_by_proxy());
         !self.agent_id.is_empty() && registration.is_some_and(|it| it.agent_id != self.agent_id)
     }
 
-    /// Whether this process is known to have got its configuration. The stored health is then its own.
+    /// Whether the store shows that the reporting process has received its configuration. The stored health then belongs to
+    /// that process.
     pub(super) fn has_started(&self, stored: &Resource) -> bool {
         let own = stored.status::<Registration>().filter(|it| !it.agent_id.is_empty() && it.agent_id == self.agent_id);
         own.is_some_and(|it| it.presence == Presence::Serving)
     }
 
-    /// Whether its Envoy may run the probes of a Dataplane. Those of another proxy would tell that one which ports are open here.
+    /// Whether the reporter's Envoy may run the probes of a Dataplane. Probes that another proxy has registered would
+    /// reveal to that proxy which ports are open on the reporter's machine.
     pub(super) fn may_probe(&self, stored: &Resource) -> bool {
         !self.grants.is_limited_by_token() || registering_token(stored).is_none_or(|id| id == self.token_id)
     }
 
-    /// Only the next registration undoes the notice that a proxy stops. So a Dataplane that a user has written takes none.
+    /// Whether a stop notice is allowed. Only the next registration undoes it, so it is not allowed for a Dataplane that a
+    /// user has written.
     fn may_stop(&self, stored: &Resource) -> bool {
         if self.token_id.is_empty() && !self.grants.is_for_any_name() {
             return stored.meta.owner.is_some();
         }
-        registering_token(stored).is_some() && !self.is_of_other_token(stored)
+        registering_token(stored).is_some() && !self.is_registered_by_other_token(stored)
     }
 
     /// [`Self::check`] with the newest state.
@@ -65,17 +69,17 @@ impl<'a> Reporter<'a> {
         state.get(&self.id.dataplane()).map_or(Ok(()), |stored| self.check(shared, &state, stored))
     }
 
-    /// Checks that the Dataplane still is that of the proxy.
+    /// Checks that the Dataplane still belongs to the reporter.
     ///
     /// # Errors
-    /// Another proxy may have its name now.
+    /// The reporter may not report on this Dataplane, for example because another proxy has taken over the name.
     pub(super) fn check(&self, shared: &SharedContext, state: &State, stored: &Resource) -> Result<(), AdmissionError> {
         self.grants.check_stored(state, &shared.settings, self.id, stored)?;
         if self.stops && !self.may_stop(stored) {
             Err(AdmissionError::NotRegistered(self.id.clone()))
-        } else if self.is_of_other_token(stored) {
+        } else if self.is_registered_by_other_token(stored) {
             Err(AdmissionError::OtherToken(self.id.clone()))
-        } else if self.stops && self.is_of_other_agent(stored) {
+        } else if self.stops && self.is_registered_by_other_agent(stored) {
             Err(AdmissionError::OtherAgent(self.id.clone()))
         } else {
             Ok(())
@@ -83,7 +87,7 @@ impl<'a> Reporter<'a> {
     }
 }
 
-/// Stores what `change` makes of the Dataplane, if it exists and changes. A failed write is logged.
+/// Applies `change` to the stored Dataplane, and writes the result if there is one. A failed write is logged.
 pub(super) async fn update(
     shared: &SharedContext,
     reporter: &Reporter<'_>,
@@ -94,13 +98,13 @@ pub(super) async fn update(
         let state = shared.store.snapshot();
         let Some(stored) = state.get(&id.dataplane()) else { return };
         if let Err(error) = reporter.check(shared, &state, stored) {
-            return tracing::warn!(%error, "the report of a proxy does not count");
+            return tracing::warn!(%error, "ignored a health report from an unauthorized proxy");
         }
         if let Some(error) = reporter.token.find_error(&shared.settings, &state, &id.mesh) {
-            return tracing::warn!(proxy = %id, %error, "the report of a proxy does not count");
+            return tracing::warn!(proxy = %id, %error, "ignored a health report: the token of the proxy is no longer valid");
         }
         // The health stream stays open: after a restart it can arrive before the registration.
-        if reporter.is_of_other_agent(stored) {
+        if reporter.is_registered_by_other_agent(stored) {
             return tracing::debug!(proxy = %id, "ignored a health report: another process has registered the Dataplane");
         }
         let Some(changed) = stored.spec::<Dataplane>().and_then(&mut change) else { return };

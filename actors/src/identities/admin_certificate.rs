@@ -1,4 +1,4 @@
-//! Certificates for the admin listeners of proxies. The control plane reads their state over them.
+//! Certificates for the admin listeners of proxies, through which the control plane reads Envoy's state.
 
 use std::sync::Arc;
 
@@ -17,15 +17,15 @@ use super::issuer::{CertificateIssuer, KEPT_SWEEP_LEN, lock};
 use crate::credentials::TokenHash;
 use crate::proxy_id::ProxyId;
 
-/// Whether this is the key of that Secret.
-pub(crate) fn is_admin_authority(key: &Key) -> bool {
+/// Whether `key` names the GlobalSecret with the CA of the admin listeners.
+pub(crate) fn is_admin_ca(key: &Key) -> bool {
     key.kind == GLOBAL_SECRET && *key.name == *ENVOY_ADMIN_CA
 }
 
 /// The inputs of an admin certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AdminCertificateRequest {
-    authority: CertificatePair,
+    ca: CertificatePair,
     /// The address, and the name by which the control plane knows the proxy.
     hosts: [String; 2],
 }
@@ -34,15 +34,15 @@ pub(crate) struct AdminCertificateRequest {
 /// or the CA changes.
 #[derive(Debug, Default)]
 pub(crate) struct AdminCertificate {
-    /// The address, and the version of the CA.
-    made_for: Option<(String, u64)>,
-    making: bool,
+    /// The address and the CA version for which the last certificate was requested.
+    issued_for: Option<(String, u64)>,
+    is_issuing: bool,
 }
 
 impl AdminCertificate {
     /// Whether no certificate is being issued.
     pub(crate) fn is_settled(&self) -> bool {
-        !self.making
+        !self.is_issuing
     }
 
     /// The request for a certificate, if one is needed.
@@ -50,26 +50,26 @@ impl AdminCertificate {
         let address = state.get(&id.dataplane())?.spec::<Dataplane>()?.address();
         let secret = state.get(&Key::global(GLOBAL_SECRET, ENVOY_ADMIN_CA))?;
         let wanted = Some((address.to_owned(), secret.meta.version));
-        if self.making || self.made_for == wanted {
+        if self.is_issuing || self.issued_for == wanted {
             return None;
         }
         let bundle = secret.spec::<Secret>()?.bytes();
-        let authority = CertificatePair::from_bundle(std::str::from_utf8(bundle).ok()?)?;
-        self.making = true;
-        self.made_for = wanted;
-        Some(AdminCertificateRequest { authority, hosts: [address.to_owned(), proxy_host(&id.mesh, &id.name)] })
+        let ca = CertificatePair::from_bundle(std::str::from_utf8(bundle).ok()?)?;
+        self.is_issuing = true;
+        self.issued_for = wanted;
+        Some(AdminCertificateRequest { ca, hosts: [address.to_owned(), proxy_host(&id.mesh, &id.name)] })
     }
 
     /// Records that the request has finished.
     pub(crate) fn issued(&mut self, certificate: Option<Arc<AdminCerts>>) -> Option<Arc<AdminCerts>> {
-        self.making = false;
+        self.is_issuing = false;
         certificate
     }
 }
 
 impl CertificateIssuer {
-    /// Issues an admin certificate, or returns the previous one for the same proxy and token. `None` when that
-    /// fails: then the proxy cannot be inspected.
+    /// Issues an admin certificate, or returns the cached one for the same proxy and token. `None` if issuing fails: the
+    /// proxy then cannot be inspected.
     pub(crate) async fn issue_admin(
         &self,
         token: TokenHash,
@@ -77,14 +77,14 @@ impl CertificateIssuer {
     ) -> Option<Arc<AdminCerts>> {
         let kept =
             lock(&self.admins).get(&wanted.hosts).filter(|(of, _)| *of == token).map(|(_, kept)| Arc::clone(kept));
-        if let Some(kept) = kept.filter(|kept| kept.ca == wanted.authority.certificate_pem.as_bytes()) {
+        if let Some(kept) = kept.filter(|kept| kept.ca == wanted.ca.certificate_pem.as_bytes()) {
             return Some(kept);
         }
         let hosts = wanted.hosts.clone();
         let made = async {
-            let hash = ContentHash::from_content(wanted.authority.to_bundle().as_bytes());
-            let authority = self.load_authority(hash, &wanted.authority)?;
-            self.sign(authority.signer.signs_quickly(), move || make(&wanted, &authority.signer)).await
+            let hash = ContentHash::from_content(wanted.ca.to_bundle().as_bytes());
+            let ca = self.load_ca(hash, &wanted.ca)?;
+            self.sign(ca.signer.signs_quickly(), move || make(&wanted, &ca.signer)).await
         };
         match made.await {
             Ok(certificate) => {
@@ -103,13 +103,14 @@ impl CertificateIssuer {
     }
 }
 
-fn make(wanted: &AdminCertificateRequest, authority: &Authority) -> Result<Arc<AdminCerts>, X509Error> {
-    // The proxy chooses its address. A name there could be that of the control plane or of another proxy.
+fn make(wanted: &AdminCertificateRequest, ca: &Authority) -> Result<Arc<AdminCerts>, X509Error> {
+    // Include the address only if it is an IP address. The proxy chooses it, so a host name could be that of the control
+    // plane or of another proxy.
     let is_ip = wanted.hosts[0].parse::<std::net::IpAddr>().is_ok();
     let hosts = if is_ip { &wanted.hosts[..] } else { &wanted.hosts[1..] };
-    let pair = issue_for_hosts(authority, hosts, Purpose::Server, Timestamp::now())?;
+    let pair = issue_for_hosts(ca, hosts, Purpose::Server, Timestamp::now())?;
     let certificate = AdminCerts {
-        ca: wanted.authority.certificate_pem.clone().into_bytes(),
+        ca: wanted.ca.certificate_pem.clone().into_bytes(),
         cert: pair.certificate_pem.into_bytes(),
         key: pair.key_pem.into_bytes(),
     };
@@ -125,10 +126,10 @@ mod tests {
 
     #[test]
     fn a_proxy_gets_no_certificate_for_the_name_of_another() {
-        let authority = generate_authority(CertificateSubject::INTER_CP, Timestamp::now()).unwrap();
+        let ca = generate_authority(CertificateSubject::INTER_CP, Timestamp::now()).unwrap();
         let hosts = [proxy_host("default", "other"), proxy_host("default", "own")];
-        let signer = Authority::load(&authority).unwrap();
-        let made = make(&AdminCertificateRequest { authority, hosts: hosts.clone() }, &signer).unwrap();
+        let signer = Authority::load(&ca).unwrap();
+        let made = make(&AdminCertificateRequest { ca, hosts: hosts.clone() }, &signer).unwrap();
         let pem = String::from_utf8_lossy(&made.cert);
         let base64: String = pem.lines().skip(1).take_while(|line| !line.starts_with('-')).collect();
         let der = BASE64_STANDARD.decode(base64).unwrap();

@@ -27,26 +27,27 @@ const SPIRE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The inputs of a workload certificate.
 #[derive(Clone, Debug)]
 pub(crate) struct CertificateRequest {
-    /// Changes whenever a new certificate is needed.
+    /// A hash of the inputs. It changes whenever a new certificate is needed.
     pub(crate) need: ContentHash,
     pub(crate) kri: Kri,
     pub(crate) spiffe_id: SpiffeId,
     pub(crate) leaf_key: KeyAlgorithm,
     pub(crate) validity: SignedDuration,
-    /// The CA that signs it.
-    pub(crate) authority: CertificatePair,
-    /// Hash of `authority`.
-    pub(crate) authority_hash: ContentHash,
-    /// While some proxies may not trust `authority`: the other trusted CAs, by [`key_hash`]. A certificate from one of them is kept.
-    pub(crate) former_issuers: Vec<ContentHash>,
+    /// The CA that signs the certificate.
+    pub(crate) ca: CertificatePair,
+    /// Hash of `ca`.
+    pub(crate) ca_hash: ContentHash,
+    /// The other trusted CAs, by [`key_hash`], as long as some proxies may not trust the signing CA yet. A certificate from
+    /// one of these CAs is kept.
+    pub(crate) previous_issuers: Vec<ContentHash>,
 }
 
 /// The identity that a proxy needs.
 #[derive(Clone, Debug)]
 pub(crate) enum IdentityNeed {
-    /// None: no MeshIdentity with a provider selects it. See [`must_wait`] for an exception.
+    /// No identity: no MeshIdentity with a provider selects the proxy. See [`has_identity`] for a view that still gives it one.
     Nothing,
-    /// An identity from its SPIRE agent.
+    /// An identity from the proxy's SPIRE agent.
     Spire(WorkloadIdentity),
     Certificate(Box<CertificateRequest>),
     /// A certificate that cannot be issued now. The proxy must not run without it.
@@ -94,8 +95,9 @@ impl IdentityNeed {
     }
 }
 
-/// Whether a view gives a proxy an identity. [`IdentityNeed`] follows the newest state, which can be ahead of the view: without the
-/// Dataplane, for example. A configuration of that view without an identity would open the inbounds to everybody.
+/// Whether a view gives a proxy an identity. [`IdentityNeed`] follows the newest state, which can be ahead of the view and
+/// may, for example, no longer have the Dataplane. Generating from that view without an identity would open the inbounds to
+/// everybody.
 pub(crate) fn has_identity(view: &MeshView, proxy: &str) -> bool {
     view.dataplane(proxy).and_then(|entry| view.identity_of(entry)).is_some_and(|identity| has_provider(identity))
 }
@@ -124,29 +126,31 @@ fn build_request(
     let expiry = provider.certificate_expiry();
     let validity = validity(expiry.map(|expiry| SignedDuration::from_nanos(expiry.nanos)));
     let kri = Kri::from_resource(identity);
-    let authority_hash = ContentHash::from_content(pair.to_bundle().as_bytes());
+    let ca_hash = ContentHash::from_content(pair.to_bundle().as_bytes());
     let leaf_key = leaf_key(state, dataplane);
     let need = [&*kri.to_string(), spiffe_id.as_str(), &validity.as_secs().to_string(), &format!("{leaf_key:?}")]
         .iter()
-        .fold(authority_hash, |hash, part| hash.mix(ContentHash::from_content(part.as_bytes())));
-    let mut former_issuers = Vec::new();
+        .fold(ca_hash, |hash, part| hash.mix(ContentHash::from_content(part.as_bytes())));
+    let mut previous_issuers = Vec::new();
     if mesh_ca::is_unacknowledged(state, identity, &pair.certificate_pem) {
         let is_for_domain =
             |trust: &Resource| trust.spec::<MeshTrust>().is_some_and(|it| it.trust_domain == spiffe_id.trust_domain());
         let trusts = state.in_mesh(MESH_TRUST, &identity.key.mesh).filter(|trust| is_for_domain(trust));
-        let (issuers, own) = (trusts.flat_map(|trust| authorities(trust)), key_hash(&pair));
-        former_issuers.extend(issuers.map(|(_, key)| ContentHash::from_content(&key)).filter(|issuer| *issuer != own));
+        let issuers = trusts.flat_map(|trust| authorities(trust));
+        let own = key_hash(&pair);
+        previous_issuers
+            .extend(issuers.map(|(_, key)| ContentHash::from_content(&key)).filter(|issuer| *issuer != own));
     }
-    Ok(CertificateRequest { need, kri, spiffe_id, leaf_key, validity, authority: pair, authority_hash, former_issuers })
+    Ok(CertificateRequest { need, kri, spiffe_id, leaf_key, validity, ca: pair, ca_hash, previous_issuers })
 }
 
 /// The hash of the public key of a CA.
-pub(super) fn key_hash(authority: &CertificatePair) -> ContentHash {
-    ContentHash::from_content(&authority_key(&authority.certificate_pem).unwrap_or_default())
+pub(super) fn key_hash(ca: &CertificatePair) -> ContentHash {
+    ContentHash::from_content(&authority_key(&ca.certificate_pem).unwrap_or_default())
 }
 
-/// The key type of a workload's certificate: P-256, unless the configured TLS ciphers only work with RSA. A namespace
-/// decides that only for itself, because RSA keys take long to generate.
+/// The key type of a workload's certificate: P-256, unless the configured TLS ciphers only work with RSA. The policies of a
+/// namespace decide this only for its own proxies, because RSA keys take long to generate.
 fn leaf_key(state: &State, dataplane: &Resource) -> KeyAlgorithm {
     let counts = |policy: &Resource| {
         let is_of_operator = policy.label(POLICY_ROLE).is_none_or(|role| role == "system");

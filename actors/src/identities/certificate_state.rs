@@ -13,19 +13,20 @@ use super::certificate_request::{CertificateRequest, IdentityNeed};
 /// What to do about the certificate of a proxy.
 #[derive(Debug)]
 pub(crate) enum CertificateAction {
-    /// Nothing: it has the right one.
+    /// Nothing: the proxy has the right certificate, or needs none.
     Ready,
     Issue(Box<CertificateRequest>),
-    /// Wait: one is being issued, or cannot be issued now.
+    /// Wait: a certificate is being issued, or cannot be issued now.
     Waiting,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct CertificateState {
     current: Option<Arc<IssuedCertificate>>,
-    /// The identity from its SPIRE agent.
+    /// The identity from the proxy's SPIRE agent.
     spire: Option<Arc<WorkloadIdentity>>,
-    /// The certificate that the proxy is known to have, without its content. It may be expired, or from an earlier stream.
+    /// A certificate that Envoy is known to have, but whose content is not known here. It may be expired, or from an
+    /// earlier stream.
     kept: Option<Arc<WorkloadIdentity>>,
     /// Why no certificate can be issued.
     obstacle: Option<String>,
@@ -50,14 +51,14 @@ impl CertificateState {
         self.current.as_ref().map(|issued| &issued.workload).or(self.spire.as_ref()).or(kept)
     }
 
-    /// What the operator has to know about a proxy that gets no certificate.
+    /// The problem to show to the operator, if the proxy gets no certificate.
     pub(crate) fn problem(&self) -> Option<(UnappliedReason, String)> {
         let failure = (self.has_failed && !self.complete).then_some("signing failed, see the log of the control plane");
         let why = self.obstacle.as_deref().or(failure)?;
         Some(match self.workload() {
             Some(_) => (
                 UnappliedReason::CertificateNotRenewed,
-                format!("the proxy keeps its former certificate, which is not renewed and may have expired: {why}"),
+                format!("the proxy keeps its previous certificate, which is not renewed and may have expired: {why}"),
             ),
             None => (
                 UnappliedReason::NoCertificate,
@@ -66,9 +67,9 @@ impl CertificateState {
         })
     }
 
-    /// Notes that the listeners of the proxy use the certificate of a MeshIdentity. Returns whether it can get configurations
-    /// because of that.
-    pub(crate) fn proxy_has(&mut self, mesh_identity: Kri) -> bool {
+    /// Records that Envoy already uses a certificate of this MeshIdentity. Returns whether that newly allows generating a
+    /// configuration.
+    pub(crate) fn record_existing_certificate(&mut self, mesh_identity: Kri) -> bool {
         if self.may_generate() || self.kept.is_some() {
             return false;
         }
@@ -81,8 +82,8 @@ impl CertificateState {
         self.kept = Some(Arc::new(kept));
     }
 
-    /// Whether a configuration may be generated. Without its certificate a proxy gets none, because it
-    /// would use plaintext. With an older certificate it keeps working, and gets changed permissions.
+    /// Whether a configuration may be generated. A proxy without its certificate gets none, because it would use plaintext.
+    /// A proxy with an older certificate keeps working, and gets changed permissions.
     pub(crate) fn may_generate(&self) -> bool {
         self.complete || self.workload().is_some()
     }
@@ -149,7 +150,7 @@ impl CertificateState {
         }
     }
 
-    /// Records a certificate that was issued right after [`Self::step`], so that it still is the needed one.
+    /// Records a certificate that was issued immediately after [`Self::step`], and is therefore still the needed one.
     pub(crate) fn accept(&mut self, issued: Arc<IssuedCertificate>) -> CertificateAction {
         self.issued(Some(issued));
         self.complete = true;

@@ -1,4 +1,4 @@
-//! Issues certificates, and keeps them for proxies that reconnect.
+//! Issues certificates, and caches them for proxies that reconnect.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,7 +18,7 @@ use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
 /// Maximum number of cached CAs: one per MeshIdentity is expected.
-const AUTHORITIES_LEN_MAX: usize = 64;
+const CACHED_CAS_MAX: usize = 64;
 
 /// The certificates of disconnected proxies are dropped whenever the cache reaches a multiple of this length.
 pub(super) const KEPT_SWEEP_LEN: usize = 20_000;
@@ -31,13 +31,13 @@ type WithToken<T> = (TokenHash, Arc<T>);
 pub(crate) struct IssuedCertificate {
     /// The `need` of the request; a different one requires a new certificate.
     pub(crate) need: ContentHash,
-    /// The CA that signed it, by [`key_hash`].
+    /// The CA that signed the certificate, by [`key_hash`].
     issuer: ContentHash,
     /// The identity, with certificate and key.
     pub(crate) workload: Arc<WorkloadIdentity>,
-    /// The system clock and the monotonic clock when it was signed.
+    /// The system clock and the monotonic clock at the time of signing.
     signed_at: (Timestamp, Instant),
-    /// The start of its validity, without [`identity::BACKDATE`].
+    /// The start of the validity period, without [`identity::BACKDATE`].
     pub(crate) issued_at: Timestamp,
     pub(crate) renew_at: Timestamp,
     pub(crate) expires_at: Timestamp,
@@ -46,14 +46,14 @@ pub(crate) struct IssuedCertificate {
 }
 
 impl IssuedCertificate {
-    /// Whether the proxy can keep it instead of getting the requested one.
+    /// Whether the proxy can keep this certificate instead of getting the requested one.
     pub(crate) fn satisfies(&self, wanted: &CertificateRequest, now: Timestamp) -> bool {
         let is_safer =
-            wanted.former_issuers.contains(&self.issuer) && self.workload.spiffe_id == wanted.spiffe_id.as_str();
+            wanted.previous_issuers.contains(&self.issuer) && self.workload.spiffe_id == wanted.spiffe_id.as_str();
         (self.need == wanted.need || is_safer) && (self.signed_at.0 - CLOCK_JUMP_MIN..self.renew_at).contains(&now)
     }
 
-    /// What the system clock would show if it had not jumped since this was signed.
+    /// The time that the system clock would show if it had not jumped since the certificate was signed.
     fn now_by_its_clock(&self) -> Timestamp {
         self.signed_at.0 + self.signed_at.1.elapsed()
     }
@@ -62,7 +62,7 @@ impl IssuedCertificate {
 /// Why no certificate was issued.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum IssueError {
-    /// The CA could not sign it.
+    /// The CA could not sign the certificate.
     #[error(transparent)]
     Certificate(#[from] X509Error),
     /// The signing thread has ended.
@@ -71,7 +71,7 @@ pub(crate) enum IssueError {
 }
 
 #[derive(Debug)]
-pub(super) struct LoadedAuthority {
+pub(super) struct LoadedCa {
     pub(super) signer: Authority,
     key_hash: ContentHash,
 }
@@ -80,9 +80,9 @@ pub(super) struct LoadedAuthority {
 pub(crate) struct CertificateIssuer {
     /// Limits concurrent signing to the number of cores.
     permits: Semaphore,
-    authorities: Mutex<BTreeMap<ContentHash, Arc<LoadedAuthority>>>,
+    cached_cas: Mutex<BTreeMap<ContentHash, Arc<LoadedCa>>>,
     kept: Mutex<BTreeMap<ProxyId, WithToken<IssuedCertificate>>>,
-    /// Admin certificates by what they are made for.
+    /// The cached admin certificates, by their hosts.
     pub(super) admins: Mutex<BTreeMap<[String; 2], WithToken<AdminCerts>>>,
     failures: Mutex<BTreeMap<ProxyId, Backoff>>,
     backoff_base: Duration,
@@ -94,7 +94,7 @@ impl CertificateIssuer {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Self {
             permits: Semaphore::new(settings.issuers.unwrap_or(cores).max(1)),
-            authorities: Mutex::default(),
+            cached_cas: Mutex::default(),
             kept: Mutex::default(),
             admins: Mutex::default(),
             failures: Mutex::default(),
@@ -103,24 +103,24 @@ impl CertificateIssuer {
         }
     }
 
-    /// The cached certificate of the proxy if it is still valid for the request, or a new one. After a
-    /// failure it returns `None`, once the back-off time is over.
+    /// Returns the cached certificate of the proxy if it still satisfies the request, or else a new one. After a failure
+    /// this waits for the backoff, and returns `None`.
     ///
-    /// With another token a proxy gets a new key: a thief of the former token may have the cached one.
+    /// A proxy with another token gets a new key, because a thief of the previous token may have the cached key.
     pub(crate) async fn issue(
         &self,
         id: &ProxyId,
         token: TokenHash,
         wanted: CertificateRequest,
     ) -> Option<Arc<IssuedCertificate>> {
-        let former = lock(&self.kept).get(id).cloned();
-        if let Some((former_token, former)) = &former
-            && *former_token == token
-            && former.satisfies(&wanted, Timestamp::now())
+        let previous = lock(&self.kept).get(id).cloned();
+        if let Some((previous_token, previous)) = &previous
+            && *previous_token == token
+            && previous.satisfies(&wanted, Timestamp::now())
         {
-            return Some(Arc::clone(former));
+            return Some(Arc::clone(previous));
         }
-        match self.make(wanted, former.map(|(_, former)| former)).await {
+        match self.make(wanted, previous.map(|(_, previous)| previous)).await {
             Ok(issued) => {
                 self.succeeded(id);
                 info!(proxy = %id, spiffe_id = issued.workload.spiffe_id, expires_at = %issued.expires_at, "identity issued");
@@ -144,12 +144,13 @@ impl CertificateIssuer {
         wanted: CertificateRequest,
         previous: Option<Arc<IssuedCertificate>>,
     ) -> Result<Arc<IssuedCertificate>, IssueError> {
-        let authority = self.load_authority(wanted.authority_hash, &wanted.authority)?;
-        let is_quick = authority.signer.signs_quickly() && wanted.leaf_key == KeyAlgorithm::P256;
-        self.sign(is_quick, move || make_now(wanted, &authority, previous.as_deref())).await
+        let ca = self.load_ca(wanted.ca_hash, &wanted.ca)?;
+        let is_quick = ca.signer.signs_quickly() && wanted.leaf_key == KeyAlgorithm::P256;
+        self.sign(is_quick, move || sign_certificate(wanted, &ca, previous.as_deref())).await
     }
 
-    /// What involves RSA takes milliseconds, and runs on another thread. For the rest, that would cost as much as the signature.
+    /// Runs `sign`. RSA operations take milliseconds, and run on a blocking thread. Quick operations run inline, because
+    /// switching threads would cost as much as the signature.
     pub(super) async fn sign<T: Send + 'static>(
         &self,
         is_quick: bool,
@@ -163,20 +164,16 @@ impl CertificateIssuer {
     }
 
     /// Parses a CA, unless it is cached under this hash.
-    pub(super) fn load_authority(
-        &self,
-        hash: ContentHash,
-        pair: &CertificatePair,
-    ) -> Result<Arc<LoadedAuthority>, X509Error> {
-        let mut authorities = lock(&self.authorities);
-        if let Some(known) = authorities.get(&hash) {
+    pub(super) fn load_ca(&self, hash: ContentHash, pair: &CertificatePair) -> Result<Arc<LoadedCa>, X509Error> {
+        let mut cached_cas = lock(&self.cached_cas);
+        if let Some(known) = cached_cas.get(&hash) {
             return Ok(Arc::clone(known));
         }
-        if authorities.len() >= AUTHORITIES_LEN_MAX {
-            authorities.clear();
+        if cached_cas.len() >= CACHED_CAS_MAX {
+            cached_cas.clear();
         }
-        let loaded = Arc::new(LoadedAuthority { signer: Authority::load(pair)?, key_hash: key_hash(pair) });
-        authorities.insert(hash, Arc::clone(&loaded));
+        let loaded = Arc::new(LoadedCa { signer: Authority::load(pair)?, key_hash: key_hash(pair) });
+        cached_cas.insert(hash, Arc::clone(&loaded));
         Ok(loaded)
     }
 
@@ -200,17 +197,18 @@ impl CertificateIssuer {
     }
 }
 
-fn make_now(
+fn sign_certificate(
     wanted: CertificateRequest,
-    authority: &LoadedAuthority,
+    ca: &LoadedCa,
     previous: Option<&IssuedCertificate>,
 ) -> Result<Arc<IssuedCertificate>, X509Error> {
     let signed_at @ (now, _) = (Timestamp::now(), Instant::now());
-    // A jump may have corrected the clock or broken it, so the first certificate after it is valid at both times.
+    // A jump may have corrected the clock or broken it, so the first certificate after a jump is valid by both the old and
+    // the new time.
     let has_jumped = |other: &Timestamp| now.duration_since(*other).unsigned_abs() >= CLOCK_JUMP_MIN;
     let other = previous.map(IssuedCertificate::now_by_its_clock).filter(has_jumped).unwrap_or(now);
     let validity = wanted.validity.saturating_add(now.duration_since(other).abs());
-    let certificate = issue_workload(&authority.signer, &wanted.spiffe_id, wanted.leaf_key, validity, now.min(other))?;
+    let certificate = issue_workload(&ca.signer, &wanted.spiffe_id, wanted.leaf_key, validity, now.min(other))?;
     let source = IdentitySource::Issued {
         chain_pem: certificate.pair.certificate_pem.into_bytes(),
         key_pem: certificate.pair.key_pem.into_bytes(),
@@ -218,7 +216,7 @@ fn make_now(
     let spiffe_id = wanted.spiffe_id.to_string();
     Ok(Arc::new(IssuedCertificate {
         need: wanted.need,
-        issuer: authority.key_hash,
+        issuer: ca.key_hash,
         workload: Arc::new(WorkloadIdentity { mesh_identity: wanted.kri, spiffe_id, source }),
         signed_at,
         issued_at: certificate.issued_at,

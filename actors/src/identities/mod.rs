@@ -5,7 +5,7 @@ mod certificate_request;
 mod certificate_state;
 mod issuer;
 
-pub(crate) use admin_certificate::{AdminCertificate, is_admin_authority};
+pub(crate) use admin_certificate::{AdminCertificate, is_admin_ca};
 pub(crate) use certificate_request::{CertificateRequest, IdentityNeed, has_identity};
 pub(crate) use certificate_state::{CertificateAction, CertificateState};
 pub(crate) use issuer::{CertificateIssuer, IssuedCertificate};

@@ -1,4 +1,4 @@
-//! An entry of the log of an ingress replica. It is the same JSON on the wire and on disk.
+//! An entry of the log of an ingress replica. An entry has the same JSON on the wire and on disk.
 
 use std::sync::Arc;
 
@@ -20,9 +20,9 @@ pub(crate) struct WireEntry {
 /// The committed changes since the last entry. The first entry of a stream or a file has all resources.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct LogEntry {
-    /// Increases within a stream, from 1, with gaps. Reports refer to it.
+    /// Starts at 1 in each stream and increases, possibly with gaps. Reports refer to entries by this index.
     pub(crate) index: u64,
-    /// The revision of the group.
+    /// The revision of the control plane's store.
     pub(crate) revision: u64,
     pub(crate) mesh: Arc<str>,
     pub(crate) settings: Arc<ViewSettings>,
@@ -42,7 +42,8 @@ pub(crate) struct IdentityRecord {
     pub(crate) source: IdentitySource,
 }
 
-/// A hash of a configuration. It shows whether a replica, which may be of another release, generates the same as the group.
+/// A hash of a configuration. It shows whether an ingress replica, which may run another release, generates the same
+/// configuration as the control plane.
 pub(crate) fn fingerprint(config: &ProxyConfig) -> u64 {
     config
         .iter()
@@ -70,7 +71,7 @@ impl ReplicatedKey {
     }
 }
 
-/// Spec and status are JSON texts.
+/// A resource in an entry. Its spec and status are JSON texts.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct ReplicatedResource {
     pub(crate) key: ReplicatedKey,

@@ -1,4 +1,4 @@
-//! The side of the group: sends entries to one ingress replica, and reads its reports.
+//! The control plane's side: sends entries to one ingress replica, and reads its reports.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,13 +15,13 @@ use crate::context::SharedContext;
 use crate::propagation::RejectedResource;
 use crate::transport::{Outgoing, OutgoingSender, encode_message};
 
-/// The revisions of so many entries are kept. An older entry counts as the first one of the stream.
+/// Number of recent entries whose revisions are remembered. An older entry is treated like the first entry of the stream.
 const REVISIONS_KEPT: usize = 1024;
 
 /// A view, and its entry without resources.
 type Offer = Option<(Arc<MeshView>, LogEntry)>;
 
-/// Feeds one replica. A slow one gets fewer and larger entries, and nothing waits for it.
+/// Feeds one ingress replica. A slow replica gets fewer and larger entries, and never blocks the actor.
 pub(crate) struct ReplicaFeed {
     ingress: Arc<str>,
     offers: watch::Sender<Offer>,
@@ -36,7 +36,7 @@ pub(crate) struct ReplicaFeed {
 }
 
 impl ReplicaFeed {
-    /// Why this control plane feeds no replicas.
+    /// The status with which replicas are rejected, if this control plane cannot feed any.
     pub(crate) fn refusal(shared: &SharedContext) -> Option<Status> {
         let why = "this zone stores its resources in Kubernetes, and has no Raft group to replicate";
         (shared.store.atomicity() == Atomicity::Resource).then(|| Status::unimplemented(why))
@@ -58,7 +58,8 @@ impl ReplicaFeed {
         config: Option<&ProxyConfig>,
     ) {
         if self.index == 0 {
-            // The first view may be older than the registration. It must not replace what the replica has.
+            // The first view may be older than the proxy's registration, and then lacks its Dataplane. Such a view must not
+            // replace the state that the replica has.
             if config.is_none() {
                 return;
             }
@@ -92,7 +93,7 @@ impl ReplicaFeed {
     /// Reads a report.
     ///
     /// # Errors
-    /// It is malformed, or answers an entry that was not sent.
+    /// The report is malformed, or answers an entry that was not sent.
     pub(crate) fn receive(&mut self, json: &[u8]) -> Result<&ProgressReport, Status> {
         let report = serde_json::from_slice::<ProgressReport>(json).ok().filter(|report| report.answered <= self.index);
         self.report = report.ok_or_else(|| Status::invalid_argument("the report of the replica is not valid"))?;
@@ -111,7 +112,7 @@ impl ReplicaFeed {
         self.report.is_listening
     }
 
-    /// What the operator has to know about the replica.
+    /// A problem of the replica that the operator must know about.
     pub(crate) fn problem(&self) -> Option<&'static str> {
         const UNSAVED: &str = "its replica cannot write to the work directory of kuma-dp, and would restart with an outdated \
                                configuration: see the log of kuma-dp";
@@ -127,25 +128,25 @@ impl ReplicaFeed {
 }
 
 async fn send_entries(ingress: Arc<str>, mut offers: watch::Receiver<Offer>, out: OutgoingSender) {
-    let mut former: Option<Arc<MeshView>> = None;
+    let mut previous: Option<Arc<MeshView>> = None;
     while offers.changed().await.is_ok() {
         let Ok(permit) = out.reserve().await else { return };
         let Some((view, entry)) = offers.borrow_and_update().clone() else { continue };
-        let message = encode(entry, &ingress, former.as_deref(), &view);
+        let message = encode(entry, &ingress, previous.as_deref(), &view);
         permit.send(Box::new(message.map_or_else(Outgoing::End, |bytes| Outgoing::Encoded(bytes.into()))));
-        former = Some(view);
+        previous = Some(view);
     }
 }
 
 /// The gRPC message with the difference of two views.
-fn encode(mut entry: LogEntry, ingress: &str, former: Option<&MeshView>, view: &MeshView) -> Result<Vec<u8>, Status> {
+fn encode(mut entry: LogEntry, ingress: &str, previous: Option<&MeshView>, view: &MeshView) -> Result<Vec<u8>, Status> {
     if view.dataplane(ingress).is_some_and(|own| !own.may_have_replica()) {
         return Err(Status::unimplemented(
             "only a zone ingress can have a replica: its Dataplane must have listeners of type ZoneIngress, and no others, \
              no inbound, no outbound and no transparentProxying",
         ));
     }
-    let [mut sent, current] = match former {
+    let [mut sent, current] = match previous {
         Some(previous) => view.replicated_since(previous, ingress),
         None => [BTreeMap::new(), view.replicated_to(ingress)],
     };

@@ -1,4 +1,4 @@
-//! What an ingress replica tells the group: the answers of its Envoy. It can send nothing else.
+//! The report of an ingress replica to the control plane: the answers of its Envoy. A replica can send nothing else.
 
 use std::sync::Arc;
 
@@ -12,29 +12,29 @@ use crate::insights::ExchangeLog;
 use crate::propagation::RejectedResource;
 use crate::transport::WireNode;
 
-/// A report names so many rejected resources, to keep it small. The log of the replica has the others.
+/// Maximum number of rejected resources in a report, to keep it small. The replica logs the others.
 const REJECTIONS_MAX: usize = 256;
 
-/// The stream of the local Envoy. It has ended when `progress` is closed.
+/// The stream of the local Envoy. The stream has ended when `progress` is closed.
 #[derive(Clone)]
 pub(crate) struct EnvoyStream {
     pub(crate) node: Option<WireNode>,
     pub(crate) progress: watch::Receiver<ProgressReport>,
 }
 
-/// Announces the newest stream.
+/// Announces the newest stream of the local Envoy.
 pub(crate) type EnvoyStreams = watch::Sender<Option<EnvoyStream>>;
 
-/// The state of an Envoy. Positions are indexes of entries; 0 is anything before the stream.
+/// The state of the replica's Envoy. Positions are indexes of entries; 0 stands for anything before the current stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ProgressReport {
-    /// The last entry that it has fully answered.
+    /// The last entry that Envoy has fully answered.
     pub(crate) answered: u64,
     pub(crate) log: ExchangeLog,
-    /// Whether it has accepted its listeners and secrets.
+    /// Whether Envoy has accepted its listeners and secrets.
     pub(crate) is_listening: bool,
-    /// Whether its configuration has another fingerprint than the group expects.
+    /// Whether the fingerprint of the configuration differs from the one that the control plane expects.
     pub(crate) differs: bool,
     /// Whether the last entry could not be written to disk.
     pub(crate) is_unsaved: bool,
@@ -65,14 +65,15 @@ impl ProgressReport {
         self.rejections = rejected.iter().take(REJECTIONS_MAX).map(reported).collect();
     }
 
-    /// The same report for a stream that began after the local position `start`.
+    /// Converts local positions into the entry indexes of a stream that began after the local position `start`.
     pub(crate) fn since(mut self, start: u64) -> Self {
         let spans = self.rejections.iter_mut().flat_map(|rejection| &mut rejection.spans).flatten();
         spans.chain([&mut self.answered]).for_each(|position| *position = position.saturating_sub(start));
         self
     }
 
-    /// The rejections, with revisions of the group. The ingress can blame only resources that it is sent.
+    /// The rejections, with revisions of the control plane in place of entry indexes. An ingress can blame only resources
+    /// that it receives.
     pub(super) fn rejected(
         &self,
         view: &MeshView,

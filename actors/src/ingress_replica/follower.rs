@@ -1,4 +1,4 @@
-//! The side of the ingress: follows the group, stores its entries, and serves the local Envoy from them.
+//! The ingress's side: follows the control plane, stores its entries, and serves the local Envoy from them.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -26,16 +26,16 @@ use crate::ingress_feed::{EnvoyStream, ProgressReport, REPLICATE, UnreadableEntr
 use crate::settings::ActorSettings;
 use crate::transport::WireRequest;
 
-/// The pauses between connections. They grow while no entry arrives, like those of Envoy.
+/// The pauses between connection attempts. They grow until an entry arrives, like Envoy's own backoff.
 const RECONNECT_BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
 
-/// How often a failed write is repeated.
+/// The interval at which a failed write of the log is retried.
 const SAVE_RETRY: Duration = Duration::from_secs(5);
 
-/// Connects to the dataplane server of any member of the group.
+/// Connects to the dataplane server of any control plane in the zone's Raft group.
 #[async_trait::async_trait]
 pub trait GroupDialer: Send + Sync {
-    /// A new connection that fails when its peer goes silent, and the current dataplane token.
+    /// Returns a new connection, which must fail if its peer stops responding, and the current dataplane token.
     ///
     /// # Errors
     /// If no member is reachable. The error is logged, and the call is repeated.
@@ -48,15 +48,15 @@ pub trait GroupDialer: Send + Sync {
 /// Why an ingress replica cannot run.
 #[derive(Debug, thiserror::Error)]
 pub enum IngressReplicaError {
-    /// The thread of its actor did not start.
+    /// The actor thread did not start.
     #[error(transparent)]
     Runtime(#[from] RuntimeError),
-    /// It has no data, and will get none.
+    /// The replica has no data, and the control plane will not send any.
     #[error("the control plane does not serve this replica ({0}): start kuma-dp without --replica")]
     Unsupported(String),
 }
 
-/// A non-voting replica that serves one zone ingress, also while no member of the group answers.
+/// A non-voting replica that serves one zone ingress, even while no control plane is reachable.
 pub struct IngressReplica {
     shared: Arc<SharedContext>,
     envoys: watch::Sender<Option<EnvoyStream>>,
@@ -75,7 +75,7 @@ impl std::fmt::Debug for IngressReplica {
 }
 
 impl IngressReplica {
-    /// Starts with the entries in `log_file`. What cannot be read is logged, and replaced when the group answers.
+    /// Starts with the entries in `log_file`. An unreadable log is logged, and replaced when the control plane answers.
     ///
     /// # Errors
     /// [`IngressReplicaError::Runtime`].
@@ -85,10 +85,11 @@ impl IngressReplica {
             authentication: Authentication::None,
             ..ActorSettings::default()
         };
-        // The store stays empty: certificates, registration and the insight are up to the group.
+        // The store stays empty: the control plane handles certificates, registration and the insight.
         let shared = Arc::new(SharedContext::new(settings, Arc::new(MemoryStore::new()), Arbiters::start(Some(1))?));
         shared.start_insight_writer();
-        let (envoys, log) = (watch::Sender::new(None), LogFile::at(log_file));
+        let envoys = watch::Sender::new(None);
+        let log = LogFile::at(log_file);
         let mut replica = Self { shared, envoys, log, state: None, position: 0, is_unsaved: false, standby_key: None };
         if let Err(error) = replica.replay() {
             warn!(file = %replica.log.path.display(), %error, "could not read the log of the replica");
@@ -103,7 +104,8 @@ impl IngressReplica {
         Ok(replica)
     }
 
-    /// For an Envoy that starts or drains during a reload: follows on a standby stream, and leaves the log to the serving replica.
+    /// Makes this the replica of an Envoy that starts or drains during a reload. It follows on a standby stream, and does
+    /// not write the log, which belongs to the serving replica.
     pub fn set_standby_key(&mut self, key: AsciiMetadataValue) {
         self.standby_key = Some(key);
     }
@@ -116,13 +118,13 @@ impl IngressReplica {
         Ok(())
     }
 
-    /// The discovery service for the local Envoy. It checks no token, so nobody else may reach it.
+    /// The discovery service for the local Envoy. The service checks no token, so nothing else must be able to reach it.
     pub fn ads(&self) -> AdsService {
         AdsService::for_replica(Arc::clone(&self.shared), self.envoys.clone())
     }
 
-    /// Follows the group while Envoy is connected, so the group never takes a dead proxy for a live one. It blocks its thread
-    /// while it writes to disk.
+    /// Follows the control plane, but only while Envoy is connected, so that a dead proxy never appears online. This blocks
+    /// its thread while it writes to disk.
     pub async fn follow(mut self, dialer: &dyn GroupDialer) -> IngressReplicaError {
         let mut envoys = WatchStream::new(self.envoys.subscribe());
         loop {
@@ -155,7 +157,8 @@ impl IngressReplica {
 
     /// Runs one stream until it fails.
     async fn replicate(&mut self, dialer: &dyn GroupDialer, envoy: &EnvoyStream) -> Result<Infallible, Status> {
-        let (start, mut progress) = (self.position, envoy.progress.clone());
+        let start = self.position;
+        let mut progress = envoy.progress.clone();
         let reports = watch::Sender::new(ProgressReport::default());
         let mut entries = open_stream(dialer, envoy, self.standby_key.clone(), reports.subscribe()).await?;
         loop {
@@ -179,7 +182,8 @@ impl IngressReplica {
         }
     }
 
-    /// Stores an entry before Envoy gets it. So what Envoy has acknowledged survives a power loss.
+    /// Applies an entry, and writes it to disk before Envoy gets it. Whatever Envoy has acknowledged therefore survives a
+    /// power loss.
     fn apply(&mut self, json: &[u8], start: u64) -> Result<(), UnreadableEntry> {
         let is_first = self.position == start;
         let state = AppliedState::after(self.state.as_ref().filter(|_| !is_first), json, self.position + 1)?;
@@ -193,7 +197,7 @@ impl IngressReplica {
         Ok(())
     }
 
-    /// Writes the last entry, or the whole state. A full disk is reported, and does not keep changes from Envoy.
+    /// Writes `entry`, or else the whole state. A failure such as a full disk is reported, and Envoy still gets the changes.
     fn save(&mut self, entry: Option<&[u8]>) {
         let (Some(state), None) = (&self.state, &self.standby_key) else { return };
         let snapshot = || state.snapshot().map_err(std::io::Error::from);
@@ -208,7 +212,7 @@ impl IngressReplica {
     }
 }
 
-/// Introduces Envoy to the group, as it has introduced itself to the replica.
+/// Opens a stream to the control plane, with the node that Envoy has presented to the replica.
 async fn open_stream(
     dialer: &dyn GroupDialer,
     envoy: &EnvoyStream,

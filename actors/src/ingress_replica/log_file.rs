@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::PathBuf;
 
-/// A new snapshot replaces the file when the later entries are larger than the snapshot and than this, in bytes.
+/// A new snapshot replaces the file when the appended entries exceed both the size of the snapshot and this many bytes.
 const GROWTH_MIN: usize = 1 << 20;
 
 pub(super) struct LogFile {
     pub(super) path: PathBuf,
-    /// How many bytes may still be appended. After an error none: the file may end with a part of a line.
+    /// How many bytes may still be appended. Zero after an error, because the file may then end with a partial line.
     room: usize,
 }
 
@@ -18,7 +18,7 @@ impl LogFile {
         Self { path, room: 0 }
     }
 
-    /// The entries before the first damaged one. A power loss can damage the last.
+    /// Reads the entries up to the first damaged one. A power loss can damage the last entry.
     pub(super) fn read(&self) -> io::Result<Vec<Vec<u8>>> {
         let content = match std::fs::read(&self.path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
@@ -27,14 +27,14 @@ impl LogFile {
         let entry = |stored: &[u8]| {
             let json = stored.get(2 * blake3::OUT_LEN..stored.len() - 1).filter(|json| line(json) == stored);
             if json.is_none() {
-                tracing::warn!(file = %self.path.display(), "the log has a damaged entry, and is read up to it");
+                tracing::warn!(file = %self.path.display(), "the log of the replica has a damaged entry: ignoring that entry and all later ones");
             }
             json.map(<[u8]>::to_vec)
         };
         Ok(content.split_inclusive(|byte| *byte == b'\n').map_while(entry).collect())
     }
 
-    /// Appends an entry, or replaces the file by a snapshot that includes it. Returns when that is on disk.
+    /// Appends an entry, or replaces the file with a snapshot that includes it. Returns once the data is on disk.
     pub(super) fn append(&mut self, json: &[u8], snapshot: impl FnOnce() -> io::Result<Vec<u8>>) -> io::Result<()> {
         let Some(room) = std::mem::take(&mut self.room).checked_sub(json.len()) else {
             return self.replace(&snapshot()?);

@@ -1,13 +1,15 @@
-//! The non-voting replica on the machine of a zone ingress, and the part of the control plane that feeds it.
+//! The non-voting replica on the machine of a zone ingress. The module `ingress_feed` has the protocol, and the part of the
+//! control plane that feeds the replica.
 //!
 //! ```text
-//! member of the group                           machine of the ingress
+//! control plane                                 machine of the ingress
 //! DataplaneActor -> feed --- LogEntry ------->  follower -> log_file
 //!                        <-- ProgressReport --           -> DataplaneActor <- xDS -> Envoy
 //! ```
 //!
-//! The machine is exposed, so it does not speak the protocol of the members and has none of their credentials. Its one stream
-//! is admitted like that of any proxy. It receives committed changes, and can only report what its Envoy has answered.
+//! The machine of an ingress is exposed, so it does not speak the Raft protocol and has none of the group's credentials.
+//! Its one stream is admitted like that of any proxy. It receives committed changes, and can only report what its Envoy has
+//! answered.
 
 mod follower;
 mod log_file;

@@ -20,16 +20,17 @@ pub(super) struct AppliedState {
     resources: OrdMap<Key, Arc<Resource>>,
     view: Arc<MeshView>,
     expected: Expected,
-    /// What the last entry has changed; `None` if it was the first.
+    /// The resources that the last entry changed; `None` if that entry was the first.
     changed: Option<Arc<[Key]>>,
 }
 
 impl AppliedState {
-    /// Applies the JSON of an entry to a state, or to none. `position` is greater than that of all former entries.
-    pub(super) fn after(former: Option<&Self>, json: &[u8], position: u64) -> Result<Self, UnreadableEntry> {
+    /// Applies the JSON of an entry to the previous state, if there is one. `position` must be greater than that of all
+    /// earlier entries.
+    pub(super) fn after(previous: Option<&Self>, json: &[u8], position: u64) -> Result<Self, UnreadableEntry> {
         let mut entry: LogEntry =
             serde_json::from_slice(json).map_err(|e| UnreadableEntry(format!("an entry ({e})")))?;
-        let mut resources = former.map(|former| former.resources.clone()).unwrap_or_default();
+        let mut resources = previous.map(|previous| previous.resources.clone()).unwrap_or_default();
         let mut changes = Vec::new();
         for deleted in std::mem::take(&mut entry.deleted) {
             let key = deleted.key(&entry.mesh)?;
@@ -40,12 +41,12 @@ impl AppliedState {
             let before = resources.insert(after.key.clone(), Arc::clone(&after));
             changes.push(Change { key: after.key.clone(), before, after: Some(after) });
         }
-        let view = match former.filter(|former| former.last.settings == entry.settings) {
-            Some(former) => former.view.fold(&changes).0,
+        let view = match previous.filter(|previous| previous.last.settings == entry.settings) {
+            Some(previous) => previous.view.fold(&changes).0,
             None => MeshView::build(&entry.mesh, resources.values(), &entry.settings),
         };
-        let expected = expected(&entry, former.map(|former| &former.expected))?;
-        let changed = former.map(|_| changes.into_iter().map(|change| change.key).collect());
+        let expected = expected(&entry, previous.map(|previous| &previous.expected))?;
+        let changed = previous.map(|_| changes.into_iter().map(|change| change.key).collect());
         Ok(Self { last: entry, resources, view: Arc::new(view), expected, changed })
     }
 
@@ -55,7 +56,8 @@ impl AppliedState {
         serde_json::to_vec(&LogEntry { put, ..self.last.clone() })
     }
 
-    /// Offers the view to the local Envoy. Its session counts positions, because revisions go back after a restore.
+    /// Offers the view to the local Envoy. The session uses local positions as its revisions, because real revisions go
+    /// back after a restore.
     pub(super) fn publish(&self, shared: &SharedContext, position: u64) {
         let revision = Revision(position);
         let mut changes = ViewChanges::new(revision);
@@ -63,7 +65,7 @@ impl AppliedState {
             Some(changed) => {
                 changes.steps.push(RevisionEffect { first: revision, revision, touched: Touched::All, changed })
             }
-            None => changes.anew = Some(revision),
+            None => changes.snapshot_revision = Some(revision),
         }
         let published = PublishedView {
             view: Arc::clone(&self.view),
@@ -83,14 +85,14 @@ impl AppliedState {
     }
 }
 
-fn expected(entry: &LogEntry, former: Option<&Expected>) -> Result<Expected, UnreadableEntry> {
+fn expected(entry: &LogEntry, previous: Option<&Expected>) -> Result<Expected, UnreadableEntry> {
     let mut next = Expected { identity: None, admin: entry.admin.clone(), fingerprint: entry.fingerprint };
     if let Some(record) = entry.identity.clone() {
         let mesh_identity = Kri::parse(&record.mesh_identity).ok_or(UnreadableEntry(record.mesh_identity))?;
         next.identity =
             Some(Arc::new(WorkloadIdentity { mesh_identity, spiffe_id: record.spiffe_id, source: record.source }));
     }
-    // Unchanged inputs are recognized by their pointers.
-    let same = former.filter(|former| former.identity == next.identity && former.admin == next.admin);
+    // Reuse the previous values if they are equal, because generation recognizes unchanged inputs by their pointers.
+    let same = previous.filter(|previous| previous.identity == next.identity && previous.admin == next.admin);
     Ok(same.map_or(next, |same| Expected { fingerprint: entry.fingerprint, ..same.clone() }))
 }

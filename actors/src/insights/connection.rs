@@ -46,13 +46,13 @@ pub(crate) struct StreamInsight {
     pub(super) mtls: Option<DataplaneMtls>,
     pub(super) generation: u32,
     pub(super) disconnect_time: Option<Timestamp>,
-    /// The id of its `kuma-dp` process; may be empty.
+    /// The id of the proxy's `kuma-dp` process; may be empty.
     pub(super) agent_id: Arc<str>,
-    /// What admission has left to write into the Dataplane.
+    /// The registration that admission has left to be written into the Dataplane.
     pub(super) deferred: Option<Arc<DeferredRegistration>>,
     /// Whether the proxy came with the configuration of an earlier stream.
     pub(super) is_resumed: bool,
-    /// Whether it has acknowledged what it needs to answer calls.
+    /// Whether the proxy has acknowledged the configuration that it needs to answer calls.
     pub(super) is_configured: bool,
 }
 
@@ -113,7 +113,8 @@ impl StreamInsight {
 
 fn version(metadata: &ProxyMetadata) -> Option<Version> {
     let version = metadata.version.as_ref()?;
-    let (kuma_dp, envoy) = (&version.kuma_dp, &version.envoy);
+    let kuma_dp = &version.kuma_dp;
+    let envoy = &version.envoy;
     Some(Version {
         kuma_dp: Some(KumaDpVersion {
             version: kuma_dp.version.clone(),

@@ -7,18 +7,19 @@ use model::{Resource, Spec};
 
 use crate::credentials::is_same_but_for_health;
 
-/// The registration of a proxy whose Dataplane is stored already. It is written with the insight, so the proxy needs no quorum.
+/// The registration of a proxy whose Dataplane is already stored. It is written later, together with the insight, so the
+/// proxy can connect while the store has no quorum.
 #[derive(Debug)]
 pub(crate) struct DeferredRegistration {
     /// The stored Dataplane at the time of admission.
     pub(crate) known: Arc<Resource>,
-    /// It differs from that of `known` at most in its health.
+    /// The spec to store. It differs from the spec of `known` only in its health, if at all.
     pub(crate) spec: Spec,
     pub(crate) registration: Registration,
 }
 
 impl DeferredRegistration {
-    /// Whether neither a user nor another proxy has replaced the Dataplane since.
+    /// Whether the Dataplane is still the one from admission: neither a user nor another proxy has replaced it.
     pub(crate) fn applies_to(&self, stored: &Resource) -> bool {
         registering_token(stored) == registering_token(&self.known)
             && is_same_but_for_health(stored, &self.known.meta.labels, &self.spec)

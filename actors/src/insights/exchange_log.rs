@@ -8,7 +8,7 @@ use xds::session::RequestKind;
 /// Message counts of one stream, by type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct ExchangeLog {
-    /// Ingress replicas of all releases report six types. The runtime counts with the last one.
+    /// Ingress replicas of all releases report six types, so the runtime type is counted together with the sixth.
     stats: [DiscoveryServiceStats; 6],
     #[serde(skip)]
     last: Option<Timestamp>,
@@ -25,7 +25,7 @@ impl ExchangeLog {
     }
 
     /// Counts a request.
-    pub(crate) fn heard(&mut self, ty: ResourceType, heard: RequestKind, now: Timestamp) {
+    pub(crate) fn count_request(&mut self, ty: ResourceType, heard: RequestKind, now: Timestamp) {
         let stats = self.stats_mut(ty);
         match heard {
             RequestKind::Ack => stats.responses_acknowledged += 1,
@@ -35,7 +35,7 @@ impl ExchangeLog {
         self.last = Some(now);
     }
 
-    /// Takes the counts that an ingress replica reports. They stop at 2^32, so that no sum of them overflows.
+    /// Adopts the counts that an ingress replica reports. Each count is capped at 2^32, so that no sum overflows.
     pub(crate) fn take_counts(&mut self, reported: &Self, now: Timestamp) {
         let mut stats = reported.stats;
         let counts = stats
@@ -81,10 +81,10 @@ mod tests {
         let mut log = ExchangeLog::default();
         let now = Timestamp::UNIX_EPOCH;
         log.sent(ResourceType::Cluster, now);
-        log.heard(ResourceType::Cluster, RequestKind::Nack, now);
+        log.count_request(ResourceType::Cluster, RequestKind::Nack, now);
         log.sent(ResourceType::Secret, now);
-        log.heard(ResourceType::Secret, RequestKind::Ack, now);
-        log.heard(ResourceType::Secret, RequestKind::Stale, now);
+        log.count_request(ResourceType::Secret, RequestKind::Ack, now);
+        log.count_request(ResourceType::Secret, RequestKind::Stale, now);
         let status = log.status();
         let (total, cds) = (status.total.unwrap(), status.cds.unwrap());
         assert_eq!((total.responses_sent, total.responses_acknowledged, total.responses_rejected), (2, 1, 1));

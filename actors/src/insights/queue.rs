@@ -7,23 +7,22 @@ use super::StreamInsight;
 /// How soon a stream must be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Urgency {
-    /// It has no changes.
+    /// The stream has no unwritten changes.
     No,
-    /// Later: message counts and heartbeats.
+    /// For message counts.
     Later,
-    /// Soon: connects, disconnects, certificates, NACKs.
+    /// For connects, disconnects, certificates, NACKs and heartbeats.
     Soon,
 }
 
-/// Number of streams that carry the heartbeat of this control plane. One is enough, but its Dataplane may
-/// be deleted.
-const GROWING_MAX: usize = 4;
+/// Number of streams that carry the heartbeat of this control plane. One would be enough, but its Dataplane may be deleted.
+const HEARTBEAT_STREAMS_MAX: usize = 4;
 
 /// All streams of this process with their current state.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     streams: BTreeMap<u64, QueuedStream>,
-    /// Numbers of streams to write. Those already written are skipped.
+    /// The numbers of the streams to write, for each urgency. Entries of streams that were already written are skipped.
     soon: VecDeque<u64>,
     later: VecDeque<u64>,
 }
@@ -35,7 +34,7 @@ struct QueuedStream {
 }
 
 impl Queue {
-    /// The highest urgency in the queue. The stream may already be written.
+    /// The highest urgency in the queue. It may belong to a stream that was already written.
     pub(super) fn most_urgent(&self) -> Urgency {
         match (self.soon.is_empty(), self.later.is_empty()) {
             (false, _) => Urgency::Soon,
@@ -53,18 +52,18 @@ impl Queue {
 
     /// Changes a stream; `change` returns how soon the change must be written.
     pub(super) fn note(&mut self, number: u64, change: impl FnOnce(&mut StreamInsight) -> Urgency) {
-        let Some(noted) = self.streams.get_mut(&number) else { return };
-        let due = change(&mut noted.connection);
+        let Some(queued) = self.streams.get_mut(&number) else { return };
+        let due = change(&mut queued.connection);
         self.raise(number, due);
     }
 
     /// Sends a heartbeat: increases the generation of a few open streams.
-    pub(super) fn grow(&mut self) {
-        let open = self.streams.iter_mut().filter(|(_, noted)| noted.connection.disconnect_time.is_none());
-        for (number, noted) in open.take(GROWING_MAX) {
-            noted.connection.generation = noted.connection.generation.wrapping_add(1);
-            if noted.due < Urgency::Soon {
-                noted.due = Urgency::Soon;
+    pub(super) fn send_heartbeat(&mut self) {
+        let open = self.streams.iter_mut().filter(|(_, queued)| queued.connection.disconnect_time.is_none());
+        for (number, queued) in open.take(HEARTBEAT_STREAMS_MAX) {
+            queued.connection.generation = queued.connection.generation.wrapping_add(1);
+            if queued.due < Urgency::Soon {
+                queued.due = Urgency::Soon;
                 self.soon.push_back(*number);
             }
         }
@@ -81,10 +80,10 @@ impl Queue {
                 None => None,
             };
             let Some((number, due)) = next else { break };
-            let Some(noted) = self.streams.get_mut(&number).filter(|noted| noted.due == due) else { continue };
-            noted.due = Urgency::No;
-            taken.push(noted.connection.clone());
-            if noted.connection.disconnect_time.is_some() {
+            let Some(queued) = self.streams.get_mut(&number).filter(|queued| queued.due == due) else { continue };
+            queued.due = Urgency::No;
+            taken.push(queued.connection.clone());
+            if queued.connection.disconnect_time.is_some() {
                 self.streams.remove(&number);
             }
         }
@@ -93,8 +92,8 @@ impl Queue {
     }
 
     fn raise(&mut self, number: u64, due: Urgency) {
-        let Some(noted) = self.streams.get_mut(&number).filter(|noted| noted.due < due) else { return };
-        noted.due = due;
+        let Some(queued) = self.streams.get_mut(&number).filter(|queued| queued.due < due) else { return };
+        queued.due = due;
         match due {
             Urgency::No => {}
             Urgency::Later => self.later.push_back(number),
@@ -150,9 +149,9 @@ mod tests {
     fn some_streams_show_life_for_all() {
         let mut queue = queue(1..100);
         queue.take(Urgency::Later, 1000);
-        queue.grow();
+        queue.send_heartbeat();
         let taken = queue.take(Urgency::Soon, 1000);
-        assert_eq!((taken.len(), taken[0].generation), (GROWING_MAX, 1));
+        assert_eq!((taken.len(), taken[0].generation), (HEARTBEAT_STREAMS_MAX, 1));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Receives reports of actors, and wakes the writer.
+//! Records the changes that dataplane actors report, and wakes the insight writer.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -25,39 +25,39 @@ pub(crate) struct InsightRecorder {
 }
 
 impl InsightRecorder {
-    pub(crate) fn connected(&self, connection: StreamInsight) {
+    pub(crate) fn record_connect(&self, connection: StreamInsight) {
         self.change(|queue| queue.put(connection));
     }
 
     /// Records message counts.
-    pub(crate) fn exchanged(&self, stream: u64, log: ExchangeLog) {
+    pub(crate) fn record_counts(&self, stream: u64, log: ExchangeLog) {
         self.note(stream, |connection| {
-            let former = std::mem::replace(&mut connection.log, log);
-            match former == log {
+            let previous = std::mem::replace(&mut connection.log, log);
+            match previous == log {
                 true => Urgency::No,
-                false if former.rejected() < log.rejected() => Urgency::Soon,
+                false if previous.rejected() < log.rejected() => Urgency::Soon,
                 false => Urgency::Later,
             }
         });
     }
 
     /// Records the certificate of the proxy.
-    pub(crate) fn identity(&self, stream: u64, mtls: Option<DataplaneMtls>) {
+    pub(crate) fn record_certificate(&self, stream: u64, mtls: Option<DataplaneMtls>) {
         self.note(stream, |connection| {
-            let former = std::mem::replace(&mut connection.mtls, mtls);
-            if former == connection.mtls { Urgency::No } else { Urgency::Soon }
+            let previous = std::mem::replace(&mut connection.mtls, mtls);
+            if previous == connection.mtls { Urgency::No } else { Urgency::Soon }
         });
     }
 
-    /// Records whether the proxy of a Dataplane can answer calls. Nothing is written if that is marked as serving.
-    pub(crate) fn configured(&self, stream: u64, is_configured: bool, presence: Presence) {
+    /// Records whether the proxy can answer calls. This triggers no write if its Dataplane is already marked as serving.
+    pub(crate) fn record_configured(&self, stream: u64, is_configured: bool, presence: Presence) {
         self.note(stream, |connection| {
             connection.is_configured = is_configured;
             if presence == Presence::Serving { Urgency::No } else { Urgency::Soon }
         });
     }
 
-    pub(crate) fn disconnected(&self, stream: u64, now: Timestamp) {
+    pub(crate) fn record_disconnect(&self, stream: u64, now: Timestamp) {
         self.note(
             stream,
             |connection| {

@@ -11,8 +11,9 @@ use tracing::debug;
 use super::{StreamInsight, presence};
 use crate::settings::ActorSettings;
 
-/// Writes a batch of streams into their insights, and the presence of their Dataplanes. Deleted Dataplanes get none.
-pub(super) fn transaction(settings: &ActorSettings, state: &State, batch: &[StreamInsight]) -> Txn {
+/// Builds the transaction that updates the insights of a batch of streams, and the presence of their Dataplanes. Streams
+/// whose Dataplane was deleted are skipped.
+pub(super) fn build_transaction(settings: &ActorSettings, state: &State, batch: &[StreamInsight]) -> Txn {
     let mut insights: BTreeMap<Key, (DataplaneInsight, &StreamInsight)> = BTreeMap::new();
     for connection in batch.iter().filter(|connection| state.get(&connection.id.dataplane()).is_some()) {
         let key = connection.id.insight();
@@ -41,7 +42,7 @@ pub(super) fn transaction(settings: &ActorSettings, state: &State, batch: &[Stre
             continue;
         }
         let mut labels = stored.map(|stored| stored.meta.labels.clone()).unwrap_or_default();
-        // The global control plane joins both by the names of their copies, which depend on this label.
+        // The global control plane matches an insight to its Dataplane by the names of their copies, which depend on this label.
         match state.get(&connection.id.dataplane()).and_then(|dataplane| dataplane.label(NAMESPACE)) {
             Some(namespace) => labels.insert(NAMESPACE.to_owned(), namespace.to_owned()),
             None => labels.remove(NAMESPACE),

@@ -10,7 +10,7 @@ use tracing::warn;
 use super::StreamInsight;
 use super::queue::Urgency;
 use super::recorder::InsightRecorder;
-use super::transaction::transaction;
+use super::transaction::build_transaction;
 use crate::settings::ActorSettings;
 
 /// Maximum number of streams per transaction.
@@ -26,11 +26,11 @@ const AT_ONCE: Duration = Duration::from_millis(30);
 /// Up to this many urgent writes per second count as few.
 const FEW: usize = 16;
 
-/// Pause per insight with new message counts: at most a hundred per second, however many proxies there
-/// are.
+/// The pause for each insight that is written only for its message counts. This allows at most a hundred such writes per
+/// second, however many proxies there are.
 const PACE: Duration = Duration::from_millis(10);
 
-/// A proxy chooses the size of its insight. So many bytes count as one more.
+/// A proxy controls the size of its insight, so for rate limits this many bytes count as one more insight.
 const INSIGHT_BYTES: usize = 16 << 10;
 
 /// Pause after a failed write.
@@ -47,17 +47,18 @@ impl InsightWriter<'_> {
     /// Writes insights until shutdown, then writes the remaining ones.
     pub(crate) async fn run(self) {
         let settings = self.settings;
-        let growth = settings.idle_timeout / 3;
+        let heartbeat_interval = settings.idle_timeout / 3;
         let soon = SOON.min(settings.status_flush_interval);
-        let mut grow_at = Instant::now() + growth;
-        let (mut soon_at, mut later_at): (Option<Instant>, Option<Instant>) = (None, None);
-        let mut lately = RecentWrites { since: Instant::now(), written: 0 };
+        let mut heartbeat_at = Instant::now() + heartbeat_interval;
+        let mut soon_at: Option<Instant> = None;
+        let mut later_at: Option<Instant> = None;
+        let mut recent_writes = RecentWrites { since: Instant::now(), written: 0 };
         loop {
             tokio::select! {
                 () = self.insights.wake.notified() => {
                     let due = self.insights.queue().most_urgent();
                     if due >= Urgency::Soon {
-                        soon_at.get_or_insert_with(|| Instant::now() + soon.min(lately.timeout()));
+                        soon_at.get_or_insert_with(|| Instant::now() + soon.min(recent_writes.timeout()));
                     }
                     if due >= Urgency::Later {
                         later_at.get_or_insert_with(|| Instant::now() + settings.status_flush_interval);
@@ -65,9 +66,9 @@ impl InsightWriter<'_> {
                 }
                 () = at(soon_at) => {
                     let written = self.flush(Urgency::Soon).await;
-                    lately.written += written.weight();
+                    recent_writes.written += written.weight();
                     let is_left = self.insights.queue().most_urgent() >= Urgency::Soon;
-                    let pause = if written.count == BATCH_LEN_MAX { Duration::ZERO } else { soon.min(lately.timeout()) };
+                    let pause = if written.count == BATCH_LEN_MAX { Duration::ZERO } else { soon.min(recent_writes.timeout()) };
                     soon_at = is_left.then(|| Instant::now() + pause);
                     if self.insights.queue().most_urgent() >= Urgency::Later {
                         later_at.get_or_insert_with(|| Instant::now() + settings.status_flush_interval);
@@ -78,10 +79,10 @@ impl InsightWriter<'_> {
                     let is_left = self.insights.queue().most_urgent() >= Urgency::Later;
                     later_at = is_left.then(|| Instant::now() + PACE * u32::try_from(written.weight()).unwrap_or(u32::MAX));
                 }
-                () = sleep_until(grow_at) => {
-                    grow_at += growth;
-                    self.insights.queue().grow();
-                    // The heartbeat goes before message counts.
+                () = sleep_until(heartbeat_at) => {
+                    heartbeat_at += heartbeat_interval;
+                    self.insights.queue().send_heartbeat();
+                    // The heartbeat is written before message counts.
                     soon_at.get_or_insert_with(Instant::now);
                 }
                 () = self.insights.last_write.cancelled() => break,
@@ -121,12 +122,13 @@ impl InsightWriter<'_> {
 
     /// Writes these streams in one transaction. After an error they must be written again.
     async fn commit(&self, batch: &[StreamInsight], written: &mut Written) -> Result<(), CommitError> {
-        let mut txn = transaction(self.settings, &self.store.snapshot(), batch);
-        // This resets the health of a restarted instance. A leader that has just lost its quorum would keep the write in its log,
-        // and take the instance out of service when the quorum returns. A read fails without leaving anything behind.
+        let mut txn = build_transaction(self.settings, &self.store.snapshot(), batch);
+        // A write of a Dataplane resets the health of a restarted instance. A leader that has just lost its quorum would
+        // keep that write in its log, and take the instance out of service when the quorum returns. So check the quorum
+        // with a read first, which leaves nothing behind if it fails.
         if txn.ops.iter().any(|op| matches!(op, Op::Put(put) if put.key.kind == DATAPLANE)) {
             let state = self.store.caught_up().await.map_err(|error| CommitError::Unavailable(error.to_string()))?;
-            txn = transaction(self.settings, &state, batch);
+            txn = build_transaction(self.settings, &state, batch);
         }
         let count = txn.ops.len();
         written.bytes +=
@@ -143,7 +145,8 @@ impl InsightWriter<'_> {
                 metrics::counter!("dataplane_insight_writes", "result" => "failed").increment(count as u64);
                 if batch.len() == 1 && !error.is_outage() {
                     warn!(proxy = %batch[0].id, %error, "could not write an insight");
-                    // It would be refused each time, and delay those of all other proxies.
+                    // Do not retry: the store would reject this insight every time, and that would delay the insights of
+                    // all other proxies.
                     if matches!(error, CommitError::Refused(_)) {
                         return Ok(());
                     }
@@ -162,7 +165,7 @@ struct Written {
 }
 
 impl Written {
-    /// As how many usual insights it counts.
+    /// The cost of the batch, as a number of insights of the usual size.
     fn weight(self) -> usize {
         self.count + self.bytes / INSIGHT_BYTES
     }
@@ -184,7 +187,7 @@ impl RecentWrites {
     }
 }
 
-/// Sleeps until an instant; forever without one.
+/// Sleeps until `instant`, or forever if it is `None`.
 async fn at(instant: Option<Instant>) {
     match instant {
         Some(at) => sleep_until(at).await,
@@ -198,12 +201,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn few_are_written_at_once_and_many_wait_for_each_other() {
-        let mut lately = RecentWrites { since: Instant::now(), written: 0 };
-        assert_eq!(lately.timeout(), AT_ONCE);
-        lately.written += FEW;
-        assert_eq!(lately.timeout(), SOON);
+        let mut recent_writes = RecentWrites { since: Instant::now(), written: 0 };
+        assert_eq!(recent_writes.timeout(), AT_ONCE);
+        recent_writes.written += FEW;
+        assert_eq!(recent_writes.timeout(), SOON);
         tokio::time::advance(SOON).await;
-        assert_eq!(lately.timeout(), AT_ONCE);
+        assert_eq!(recent_writes.timeout(), AT_ONCE);
     }
 
     #[tokio::test(start_paused = true)]

@@ -27,23 +27,24 @@ use crate::publisher::{MeshPublisher, PublishedView};
 /// Maximum number of batches that become one view.
 const BURST_LEN_MAX: usize = 64;
 
-/// How long the view of a snapshot waits for host names. Those that are resolved later are added then.
+/// How long the view of a snapshot waits for DNS lookups. Names that are resolved later are added to a later view.
 const LOOKUP_WAIT: Duration = Duration::from_secs(5);
 /// Minimum interval between DNS lookups, whatever the settings say.
 const NAMES_TTL_MIN: Duration = Duration::from_secs(1);
 
-/// Events that were ready at the same time.
-struct Burst(Vec<Event>);
+/// Events of the store that were ready at the same time.
+struct StoreEvents(Vec<Event>);
 
-/// Results of lookups that were ready at the same time.
-struct Results(Vec<Found>);
+/// Results of DNS lookups that were ready at the same time.
+struct LookupResults(Vec<Found>);
 
-/// A snapshot and the events after it, which wait for host names.
+/// A snapshot and the events after it, held back until its host names are resolved.
 struct Held {
     events: Vec<Event>,
     deadline: SpawnHandle,
 }
 
+/// Keeps the view of one mesh up to date. All its state can be rebuilt from the store and DNS, so it can be restarted.
 pub(crate) struct MeshActor {
     mesh: Arc<str>,
     publisher: Arc<MeshPublisher>,
@@ -58,13 +59,14 @@ pub(crate) struct MeshActor {
     /// Whether a write of the addresses, or the pause after it, is in progress.
     is_saving: bool,
     lookups: PendingLookups,
+    /// Set while a snapshot waits for DNS lookups.
     held: Option<Held>,
     mass_start: MassStart,
     /// Runs during a mass start.
     collect_timer: Option<SpawnHandle>,
     names_ttl: Duration,
     /// Timer of the next DNS lookup.
-    next_look: Option<SpawnHandle>,
+    lookup_timer: Option<SpawnHandle>,
     /// Set when each view is compared with one built from scratch.
     verifier: Option<Arc<SharedContext>>,
     /// Dropped when the actor ends, for whatever reason.
@@ -72,19 +74,21 @@ pub(crate) struct MeshActor {
 }
 
 impl MeshActor {
-    /// Starts the actor. The receiver fails when the actor has ended.
+    /// Starts the actor. The returned receiver resolves with an error when the actor has ended.
     pub(crate) fn start(shared: &Arc<SharedContext>, mesh: &Arc<str>) -> (Addr<Self>, oneshot::Receiver<()>) {
         let (alive, ended) = oneshot::channel();
-        let events = shared.store.watch(None, KindFilter::All).into_stream().ready_chunks(BURST_LEN_MAX).map(Burst);
+        let events =
+            shared.store.watch(None, KindFilter::All).into_stream().ready_chunks(BURST_LEN_MAX).map(StoreEvents);
         let publisher = shared.publisher(mesh);
-        let (settings, mesh) = (view::settings(&shared.settings), Arc::clone(mesh));
+        let settings = view::settings(&shared.settings);
+        let mesh = Arc::clone(mesh);
         let (lookups, results) = PendingLookups::new(shared);
         let stored_addresses = StoredAddresses::new(Arc::clone(&shared.store), &mesh);
         let names_ttl = shared.settings.names_ttl.max(NAMES_TTL_MIN);
         let verifier = shared.settings.verify_views.then(|| Arc::clone(shared));
         let actor = shared.mesh_arbiters.spawn(tracing::Span::none(), move |ctx: &mut Context<Self>| {
             ctx.add_stream(events.boxed());
-            ctx.add_stream(ReceiverStream::new(results).ready_chunks(FOUND_LEN_MAX).map(Results));
+            ctx.add_stream(ReceiverStream::new(results).ready_chunks(FOUND_LEN_MAX).map(LookupResults));
             Self {
                 mesh,
                 publisher,
@@ -100,7 +104,7 @@ impl MeshActor {
                 mass_start: MassStart::default(),
                 collect_timer: None,
                 names_ttl,
-                next_look: None,
+                lookup_timer: None,
                 verifier,
                 _alive: alive,
             }
@@ -133,24 +137,25 @@ impl MeshActor {
         debug!(mesh = %self.mesh, revision = folded.changes.revision.0, touched, "published a view");
     }
 
-    /// The view built from scratch from the same resources. A difference is a bug in the incremental
-    /// update, and is logged.
+    /// Builds the view from scratch from the same resources. A difference is a bug in the incremental update, and is logged.
     fn rebuilt(&self, view: &MeshView, shared: &SharedContext) -> MeshView {
         let rebuilt = view.rebuilt();
         if let Some(difference) = view.difference(&rebuilt) {
-            shared.found_difference("view");
+            shared.count_difference("view");
             error!(mesh = %self.mesh, difference, "the incremental view differs from one built from scratch");
         }
         rebuilt
     }
 
-    /// Applies one batch, and adds to the `urgent` proxies. `None` when it does not affect the mesh.
+    /// Applies one batch to the view, and adds the proxies that must be woken at once to `urgent`. `None` if the batch does
+    /// not affect the mesh.
     fn fold(&mut self, batch: &ChangeBatch, urgent: &mut Touched) -> Option<RevisionEffect> {
         let first = Revision(std::mem::replace(&mut self.revision, batch.revision).0 + 1);
         self.identity_epoch += u64::from(view::decides_identities(batch));
         let view = self.view.as_deref().filter(|_| view::concerns(&self.mesh, batch))?;
         let translated = self.addresses.translated(&batch.changes);
-        // Applications call a Pod by its address as soon as it exists. Verification needs each view at each proxy.
+        // Never defer on Kubernetes, where applications call a Pod by its address as soon as it exists. Verification also
+        // needs every view to reach every proxy.
         let may_defer = self.mass_start.is_active() && !self.settings.kubernetes && self.verifier.is_none();
         let ViewUpdate { view, touched, urgent: added } =
             mass_start::fold(view, translated.as_deref().unwrap_or(&batch.changes), may_defer);
@@ -158,14 +163,15 @@ impl MeshActor {
         let view = self.view.insert(Arc::new(view));
         let causes = batch.changes.iter().filter(|change| !view::is_dataplane_status(change));
         let changed = causes.map(|change| &change.key).filter(|key| MeshView::holds(&self.mesh, key));
-        // A NACK is blamed on the policies of a rollout.
+        // If a rollout has changed, a NACK must be blamed on its staged policies, not on the rollout itself.
         let (rollouts, mut changed): (Vec<_>, Vec<_>) = changed.cloned().partition(|key| key.kind == MESH_ROLLOUT);
         let staged = view.staged().filter(|staged| rollouts.contains(&staged.rollout.key));
         changed.extend(staged.into_iter().flat_map(|staged| staged.changes.iter().map(|change| change.key.clone())));
         Some(RevisionEffect { first, revision: batch.revision, touched, changed: changed.into() })
     }
 
-    /// The view of a whole state. An actor that has fallen behind the feed would do so again while it builds a large one from scratch.
+    /// Builds the view of a whole state. An existing view is updated instead: an actor that has fallen behind the feed
+    /// would fall behind again while it builds a large view from scratch.
     fn build(&self, state: &State) -> MeshView {
         let own = state.iter().filter(|resource| MeshView::holds(&self.mesh, &resource.key));
         let resolved: Vec<_> = own.filter_map(|resource| self.addresses.resolved(resource)).collect();
@@ -175,31 +181,31 @@ impl MeshActor {
         }
     }
 
-    /// Looks up the host names that are new, and says whether there are any.
+    /// Starts lookups of new host names, and returns whether there are any.
     fn look_up_new(&mut self, ctx: &mut Context<Self>) -> bool {
         let Some(new) = self.addresses.take_new() else { return false };
         self.lookups.retain(self.addresses.hosts());
         self.lookups.start(&new);
-        self.look_again(ctx);
+        self.schedule_lookups(ctx);
         !new.is_empty()
     }
 
     /// Schedules the next lookup of all host names.
-    fn look_again(&mut self, ctx: &mut Context<Self>) {
-        if self.next_look.is_none() && !self.addresses.hosts().is_empty() {
-            self.next_look = Some(ctx.run_later(self.names_ttl, |actor, ctx| {
-                actor.next_look = None;
+    fn schedule_lookups(&mut self, ctx: &mut Context<Self>) {
+        if self.lookup_timer.is_none() && !self.addresses.hosts().is_empty() {
+            self.lookup_timer = Some(ctx.run_later(self.names_ttl, |actor, ctx| {
+                actor.lookup_timer = None;
                 actor.lookups.start(actor.addresses.hosts());
-                actor.look_again(ctx);
+                actor.schedule_lookups(ctx);
             }));
         }
     }
 
-    /// Takes the events that have waited for host names.
+    /// Applies the events that were held back for DNS lookups.
     fn release(&mut self, ctx: &mut Context<Self>) {
         if let Some(Held { events, deadline }) = self.held.take() {
             ctx.cancel_future(deadline);
-            self.take(Burst(events), ctx);
+            self.apply_events(StoreEvents(events), ctx);
         }
     }
 
@@ -216,8 +222,8 @@ impl MeshActor {
         }));
     }
 
-    /// Publishes the resources whose host names have other addresses, and the names that fail.
-    fn take_moved(&mut self, moved: &[Change]) {
+    /// Publishes a new view if host names have resolved to new addresses, or the set of failing names has changed.
+    fn publish_address_changes(&mut self, moved: &[Change]) {
         let is_current = |newest: Arc<PublishedView>| newest.failing_names == *self.addresses.failing();
         let has_changed = !moved.is_empty() || !self.publisher.newest().is_some_and(is_current);
         let Some(view) = self.view.as_deref().filter(|_| has_changed) else { return };
@@ -225,29 +231,30 @@ impl MeshActor {
         let (view, touched) = view::fold(view, moved);
         self.view = Some(Arc::new(view));
         let mut folded = Folded::begin(self.revision, Timestamp::now(), Instant::now(), kind);
-        folded.changes.beside = touched;
+        folded.changes.touched_otherwise = touched;
         self.publish(folded);
     }
 
     /// Updates the view with the events, and publishes it.
-    fn take(&mut self, burst: Burst, ctx: &mut Context<Self>) {
+    fn apply_events(&mut self, burst: StoreEvents, ctx: &mut Context<Self>) {
         let began_at = Instant::now();
         if let Some(stored) = self.stored_addresses.read(&burst.0) {
             let moved = self.addresses.load(stored);
             if !matches!(burst.0.first(), Some(Event::Snapshot(_))) {
-                self.take_moved(&moved);
+                self.publish_address_changes(&moved);
             }
         }
-        let (mut folded, mut urgent) = (None::<Folded>, Touched::None);
+        let mut folded = None::<Folded>;
+        let mut urgent = Touched::None;
         for event in burst.0 {
             match event {
                 Event::Snapshot(state) => {
                     self.identity_epoch += 1;
                     self.view = Some(Arc::new(self.build(&state)));
                     self.revision = state.revision();
-                    let mut anew = Folded::begin(self.revision, Timestamp::now(), began_at, "Mesh");
-                    anew.changes.anew = Some(self.revision);
-                    (folded, urgent) = (Some(anew), Touched::All);
+                    let mut from_snapshot = Folded::begin(self.revision, Timestamp::now(), began_at, "Mesh");
+                    from_snapshot.changes.snapshot_revision = Some(self.revision);
+                    (folded, urgent) = (Some(from_snapshot), Touched::All);
                 }
                 Event::Batch(batch) => match (self.fold(&batch, &mut urgent), &mut folded) {
                     (None, None) => self.publisher.pass(batch.revision),
@@ -275,7 +282,7 @@ impl MeshActor {
 /// The update from one burst of events.
 struct Folded {
     changes: ViewChanges,
-    /// When its oldest revision was proposed.
+    /// When the oldest revision of the update was proposed.
     committed_at: Timestamp,
     /// Seconds from that proposal until the events arrived here.
     commit_s: f64,
@@ -296,8 +303,8 @@ impl Actor for MeshActor {
     type Context = Context<Self>;
 }
 
-impl StreamHandler<Burst> for MeshActor {
-    fn handle(&mut self, Burst(events): Burst, ctx: &mut Self::Context) {
+impl StreamHandler<StoreEvents> for MeshActor {
+    fn handle(&mut self, StoreEvents(events): StoreEvents, ctx: &mut Self::Context) {
         let due = self.mass_start.filter(&self.mesh, events, Instant::now());
         if self.mass_start.is_active() {
             self.collect_timer.get_or_insert_with(|| ctx.run_later(COLLECT_TIME, Self::continue_mass_start));
@@ -334,17 +341,17 @@ impl MeshActor {
             None if is_waiting => {
                 self.held = Some(Held { events, deadline: ctx.run_later(LOOKUP_WAIT, Self::release) })
             }
-            None => self.take(Burst(events), ctx),
+            None => self.apply_events(StoreEvents(events), ctx),
         }
     }
 }
 
-impl StreamHandler<Results> for MeshActor {
-    fn handle(&mut self, Results(found): Results, ctx: &mut Self::Context) {
+impl StreamHandler<LookupResults> for MeshActor {
+    fn handle(&mut self, LookupResults(found): LookupResults, ctx: &mut Self::Context) {
         self.lookups.finish(&found);
         let moved = self.addresses.learn(&found);
         if self.held.is_none() {
-            self.take_moved(&moved);
+            self.publish_address_changes(&moved);
             self.save_addresses(ctx);
         } else if self.lookups.is_empty() {
             self.release(ctx);
@@ -363,7 +370,7 @@ impl Handler<MeshDeleted> for MeshActor {
     type Result = ();
 
     fn handle(&mut self, _: MeshDeleted, ctx: &mut Self::Context) {
-        self.publisher.deleted();
+        self.publisher.notify_deleted();
         ctx.stop();
     }
 }

@@ -1,9 +1,9 @@
 //! Resolves host names in the addresses of dataplanes and zone proxies, because Envoy needs IP addresses
 //! in endpoints.
 //!
-//! A resource whose host name was never resolved is left out of the view. If a later lookup fails, it
-//! keeps its last addresses, or gets the stored ones. A MeshZoneAddress gets all addresses of its name.
-//! A Dataplane is one proxy, and gets the first.
+//! A resource whose host name was never resolved is left out of the view. If a later lookup fails, the resource keeps its
+//! last addresses, or gets the stored ones. A MeshZoneAddress gets all addresses of its name. A Dataplane is one proxy, and
+//! gets only the first address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -25,14 +25,14 @@ pub(super) struct HostName {
     pub(super) name: Arc<str>,
 }
 
-/// The result of a lookup, in text order; empty when it failed.
+/// The result of a lookup: the addresses, sorted as text; empty if the lookup failed.
 pub(super) type Found = (HostName, Vec<IpAddr>);
 
 #[derive(Debug, Default)]
 pub(super) struct ResolvedNames {
     /// The last addresses that this replica has found.
     known: HostAddresses,
-    /// The addresses in the store. They are used for the other names.
+    /// The addresses in the store. They are used for names that this replica has not resolved.
     stored: HostAddresses,
     /// Whether `stored` may be out of date.
     needs_comparison: bool,
@@ -42,7 +42,7 @@ pub(super) struct ResolvedNames {
     hosts: BTreeSet<HostName>,
     /// Stored resources that contain a host name.
     named: OrdMap<Key, Arc<Resource>>,
-    /// Whether `named` has changed since then.
+    /// Whether `named` has changed since the last [`Self::take_new`].
     has_changed: bool,
 }
 
@@ -66,11 +66,11 @@ impl ResolvedNames {
         self.known.get(name).or_else(|| self.stored.get(name))
     }
 
-    /// Takes the addresses in the store, and returns the resources whose addresses changed.
+    /// Loads the addresses from the store, and returns the resources whose addresses changed.
     pub(super) fn load(&mut self, stored: HostAddresses) -> Vec<Change> {
         let previous = std::mem::replace(&mut self.stored, stored);
         self.needs_comparison = true;
-        // A restore removes the names that are newer than its backup.
+        // Keep the addresses that have disappeared from the store: a restore removes names that are newer than its backup.
         for (name, ips) in previous.iter().filter(|(name, _)| !self.stored.contains_key(*name)) {
             self.known.entry(Arc::clone(name)).or_insert_with(|| ips.clone());
             self.has_changed = true;
@@ -78,7 +78,7 @@ impl ResolvedNames {
         self.changes(|name| !self.known.contains_key(name) && previous.get(name) != self.stored.get(name))
     }
 
-    /// The addresses of all names in use, if the store has others.
+    /// The addresses of all names in use, if they differ from the stored ones.
     pub(super) fn find_unsaved(&mut self) -> Option<HostAddresses> {
         if !self.needs_comparison {
             return None;
@@ -89,8 +89,8 @@ impl ResolvedNames {
         self.needs_comparison.then_some(current)
     }
 
-    /// Updates [`Self::hosts`], and returns those that were not in use before; `None` when no resource with a host name has
-    /// changed.
+    /// Updates [`Self::hosts`], and returns the names that were not in use before; `None` if no resource with a host name
+    /// has changed.
     pub(super) fn take_new(&mut self) -> Option<Vec<HostName>> {
         if !std::mem::take(&mut self.has_changed) {
             return None;
@@ -111,11 +111,11 @@ impl ResolvedNames {
         let hosts = by_origin.into_iter().flat_map(|(origin, names)| {
             names.into_iter().map(move |name| HostName { origin: origin.clone(), name: name.into() })
         });
-        let former = std::mem::replace(&mut self.hosts, hosts.collect());
-        Some(self.hosts.difference(&former).cloned().collect())
+        let previous = std::mem::replace(&mut self.hosts, hosts.collect());
+        Some(self.hosts.difference(&previous).cloned().collect())
     }
 
-    /// Replaces all resources.
+    /// Starts again from a snapshot with these resources.
     pub(super) fn begin<'a>(&mut self, resources: impl Iterator<Item = &'a Arc<Resource>>) {
         let named = resources.filter(|resource| host_name_of(resource).is_some());
         self.named = named.map(|resource| (resource.key.clone(), Arc::clone(resource))).collect();
@@ -130,7 +130,7 @@ impl ResolvedNames {
         }
     }
 
-    /// The changes with IP addresses instead of host names; `None` when they contain none.
+    /// The changes with IP addresses in place of host names; `None` if no change involves a host name.
     pub(super) fn translated(&mut self, changes: &[Change]) -> Option<Vec<Change>> {
         let has_name = |change: &Change| change.after.as_deref().and_then(host_name_of).is_some();
         if !changes.iter().any(|change| has_name(change) || self.named.contains_key(&change.key)) {
@@ -172,7 +172,7 @@ impl ResolvedNames {
         self.changes(|name| moved.contains(name))
     }
 
-    /// The current form of the resources with these names.
+    /// A change for each resource whose host name `has_moved`, with its current addresses.
     fn changes(&self, has_moved: impl Fn(&str) -> bool) -> Vec<Change> {
         let moved = self.named.values().filter(|resource| host_name_of(resource).is_some_and(&has_moved));
         moved

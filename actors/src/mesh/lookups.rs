@@ -1,5 +1,5 @@
-//! Looks up host names in the background. Whoever names a host also chooses how slow its name server is. So each name is
-//! looked up by itself, and waits only for names of the same origin.
+//! Looks up host names in the background. A zone or proxy that supplies a host name also controls how slow its name server
+//! is. Each name is therefore looked up separately, and queues only behind names of the same origin.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,7 +14,7 @@ use crate::context::SharedContext;
 /// At most this many results wait for the actor.
 pub(super) const FOUND_LEN_MAX: usize = 256;
 
-/// The lookups of one mesh that have no result yet. They end when this is dropped.
+/// The lookups of one mesh that have no result yet. They are aborted when this value is dropped.
 pub(super) struct PendingLookups {
     shared: Arc<SharedContext>,
     pending: BTreeMap<HostName, AbortOnDropHandle<()>>,
@@ -32,7 +32,7 @@ impl PendingLookups {
         self.pending.is_empty()
     }
 
-    /// Looks up those of the names that are not pending.
+    /// Starts a lookup for each name that has none pending.
     pub(super) fn start<'a>(&mut self, hosts: impl IntoIterator<Item = &'a HostName>) {
         for host in hosts {
             self.pending.entry(host.clone()).or_insert_with(|| {
@@ -42,7 +42,7 @@ impl PendingLookups {
         }
     }
 
-    /// Gives up the lookups of all other names.
+    /// Aborts the lookups of all names that are not `wanted`.
     pub(super) fn retain(&mut self, wanted: &BTreeSet<HostName>) {
         self.pending.retain(|host, _| wanted.contains(host));
     }
@@ -57,13 +57,13 @@ impl PendingLookups {
 async fn look_up(shared: Arc<SharedContext>, host: HostName, results: mpsc::Sender<Found>) {
     let permit = shared.dns_lookups.wait(&format!("{:?}", host.origin)).await;
     let lookup = shared.settings.names.look_up(&host.name);
-    // The resolver cannot be cancelled. So a lookup keeps its permit even if it is given up.
+    // The resolver cannot be cancelled, so a separate task holds the permit until it returns, even if this lookup is aborted.
     let lookup = tokio::spawn(async move {
         let _permit = permit;
         lookup.await
     });
     let mut addresses = lookup.await.unwrap_or_default();
     addresses.sort_by_cached_key(IpAddr::to_string);
-    // Without the actor nobody needs it.
+    // Sending fails only if the actor has ended, and then nobody needs the result.
     drop(results.send((host, addresses)).await);
 }

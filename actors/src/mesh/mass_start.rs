@@ -1,8 +1,8 @@
 //! Limits the work that many starting proxies cause for each other.
 //!
-//! Each new instance changes the endpoints of all its callers. One by one, that would cost more than the first configurations do.
-//! So these changes become a view only every [`COLLECT_TIME`], and callers get them every [`DEFER_TIME`]. Any other change is sent
-//! at once, together with all endpoints.
+//! Each new instance changes the endpoints of all its callers. Sending these changes one by one would cost more than the
+//! first configurations do. During a mass start they therefore become a view only every [`COLLECT_TIME`], and callers get
+//! them every [`DEFER_TIME`]. Any other change is sent at once, together with all endpoints.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -23,16 +23,16 @@ pub(super) const COLLECT_TIME: Duration = Duration::from_millis(500);
 /// How long a caller waits at most for further instances of a service that is available.
 pub(super) const DEFER_TIME: Duration = Duration::from_secs(10);
 
-/// A mass start begins with so many changes of starting instances within [`WINDOW`].
+/// A mass start begins when this many changes of starting instances arrive within [`WINDOW`].
 const CHANGES_MIN: usize = 64;
 const WINDOW: Duration = Duration::from_secs(2);
 
-/// It ends after so many rounds of [`COLLECT_TIME`] with together fewer changes than this. Rounds are counted instead of seconds,
-/// because they get longer on a replica that lacks CPU time.
+/// A mass start ends when `QUIET_ROUNDS` rounds of [`COLLECT_TIME`] have fewer than `QUIET_CHANGES` changes in total.
+/// Rounds are counted instead of seconds, because they get longer on a replica that lacks CPU time.
 const QUIET_ROUNDS: usize = 4;
 const QUIET_CHANGES: usize = 16;
 
-/// The collected batches of one mesh.
+/// Detects a mass start in one mesh, and collects its batches.
 #[derive(Debug, Default)]
 pub(super) struct MassStart {
     batches: Vec<Arc<ChangeBatch>>,
@@ -78,7 +78,7 @@ impl MassStart {
         self.rounds.is_some()
     }
 
-    /// Returns what was collected. The mass start may end with this.
+    /// Ends a round, and returns the collected batches as one event. Ends the mass start if the last rounds were quiet.
     pub(super) fn end_round(&mut self) -> Option<Event> {
         self.rounds.take_if(|rounds| rounds.iter().sum::<usize>() < QUIET_CHANGES);
         if let Some(rounds) = &mut self.rounds {
@@ -88,14 +88,15 @@ impl MassStart {
         self.take()
     }
 
-    /// The collected batches as one, with the time of the first and the revision of the last.
+    /// Merges the collected batches into one, with the time of the first and the revision of the last.
     fn take(&mut self) -> Option<Event> {
         let batches = std::mem::take(&mut self.batches);
         let mut changes = BTreeMap::<&Key, Change>::new();
         for change in batches.iter().flat_map(|batch| &batch.changes) {
             changes.entry(&change.key).or_insert_with(|| change.clone()).after.clone_from(&change.after);
         }
-        let (at, revision) = (batches.first()?.at, batches.last()?.revision);
+        let at = batches.first()?.at;
+        let revision = batches.last()?.revision;
         Some(Event::Batch(Arc::new(ChangeBatch { revision, at, changes: changes.into_values().collect() })))
     }
 }
@@ -108,7 +109,7 @@ pub(super) struct ViewUpdate {
     pub(super) urgent: Touched,
 }
 
-/// Updates the view. With `may_defer`, the proxies that are only affected by some starting instances of a service are not urgent.
+/// Updates the view. With `may_defer`, a proxy is not urgent if it is only affected by further starting instances of a service.
 pub(super) fn fold(before: &MeshView, changes: &[Change], may_defer: bool) -> ViewUpdate {
     let is_start = |change: &Change| change.key.kind == DATAPLANE && is_caused_by_start(change);
     if !may_defer || !changes.iter().any(is_start) {
@@ -124,7 +125,8 @@ pub(super) fn fold(before: &MeshView, changes: &[Change], may_defer: bool) -> Vi
     ViewUpdate { view, urgent: urgent.or(by_others.clone()), touched: by_starts.or(by_others) }
 }
 
-/// The actor of the proxy has asked for this change. It must see all other changes of its Dataplane.
+/// Whether the change only marks a starting proxy as serving. The proxy's actor has requested that itself, and need not be
+/// woken for it. It must see all other changes of its Dataplane at once.
 fn ends_startup(change: &Change) -> bool {
     let presences = [&change.before, &change.after].map(|it| it.as_deref().map(Presence::from_dataplane));
     presences == [Some(Presence::Pending), Some(Presence::Serving)] && !change.alters_content()

@@ -18,7 +18,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(30);
 /// IP addresses by host name.
 pub(super) type HostAddresses = BTreeMap<Arc<str>, Vec<IpAddr>>;
 
-/// The Config with the addresses, as far as the actor of the mesh has seen it.
+/// The Config resource that holds the addresses, at the version that the mesh actor saw last.
 pub(super) struct StoredAddresses {
     store: Arc<dyn Store>,
     mesh: Key,
@@ -32,7 +32,7 @@ impl StoredAddresses {
         Self { store, mesh: Key::global(MESH, mesh), key, version: None }
     }
 
-    /// The content after these events; `None` if they do not change it.
+    /// The stored addresses after these events; `None` if the events do not change them.
     pub(super) fn read(&mut self, events: &[Event]) -> Option<HostAddresses> {
         let stored = events.iter().rev().find_map(|event| match event {
             Event::Snapshot(state) => Some(state.get(&self.key)),
@@ -42,12 +42,12 @@ impl StoredAddresses {
         Some(stored.and_then(|it| serde_json::from_str(&it.spec::<Config>()?.config).ok()).unwrap_or_default())
     }
 
-    /// Replicas can get different answers from DNS, so only one writes.
+    /// Whether this replica is the leader. Replicas can get different answers from DNS, so only the leader writes.
     pub(super) fn is_writer(&self) -> bool {
         self.store.leadership().borrow().leads
     }
 
-    /// Replaces the content that was read last. The future ends when the next write may start.
+    /// Replaces the version that was read last. The future resolves after a pause, when the next write may start.
     pub(super) fn write(&self, addresses: &HostAddresses) -> impl Future<Output = ()> + use<> {
         let txn = match self.version {
             Some(version) => Txn::new().require_version(self.key.clone(), version),

@@ -94,7 +94,7 @@ async fn restart<Stop: FnOnce()>(
             _ = ended => {}
             () = deleted.cancelled() => return stop(),
         }
-        // All actors end with the process.
+        // During shutdown all actors end, which is not a panic.
         if draining.is_cancelled() {
             return;
         }

@@ -11,7 +11,7 @@ use store::ChangeBatch;
 use xds::view::{Mode, ViewSettings};
 use xds::{MeshView, Touched};
 
-use crate::identities::is_admin_authority;
+use crate::identities::is_admin_ca;
 use crate::settings::ActorSettings;
 
 pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
@@ -33,7 +33,7 @@ pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
 
 /// Whether a batch affects the view of `mesh`.
 pub(crate) fn concerns(mesh: &str, batch: &ChangeBatch) -> bool {
-    batch.changes.iter().any(|change| MeshView::holds(mesh, &change.key) || is_admin_authority(&change.key))
+    batch.changes.iter().any(|change| MeshView::holds(mesh, &change.key) || is_admin_ca(&change.key))
 }
 
 /// Whether a batch can change the certificates that proxies need. Changes of their own Dataplanes do not
@@ -43,7 +43,7 @@ pub(crate) fn decides_identities(batch: &ChangeBatch) -> bool {
     batch.changes.iter().any(|change| KINDS.contains(&change.key.kind))
 }
 
-/// Whether only the status of a Dataplane has changed. That must not be blamed for a NACK at the same time.
+/// Whether only the status of a Dataplane has changed. Such a change must not be blamed for a NACK that happens at the same time.
 pub(crate) fn is_dataplane_status(change: &Change) -> bool {
     change.key.kind == DATAPLANE && !change.alters_content()
 }
@@ -53,19 +53,19 @@ pub(crate) fn is_dataplane_status(change: &Change) -> bool {
 pub(crate) fn fold(view: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
     let (view, touched) = view.fold(changes);
     let mut secrets = changes.iter().filter(|change| change.key.kind == SECRET);
-    let is_of_authority = secrets.any(|change| view.identities().any(|identity| keeps(identity, &change.key)));
-    let is_of_admin = changes.iter().any(|change| is_admin_authority(&change.key));
+    let changes_mesh_ca = secrets.any(|change| view.identities().any(|identity| holds_ca_of(identity, &change.key)));
+    let changes_admin_ca = changes.iter().any(|change| is_admin_ca(&change.key));
     let ends_distribution = changes.iter().filter(|change| change.key.kind == MESH_TRUST).any(|change| {
         let stage =
             |trust: &Option<Arc<Resource>>| TrustStage::from_trust(trust.as_ref().filter(|trust| trust.is_local())?);
         stage(&change.before) == Some(TrustStage::Distributing) && stage(&change.after) != stage(&change.before)
     });
-    let touched = if is_of_authority || ends_distribution || is_of_admin { Touched::All } else { touched };
+    let touched = if changes_mesh_ca || ends_distribution || changes_admin_ca { Touched::All } else { touched };
     (view, touched)
 }
 
 /// Whether a secret contains the certificate or key of a CA.
-fn keeps(identity: &Resource, secret: &Key) -> bool {
+fn holds_ca_of(identity: &Resource, secret: &Key) -> bool {
     let own = authority_secrets(identity);
     let given = mesh_ca::provider(identity).and_then(|provider| provider.bundled()?.ca.as_ref());
     let mut references = given.into_iter().flat_map(|ca| [&ca.certificate, &ca.private_key]).flatten();

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// Number of remembered changes.
+/// Number of recent changes that are remembered.
 const REMEMBERED: usize = 1024;
 
 /// Percentiles of the time that recent changes took to reach a proxy.

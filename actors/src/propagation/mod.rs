@@ -1,9 +1,8 @@
 //! Propagation: which proxies a revision affects, which of them run it, and which rejected it.
 //!
-//! [`Subscribers`] holds this state for one mesh. Each affected proxy is in one of three states: it has
-//! not answered yet, it runs the revision, or it rejects something in it. A revision also affects proxies
-//! that connect later, because it is part of their first configuration. It does not affect a proxy whose configuration
-//! turns out to be the same as before.
+//! [`Subscribers`] holds this state for one mesh. Each affected proxy is in one of three states: it has not answered yet,
+//! it runs the revision, or it rejects something in it. A revision also affects proxies that connect later, because it is
+//! part of their first configuration. A revision does not affect a proxy whose configuration turns out to be unchanged.
 
 pub(crate) mod commit_latency;
 mod rejected_resource;

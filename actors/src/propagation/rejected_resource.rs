@@ -10,6 +10,6 @@ use xds::session::Rejection;
 pub struct RejectedResource {
     /// The resource, with the proxy's error message.
     pub rejection: Rejection,
-    /// Policies and other stored resources that caused it, ordered; empty while, or if, they are unknown.
+    /// The policies and other stored resources that caused the rejection, sorted; empty if they are not known, or not yet.
     pub causes: Arc<[Key]>,
 }

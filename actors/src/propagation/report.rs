@@ -19,7 +19,7 @@ pub struct ConnectedProxy {
     pub answered: Option<Revision>,
     /// Resources that the proxy rejected, with its error messages and the causes.
     pub rejections: Arc<[RejectedResource]>,
-    /// When it first rejected each of them on this connection, by name.
+    /// When the proxy first rejected each resource on this connection, by resource name.
     pub rejected_at: BTreeMap<Arc<str>, Timestamp>,
     /// Policies and other resources that could not be applied to the proxy. The rest is in force.
     pub unapplied: Arc<[Unapplied]>,
@@ -30,15 +30,15 @@ pub struct ConnectedProxy {
 pub struct Propagation {
     /// Whether every mesh has processed the revision. Until then the counts are not final.
     pub folded: bool,
-    /// Number of connected proxies that it affects.
+    /// Number of connected proxies that the revision affects.
     pub concerned: usize,
-    /// Number of those that run it.
+    /// Number of affected proxies that run the revision.
     pub acked: usize,
-    /// Their names; empty in a report on the newest configuration.
+    /// The names of the proxies that run the revision; empty in a report on the newest configuration.
     pub acked_by: Vec<AcknowledgedProxies>,
-    /// Those that have not answered yet.
+    /// The affected proxies that have not answered yet.
     pub pending: Vec<PendingProxy>,
-    /// Those that rejected something in it.
+    /// The affected proxies that rejected something in the revision.
     pub rejected: Vec<RejectingProxy>,
 }
 
@@ -46,9 +46,9 @@ pub struct Propagation {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AcknowledgedProxies {
     pub mesh: Arc<str>,
-    /// Those whose configuration it altered.
+    /// The proxies whose configuration the revision changed.
     pub altered: Vec<Arc<str>>,
-    /// Those for which that is unknown: they connected later, or the revision is too old.
+    /// The proxies for which it is unknown whether their configuration changed: they connected later, or the revision is too old.
     pub undetermined: Vec<Arc<str>>,
 }
 
@@ -57,7 +57,7 @@ pub struct AcknowledgedProxies {
 pub struct PendingProxy {
     pub mesh: Arc<str>,
     pub name: Arc<str>,
-    /// How long it has been pending.
+    /// How long the answer has been pending.
     pub age: Duration,
 }
 

@@ -12,12 +12,14 @@ use xds::Touched;
 /// Maximum number of remembered revisions.
 const STEPS_LEN_MAX: usize = 1024;
 
-/// Maximum number of names and keys remembered with them.
+/// Maximum total number of proxy names and resource keys in the remembered revisions.
 const NAMES_LEN_MAX: usize = 1 << 17;
 
+/// What one revision changed in a mesh.
 #[derive(Clone, Debug)]
 pub(crate) struct RevisionEffect {
-    /// Less than `revision` if several were applied together. Each of them then counts as affecting all their proxies.
+    /// The first revision of a range that was applied together; otherwise equal to `revision`. Each revision in the range
+    /// counts as affecting all of the proxies.
     pub(crate) first: Revision,
     pub(crate) revision: Revision,
     /// The affected proxies.
@@ -41,7 +43,7 @@ impl RevisionEffect {
 pub(crate) enum KnownEffect<'a> {
     /// The affected proxies, and when they were notified.
     Touched(&'a Touched, Instant),
-    /// It affected no proxy.
+    /// The revision affected no proxy.
     Nobody,
     /// Unknown: the revision is too old.
     Forgotten,
@@ -49,7 +51,7 @@ pub(crate) enum KnownEffect<'a> {
 
 #[derive(Debug, Default)]
 pub(crate) struct RevisionHistory {
-    /// In order; only revisions that affected a proxy.
+    /// The revisions that affected a proxy, oldest first, with the time when each was published.
     steps: VecDeque<(RevisionEffect, Instant)>,
     names_len: usize,
     /// Revisions up to this one are forgotten.

@@ -15,24 +15,24 @@ use super::{AcknowledgedProxies, PendingProxy, Propagation, RejectedResource, Re
 
 #[derive(Debug)]
 pub(crate) struct Subscriber<T> {
-    /// Number of its stream.
+    /// Number of the proxy's stream.
     pub(crate) stream: u64,
-    /// Where it receives new views.
+    /// The channel on which the proxy's actor receives new views.
     pub(crate) offers: T,
-    /// Revisions up to this one are part of its first configuration.
+    /// Revisions up to this one are part of the proxy's first configuration.
     joined: Revision,
     joined_at: Instant,
-    /// Revision of the view of its first configuration.
+    /// Revision of the view from which the first configuration is generated.
     first_view: Revision,
-    /// Revision of the newest view that it was notified of.
-    told: Revision,
-    /// When it was notified of its oldest unanswered view.
+    /// Revision of the newest view that the proxy was notified of.
+    notified: Revision,
+    /// When the proxy was notified of its oldest unanswered view.
     behind_since: Instant,
-    /// Since when it has a view for which it was not woken.
+    /// Since when the proxy has a view for which its actor was not woken.
     deferred_since: Option<Instant>,
     answered: Option<Revision>,
     rejections: Arc<[RejectedResource]>,
-    /// When it first rejected each of them, by name.
+    /// When the proxy first rejected each resource, by resource name.
     pub(crate) rejected_at: BTreeMap<Arc<str>, Timestamp>,
     unapplied: Arc<[Unapplied]>,
     unaltered: UnalteredRevisions,
@@ -61,9 +61,9 @@ impl<T> Subscriber<T> {
         &self.rejections
     }
 
-    /// Whether it has not answered all views yet.
+    /// Whether the proxy has a view that it has not answered yet.
     fn is_behind(&self) -> bool {
-        self.answered.is_none_or(|answered| answered < self.told)
+        self.answered.is_none_or(|answered| answered < self.notified)
     }
 
     fn refused(&self, query: RevisionQuery) -> impl Iterator<Item = &RejectedResource> {
@@ -78,12 +78,12 @@ impl<T> Subscriber<T> {
 #[derive(Clone, Debug)]
 pub(crate) struct ViewChanges {
     /// Set when the whole mesh was read again, to the revision of that state.
-    pub(crate) anew: Option<Revision>,
+    pub(crate) snapshot_revision: Option<Revision>,
     /// The applied revisions, in order.
     pub(crate) steps: Vec<RevisionEffect>,
     /// Proxies affected by other changes, such as a new address of a host name.
-    pub(crate) beside: Touched,
-    /// Other affected proxies are pending, but wait for [`Subscribers::take_deferred`].
+    pub(crate) touched_otherwise: Touched,
+    /// The proxies to wake at once. The other affected proxies count as pending, but wait for [`Subscribers::take_deferred`].
     pub(crate) urgent: Touched,
     /// Revision of the view.
     pub(crate) revision: Revision,
@@ -92,15 +92,21 @@ pub(crate) struct ViewChanges {
 impl ViewChanges {
     /// No changes yet.
     pub(crate) fn new(revision: Revision) -> Self {
-        Self { anew: None, steps: Vec::new(), beside: Touched::None, urgent: Touched::All, revision }
+        Self {
+            snapshot_revision: None,
+            steps: Vec::new(),
+            touched_otherwise: Touched::None,
+            urgent: Touched::All,
+            revision,
+        }
     }
 
     /// All affected proxies.
     pub(crate) fn touched(&self) -> Touched {
-        if self.anew.is_some() {
+        if self.snapshot_revision.is_some() {
             return Touched::All;
         }
-        self.steps.iter().fold(self.beside.clone(), |all, step| all.or(step.touched.clone()))
+        self.steps.iter().fold(self.touched_otherwise.clone(), |all, step| all.or(step.touched.clone()))
     }
 }
 
@@ -133,7 +139,7 @@ impl<T> Subscribers<T> {
             joined: self.folded,
             joined_at: now,
             first_view: self.published,
-            told: self.published,
+            notified: self.published,
             behind_since: now,
             deferred_since: None,
             answered: None,
@@ -161,7 +167,8 @@ impl<T> Subscribers<T> {
         self.by_name.get_key_value(name)
     }
 
-    /// Records a new view. Calls `tell` for each proxy of [`ViewChanges::touched`], with whether to wake it, and returns their number.
+    /// Records a new view. Calls `tell` for each connected proxy in `touched`, with a flag that says whether to wake it.
+    /// Returns the number of these proxies.
     pub(crate) fn publish(
         &mut self,
         changes: &ViewChanges,
@@ -169,7 +176,7 @@ impl<T> Subscribers<T> {
         now: Instant,
         mut tell: impl FnMut(&T, bool),
     ) -> usize {
-        if let Some(revision) = changes.anew {
+        if let Some(revision) = changes.snapshot_revision {
             self.history.restart(revision);
         }
         changes.steps.iter().for_each(|step| self.history.push(step.clone(), now));
@@ -180,7 +187,7 @@ impl<T> Subscribers<T> {
             if !subscriber.is_behind() {
                 subscriber.behind_since = now;
             }
-            subscriber.told = changes.revision;
+            subscriber.notified = changes.revision;
             count += 1;
             let is_urgent = changes.urgent.contains(name);
             subscriber.deferred_since = (!is_urgent).then(|| subscriber.deferred_since.unwrap_or(now));
@@ -205,7 +212,7 @@ impl<T> Subscribers<T> {
         })
     }
 
-    /// The last revision that was published or passed.
+    /// The last revision that the mesh has processed, whether or not it led to a new view.
     pub(crate) fn folded(&self) -> Revision {
         self.folded
     }
@@ -227,9 +234,9 @@ impl<T> Subscribers<T> {
             return;
         };
         if let Some(rejections) = rejections {
-            let former = std::mem::take(&mut subscriber.rejected_at);
+            let previous = std::mem::take(&mut subscriber.rejected_at);
             let with_time =
-                |name: &Arc<str>| (Arc::clone(name), former.get(name).copied().unwrap_or_else(Timestamp::now));
+                |name: &Arc<str>| (Arc::clone(name), previous.get(name).copied().unwrap_or_else(Timestamp::now));
             subscriber.rejected_at = rejections.iter().map(|it| with_time(&it.rejection.name)).collect();
             subscriber.rejections = rejections;
         }
@@ -255,7 +262,7 @@ impl<T> Subscribers<T> {
     /// when that is not fully known.
     pub(crate) fn changed(&self, name: &str, covers: impl Fn(u64) -> bool) -> Option<Vec<Key>> {
         let subscriber = self.by_name.get(name)?;
-        // Older revisions are part of its first configuration.
+        // Revisions up to `joined` are part of the first configuration, so their changes are not known one by one.
         if subscriber.joined.0 > 0 && covers(subscriber.joined.0) {
             return None;
         }
@@ -267,10 +274,11 @@ impl<T> Subscribers<T> {
         total.folded &= self.folded >= query.revision();
         let mut acked = AcknowledgedProxies { mesh: Arc::clone(mesh), ..AcknowledgedProxies::default() };
         let is_forgotten = self.history.seen(query.revision()) == KnownEffect::Forgotten;
-        for (name, subscriber, standing) in self.standings(query, |_| true) {
-            let (mesh, name) = (Arc::clone(mesh), Arc::clone(name));
+        for (name, subscriber, ack_state) in self.list_ack_states(query, |_| true) {
+            let mesh = Arc::clone(mesh);
+            let name = Arc::clone(name);
             total.concerned += 1;
-            match standing {
+            match ack_state {
                 AckState::Acked => {
                     total.acked += 1;
                     let RevisionQuery::Exactly(revision) = query else { continue };
@@ -294,18 +302,18 @@ impl<T> Subscribers<T> {
         }
     }
 
-    /// Whether no answer is pending, or a proxy has rejected something: then waiting longer is useless.
+    /// Whether waiting is over: no answer is pending, or a proxy has rejected something.
     pub(crate) fn is_settled(&self, query: RevisionQuery) -> bool {
-        let mut all = self.standings(query, |_| true);
-        let mut refusing = self.standings(query, |subscriber| !subscriber.rejections.is_empty());
+        let mut all = self.list_ack_states(query, |_| true);
+        let mut refusing = self.list_ack_states(query, |subscriber| !subscriber.rejections.is_empty());
         self.folded >= query.revision()
-            && (refusing.any(|(_, _, standing)| standing == AckState::Refused)
-                || !all.any(|(_, _, standing)| matches!(standing, AckState::Pending { .. })))
+            && (refusing.any(|(_, _, ack_state)| ack_state == AckState::Refused)
+                || !all.any(|(_, _, ack_state)| matches!(ack_state, AckState::Pending { .. })))
     }
 
     /// The state of each selected proxy for the query, if it affects the proxy. A revision that is
     /// forgotten counts as affecting every proxy.
-    fn standings(
+    fn list_ack_states(
         &self,
         query: RevisionQuery,
         of: impl Fn(&Subscriber<T>) -> bool,
@@ -313,7 +321,7 @@ impl<T> Subscribers<T> {
         let seen = self.history.seen(query.revision());
         self.by_name.iter().filter(move |(_, subscriber)| of(subscriber)).filter_map(move |(name, subscriber)| {
             let is_refused = subscriber.refused(query).next().is_some();
-            let standing = match query {
+            let ack_state = match query {
                 RevisionQuery::UpTo(_) if subscriber.is_behind() => {
                     AckState::Pending { since: subscriber.behind_since }
                 }
@@ -325,16 +333,17 @@ impl<T> Subscribers<T> {
                         KnownEffect::Touched(..) | KnownEffect::Nobody => return None,
                         KnownEffect::Forgotten => subscriber.behind_since,
                     };
-                    let view = if revision <= subscriber.joined { subscriber.first_view } else { subscriber.told };
+                    let view = if revision <= subscriber.joined { subscriber.first_view } else { subscriber.notified };
                     let has_it = subscriber.answered.is_some_and(|answered| answered >= revision.min(view));
-                    // Until then it counts: an earlier revision with the same effect may still be on its way.
+                    // An unaltered proxy stops counting as affected only once it has answered, because an earlier revision
+                    // with the same effect may still be on its way.
                     if has_it && !is_refused && subscriber.unaltered.contains(revision.0) {
                         return None;
                     }
                     if has_it { AckState::Acked } else { AckState::Pending { since } }
                 }
             };
-            Some((name, subscriber, if is_refused { AckState::Refused } else { standing }))
+            Some((name, subscriber, if is_refused { AckState::Refused } else { ack_state }))
         })
     }
 }

@@ -32,7 +32,7 @@ fn changes(steps: Vec<RevisionEffect>) -> ViewChanges {
 /// Proxies that run all up to revision 1.
 fn subscribers(names: &[&str]) -> Subscribers<()> {
     let mut subscribers = Subscribers::default();
-    let anew = ViewChanges { anew: Some(Revision(1)), ..ViewChanges::new(Revision(1)) };
+    let anew = ViewChanges { snapshot_revision: Some(Revision(1)), ..ViewChanges::new(Revision(1)) };
     subscribers.publish(&anew, &anew.touched(), Instant::now(), |(), _| {});
     for name in names {
         assert!(subscribers.join((*name).into(), 1, (), Instant::now()));
@@ -172,7 +172,7 @@ fn proxy_that_left_counts_no_more_and_starts_anew_when_it_is_back() {
     subscribers.join("a".into(), 2, (), Instant::now());
     assert_eq!(counts(&subscribers, 5), is(0, "a", ""));
     subscribers.answered("a", 1, Some(Revision(9)), None);
-    assert_eq!(counts(&subscribers, 5), is(0, "a", ""), "that was its former stream");
+    assert_eq!(counts(&subscribers, 5), is(0, "a", ""), "that was its previous stream");
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn what_is_no_revision_is_told_and_makes_nothing_pending() {
     let mut subscribers = subscribers(&["a", "b"]);
     touch(&mut subscribers, 5, &["a"]);
     subscribers.answered("a", 1, Some(Revision(5)), None);
-    let moved = ViewChanges { beside: some(&["a"]), ..ViewChanges::new(Revision(5)) };
+    let moved = ViewChanges { touched_otherwise: some(&["a"]), ..ViewChanges::new(Revision(5)) };
     assert_eq!(subscribers.publish(&moved, &moved.touched(), Instant::now(), |(), _| {}), 1);
     assert_eq!(counts(&subscribers, 5), is(1, "", ""));
 }
@@ -201,7 +201,7 @@ fn what_is_no_revision_is_told_and_makes_nothing_pending() {
 #[test]
 fn mesh_that_is_read_anew_concerns_everybody() {
     let mut subscribers = subscribers(&["a"]);
-    let anew = ViewChanges { anew: Some(Revision(9)), ..ViewChanges::new(Revision(9)) };
+    let anew = ViewChanges { snapshot_revision: Some(Revision(9)), ..ViewChanges::new(Revision(9)) };
     assert_eq!(subscribers.publish(&anew, &anew.touched(), Instant::now(), |(), _| {}), 1);
     assert_eq!(counts(&subscribers, 9), is(0, "a", ""));
     subscribers.answered("a", 1, Some(Revision(9)), None);

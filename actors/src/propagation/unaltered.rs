@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use xds::session::RevisionRange;
 
-/// Keeps the list at 512 bytes for each proxy. Older revisions count as if they had altered the configuration.
+/// Keeps the list at 512 bytes for each proxy. Older revisions are treated as if they had altered the configuration.
 const RANGES_LEN_MAX: usize = 32;
 
 /// Ranges of revisions, oldest first.

@@ -18,19 +18,22 @@ use crate::proxy_id::ProxyId;
 /// Receives the newest view that affects one proxy.
 pub(crate) type ViewReceiver = watch::Receiver<Option<Arc<PublishedView>>>;
 
+/// The newest view of one mesh, and the proxies that subscribe to it.
 #[derive(Debug)]
 pub(crate) struct MeshPublisher {
     mesh: Arc<str>,
     newest: watch::Sender<Option<Arc<PublishedView>>>,
     subscribers: Mutex<Subscribers<watch::Sender<Option<Arc<PublishedView>>>>>,
-    /// By the number of their stream. It is locked after `subscribers`.
+    /// The standby streams, by stream number. If both locks are needed, `subscribers` is locked first.
     standbys: Mutex<BTreeMap<u64, Standby>>,
-    pub(crate) left: Notify,
-    /// The last view that was checked, and what was not in effect in it.
+    /// Notified when a stream ends, and its connection slot becomes free.
+    pub(crate) slot_freed: Notify,
+    /// A cache for [`Self::list_unapplied`]: the last view that was checked, and its result.
     checked: Mutex<Option<(Arc<MeshView>, Vec<Unapplied>)>>,
     /// Notified when the propagation of a revision may have changed.
-    moved: Arc<Notify>,
-    /// Policies that proxies run without, by proxy: one that restarts needs a configuration that works.
+    propagation_changed: Arc<Notify>,
+    /// The policies that each proxy runs without. They outlive its stream, because a proxy that restarts needs a
+    /// configuration that works.
     exclusions: Mutex<BTreeMap<Arc<str>, Exclusions>>,
 }
 
@@ -40,26 +43,27 @@ struct Standby {
     offers: watch::Sender<Option<Arc<PublishedView>>>,
 }
 
-/// The policies that a proxy has rejected. Another proxy that takes its name, with another token, must get them.
+/// The policies that a proxy has rejected. They are excluded only for the same token: another proxy that takes over the
+/// name must get all policies.
 #[derive(Debug)]
 struct Exclusions {
     token: TokenHash,
     policies: ExcludedPolicies,
 }
 
-/// For how many proxies that is remembered.
+/// Maximum number of proxies whose exclusions are remembered.
 const EXCLUSIONS_LEN_MAX: usize = 4096;
 
 impl MeshPublisher {
-    pub(crate) fn new(mesh: Arc<str>, moved: Arc<Notify>) -> Self {
+    pub(crate) fn new(mesh: Arc<str>, propagation_changed: Arc<Notify>) -> Self {
         Self {
             mesh,
             newest: watch::Sender::new(None),
             subscribers: Mutex::default(),
             standbys: Mutex::default(),
-            left: Notify::new(),
+            slot_freed: Notify::new(),
             checked: Mutex::default(),
-            moved,
+            propagation_changed,
             exclusions: Mutex::default(),
         }
     }
@@ -70,7 +74,7 @@ impl MeshPublisher {
 
     /// The newest view, and the last revision at which it is known to be current.
     pub(crate) fn current_view(&self) -> Option<(Arc<MeshView>, Revision)> {
-        // In this order, the view is never older than the revision.
+        // Read the revision first, so that the view is never older than the revision.
         let revision = self.subscribers().folded();
         Some((Arc::clone(&self.newest()?.view), revision))
     }
@@ -99,7 +103,7 @@ impl MeshPublisher {
         newest.with_host_names.values().filter_map(|resource| newest.check_host_name(resource)).chain(found).collect()
     }
 
-    /// The connected proxies with these names, or else all, by name.
+    /// The connected proxies, sorted by name; only those in `names`, if it is given.
     pub(crate) fn list_connected(&self, names: Option<&BTreeSet<String>>) -> Vec<ConnectedProxy> {
         let subscribers = self.subscribers();
         let selected: Vec<_> = match names {
@@ -128,7 +132,7 @@ impl MeshPublisher {
                 });
             };
             if published.rebuilt.is_some() {
-                // The others check that their configuration is unchanged.
+                // Views are being verified: wake the unaffected proxies too, so they check that their configuration is unchanged.
                 let others = subscribers.iter().filter(|(name, _)| !published.touched.contains(name));
                 others.for_each(|(_, subscriber)| offer(&subscriber.offers, true));
             }
@@ -136,7 +140,7 @@ impl MeshPublisher {
             self.standbys().values().filter(is_affected).for_each(|standby| offer(&standby.offers, true));
             subscribers.publish(changes, &published.touched, Instant::now(), offer)
         };
-        self.moved.notify_waiters();
+        self.propagation_changed.notify_waiters();
         count
     }
 
@@ -148,16 +152,16 @@ impl MeshPublisher {
     /// Records a revision that does not affect the mesh.
     pub(crate) fn pass(&self, revision: Revision) {
         self.subscribers().pass(revision);
-        self.moved.notify_waiters();
+        self.propagation_changed.notify_waiters();
     }
 
-    /// Records that the mesh was deleted.
-    pub(crate) fn deleted(&self) {
-        self.moved.notify_waiters();
+    /// Wakes the tasks that wait for propagation, because the mesh was deleted.
+    pub(crate) fn notify_deleted(&self) {
+        self.propagation_changed.notify_waiters();
     }
 
     /// Records the answered revision of a proxy, and its rejected resources if they changed.
-    pub(crate) fn answered(
+    pub(crate) fn record_answers(
         &self,
         proxy: &str,
         stream: u64,
@@ -165,34 +169,34 @@ impl MeshPublisher {
         rejections: Option<Arc<[RejectedResource]>>,
     ) {
         self.subscribers().answered(proxy, stream, revision, rejections);
-        self.moved.notify_waiters();
+        self.propagation_changed.notify_waiters();
     }
 
     /// Records that these revisions left the configuration of the proxy as it was.
-    pub(crate) fn unaltered(&self, proxy: &str, stream: u64, revisions: RevisionRange) {
+    pub(crate) fn record_unaltered(&self, proxy: &str, stream: u64, revisions: RevisionRange) {
         self.subscribers().unaltered(proxy, stream, revisions);
     }
 
     /// Stored resources whose change may have caused the rejection; `None` when unknown.
-    pub(crate) fn changed(&self, proxy: &str, refused: &Rejection) -> Option<Vec<Key>> {
+    pub(crate) fn find_changed_resources(&self, proxy: &str, refused: &Rejection) -> Option<Vec<Key>> {
         self.subscribers().changed(proxy, |revision| refused.covers(revision))
     }
 
     /// The policies that the proxy ran without when it was last connected with this token.
     pub(crate) fn exclusions(&self, proxy: &str, token: TokenHash) -> ExcludedPolicies {
         let exclusions = self.exclusions.lock().unwrap_or_else(PoisonError::into_inner);
-        let own = exclusions.get(proxy).filter(|former| former.token == token);
+        let own = exclusions.get(proxy).filter(|previous| previous.token == token);
         own.map(|own| own.policies.on_new_stream()).unwrap_or_default()
     }
 
     /// Remembers the policies that the proxy runs without.
-    pub(crate) fn exclude(&self, proxy: &Arc<str>, token: TokenHash, excluded: &ExcludedPolicies) {
+    pub(crate) fn remember_exclusions(&self, proxy: &Arc<str>, token: TokenHash, excluded: &ExcludedPolicies) {
         let mut exclusions = self.exclusions.lock().unwrap_or_else(PoisonError::into_inner);
         if excluded.is_empty() {
             exclusions.remove(proxy);
             return;
         }
-        // Each has about a kilobyte. The proxy with most of them is forgotten first.
+        // Each remembered rejection needs about a kilobyte. The proxy with the most rejections is forgotten first.
         const REJECTIONS_MAX: usize = 32_768;
         exclusions.insert(Arc::clone(proxy), Exclusions { token, policies: excluded.on_new_stream() });
         while exclusions.len() > EXCLUSIONS_LEN_MAX
@@ -205,7 +209,7 @@ impl MeshPublisher {
     }
 
     /// Records what could not be applied to the proxy.
-    pub(crate) fn unapplied(&self, proxy: &str, stream: u64, unapplied: &[Unapplied]) {
+    pub(crate) fn record_unapplied(&self, proxy: &str, stream: u64, unapplied: &[Unapplied]) {
         self.subscribers().unapplied(proxy, stream, unapplied);
     }
 
@@ -214,7 +218,7 @@ impl MeshPublisher {
         self.subscribers().propagation(&self.mesh, query, Instant::now(), total);
     }
 
-    /// Whether no proxy of this mesh must be waited for.
+    /// Whether waiting is over for this mesh: all affected proxies have answered, or one has rejected the change.
     pub(crate) fn is_settled(&self, query: RevisionQuery) -> bool {
         self.subscribers().is_settled(query)
     }
@@ -223,6 +227,7 @@ impl MeshPublisher {
         self.subscribers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Subscribes a proxy; `None` if it already has a stream.
     pub(crate) fn join(&self, name: &Arc<str>, stream: u64) -> Option<ViewReceiver> {
         let mut subscribers = self.subscribers();
         let (offers, receiver) = watch::channel(self.newest());
@@ -243,7 +248,7 @@ impl MeshPublisher {
     pub(crate) fn leave(&self, name: &str, stream: u64) {
         self.standbys().remove(&stream);
         self.subscribers().leave(name, stream);
-        self.left.notify_waiters();
-        self.moved.notify_waiters();
+        self.slot_freed.notify_waiters();
+        self.propagation_changed.notify_waiters();
     }
 }

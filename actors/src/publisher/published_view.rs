@@ -11,7 +11,7 @@ use xds::{MeshView, Touched};
 
 use crate::dns_resolver::host_name_of;
 
-/// What a replica takes from the group instead of computing it.
+/// The values that an ingress replica receives from the control plane instead of computing them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Expected {
     pub(crate) identity: Option<Arc<xds::WorkloadIdentity>>,
@@ -19,7 +19,7 @@ pub(crate) struct Expected {
     pub(crate) fingerprint: Option<u64>,
 }
 
-/// A view with what proxies need to know about it.
+/// A view of a mesh, with the information that dataplane actors need about it.
 #[derive(Debug)]
 pub(crate) struct PublishedView {
     pub(crate) view: Arc<MeshView>,
@@ -35,12 +35,14 @@ pub(crate) struct PublishedView {
     pub(crate) revision: Revision,
     /// The affected proxies.
     pub(crate) touched: Touched,
-    /// When the oldest new revision in it was proposed.
+    /// When the oldest new revision in the view was proposed.
     pub(crate) committed_at: Timestamp,
     /// Increases whenever the certificates that proxies need may have changed.
     pub(crate) identity_epoch: u64,
+    /// When the mesh actor finished the view.
     pub(crate) folded_at: Instant,
-    /// The time from commit to ACK, for the kind of the changed resource; `Mesh` when the whole mesh was read again.
+    /// The histogram for the time from commit to ACK. Its label is the kind of the changed resource, or `Mesh` if the whole
+    /// mesh was read again.
     pub(crate) propagation: metrics::Histogram,
     /// Only set in an ingress replica.
     pub(crate) expected: Option<Expected>,
@@ -63,7 +65,7 @@ impl PublishedView {
         Some(Unapplied::new(&resource.key, UnappliedReason::DnsLookupFailed, message))
     }
 
-    /// A resource of the view, as it is stored.
+    /// The stored form of a resource of the view: with its host name, if the view has replaced that.
     pub(crate) fn stored<'a>(&'a self, resource: &'a Resource) -> &'a Resource {
         self.with_host_names.get(&resource.key).map_or(resource, Arc::as_ref)
     }

@@ -1,4 +1,4 @@
-//! When the tokens of the connected proxies expire. For each proxy, the token of its next connection counts.
+//! When the tokens of the connected proxies expire. The entry of a proxy is for the token that its next connection will use.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -24,7 +24,8 @@ struct Entry {
 impl TokenLifetimes {
     /// Lists the token of a stream until the result is dropped.
     pub(crate) fn track(&self, id: &ProxyId, token: &str) -> Arc<()> {
-        let (stream, validity) = (Arc::new(()), validity(token));
+        let stream = Arc::new(());
+        let validity = validity(token);
         self.entries().insert(id.clone(), Entry { stream: Arc::downgrade(&stream), validity });
         stream
     }
@@ -33,7 +34,7 @@ impl TokenLifetimes {
         self.entries().get(id).is_some_and(|entry| entry.stream.strong_count() > 0)
     }
 
-    /// Records that a connected proxy has another valid token.
+    /// Records that a connected proxy has a renewed token.
     pub(crate) fn renew(&self, id: &ProxyId, token: &str) {
         if let Some(entry) = self.entries().get_mut(id) {
             entry.validity = validity(token);
@@ -45,7 +46,7 @@ impl TokenLifetimes {
         Some(self.entries().get(id)?.validity?.1)
     }
 
-    /// All tokens that expire. Those of ended streams are forgotten.
+    /// Lists all tokens that have an expiry, and removes the entries of ended streams.
     pub(crate) fn list(&self) -> Vec<Expiry> {
         let mut entries = self.entries();
         entries.retain(|_, entry| entry.stream.strong_count() > 0);

@@ -1,4 +1,4 @@
-//! The proxies or zones that this replica refuses.
+//! The proxies or zones that this replica rejects, so that the operator can see who is locked out and why.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,28 +14,28 @@ use tokio::time::Instant;
 
 use crate::proxy_id::ProxyId;
 
-/// A client that has not tried for this long has stopped. Envoy and Kuma's zones wait at most a minute.
+/// A client that has not retried for this long has stopped. Envoy and Kuma's zones wait at most a minute between attempts.
 const FORGET_AFTER: Duration = Duration::from_secs(70);
 /// A machine that returns with a new address looks like a duplicate until its previous connection has timed out.
 const DUPLICATE_AFTER: Duration = Duration::from_secs(40);
-/// Clients choose their names, so each severity has this many entries. Further refusals are only logged.
+/// Maximum number of entries for each reason, because clients can choose any number of names. Further rejections are only logged.
 const ENTRIES_MAX: usize = 500;
 /// No resource has a longer name.
 const NAME_LEN_MAX: usize = 253;
 
-/// Why a client is refused, and how much it has proved.
+/// Why a client is rejected, and how far its token can be trusted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Lockout {
-    /// This control plane has signed its token.
+    /// This control plane has signed the client's token, so the message may quote its claims.
     #[error("{0}")]
     Authentic(String),
-    /// The same, but the operator may want it to stay out.
+    /// The token is authentic but revoked, so the operator may want the client to stay out.
     #[error("the token is revoked")]
     Revoked,
-    /// It could be anybody, so nothing that it has sent is quoted.
+    /// The client could be anybody, so the message quotes nothing that it has sent.
     #[error("{0}")]
     Anonymous(&'static str),
-    /// Its token is valid, but a proxy at another address is connected with its name.
+    /// The token is valid, but a proxy at another address is connected under the same name.
     #[error("the machines at {connected} and {other} both use this name")]
     Duplicate { connected: String, other: String },
 }
@@ -46,7 +46,7 @@ impl Lockout {
         let is_revoked = || ring.has_revoked(&token_id(token), &|key| secret_data(state.get(key)?));
         match error {
             TokenError::Revoked => Self::Revoked,
-            // Validation stops at the expiry.
+            // Validation stops at an expired token, before it reads the revocation lists.
             TokenError::Unacceptable { cause: JwtError::Expired, .. } if is_revoked() => Self::Revoked,
             TokenError::Unacceptable { cause: JwtError::Expired, .. } => {
                 Self::Authentic(format!("the token expired at {:.0}", expiry(token).unwrap_or_default()))
@@ -66,7 +66,7 @@ impl Lockout {
     }
 }
 
-/// Recent refusals, by Dataplane or Zone.
+/// Recent rejections, by Dataplane or Zone.
 #[derive(Debug, Default)]
 pub struct Lockouts(Mutex<Entries>);
 
@@ -81,8 +81,8 @@ struct Entry {
 }
 
 impl Lockouts {
-    /// Records a refusal. An anonymous client causes at most a warning, about a resource that exists. So does a revoked token
-    /// once its resource is deleted.
+    /// Records a rejection. An anonymous client causes at most a warning, and only about a resource that exists. A revoked
+    /// token also causes only a warning once its resource is deleted.
     pub fn record(&self, state: &State, key: Key, lockout: &Lockout) {
         let mesh = Key::global(MESH, &key.mesh);
         let (reason, key) = match (lockout, state.get(&key).is_some()) {
@@ -107,7 +107,7 @@ impl Lockouts {
         }
     }
 
-    /// Records a proxy with this Dataplane if its name is in use at another address, whichever replica has the other stream.
+    /// Records a duplicate if a proxy with this name is online at another address, at any replica.
     pub(crate) fn record_duplicate(&self, state: &State, id: &ProxyId, spec: &Spec) {
         let both = [state.spec::<Dataplane>(&id.dataplane()), spec.get()];
         if let [Some(stored), Some(own)] = both.map(|it| Some(&it?.networking.as_ref()?.address))
@@ -118,7 +118,8 @@ impl Lockouts {
         }
     }
 
-    /// The clients that still try and are not online at any replica. The others are forgotten.
+    /// Lists the clients that are still retrying and are not online at any replica, and the duplicates. Other entries are
+    /// removed.
     pub fn report(&self, is_online: impl Fn(&Key) -> bool) -> Vec<Unapplied> {
         let mut items = Vec::new();
         for (reason, entries) in &mut *self.entries() {

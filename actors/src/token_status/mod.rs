@@ -1,4 +1,4 @@
-//! What the operator is told about tokens: who is locked out, and which tokens expire.
+//! The status of tokens for the operator: which clients are locked out, and when the tokens of the others expire.
 
 mod lifetimes;
 mod lockouts;

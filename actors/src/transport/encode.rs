@@ -1,5 +1,5 @@
-//! Encodes `DeltaDiscoveryResponse` by hand, in chunks, as the connection takes them. So the responses for many proxies are never
-//! in memory at once.
+//! Encodes `DeltaDiscoveryResponse` by hand, in chunks, as the connection accepts them. The encoded responses for many
+//! proxies are therefore never in memory at once.
 //!
 //! Field numbers: `DeltaDiscoveryResponse` {system_version_info 1, resources 2, type_url 4, nonce 5,
 //! removed_resources 6, control_plane 7}, `Resource` {version 1, resource 2, name 3}, `Any`
@@ -14,10 +14,10 @@ use xds::proxy_config::BodySink;
 use xds::session::DeltaResponse;
 use xds::{ProxyValues, VersionedResource};
 
-/// The size of a chunk in bytes. With the header of its HTTP/2 frame it fills one TLS record.
+/// The size of a chunk in bytes. Together with its HTTP/2 frame header, a chunk fills one TLS record.
 const CHUNK_LEN: usize = 16 * 1024 - 9;
 
-/// Room for the end of the resource that fills a chunk, in bytes.
+/// Extra buffer space, in bytes, for the part of a resource that overflows a chunk.
 const SPARE_LEN: usize = 4 * 1024;
 
 /// Protobuf wire type of strings, bytes and messages.
@@ -26,19 +26,19 @@ const LENGTH_DELIMITED: u64 = 2;
 /// Length of the prefix of a gRPC message.
 pub(super) const PREFIX_LEN: usize = 5;
 
-/// Any other message, with the prefix of gRPC.
+/// Encodes any other protobuf message as a gRPC message, with its length prefix.
 pub(crate) fn encode_message(message: &impl prost::Message) -> Vec<u8> {
     let body = message.encode_to_vec();
     [&[0][..], &u32::try_from(body.len()).unwrap_or(u32::MAX).to_be_bytes(), &body].concat()
 }
 
-/// A response as one gRPC message. It yields consecutive chunks.
+/// Encodes a response as one gRPC message, and yields it in consecutive chunks.
 pub(super) struct Encoder {
     response: DeltaResponse,
     control_plane: Arc<str>,
-    /// The number of resources that are written; `None` when the end of the message is written too.
+    /// The number of resources written so far; `None` once the end of the message is written too.
     written: Option<usize>,
-    /// The number of bytes that it has not yielded yet.
+    /// The number of bytes that were not yielded yet.
     remaining_len: usize,
     chunks: Chunks,
 }
@@ -63,7 +63,7 @@ impl Encoder {
         Self { response, control_plane, written: Some(0), remaining_len: PREFIX_LEN + len, chunks }
     }
 
-    /// The number of bytes that it has not yielded yet.
+    /// The number of bytes that were not yielded yet.
     pub(super) fn remaining_len(&self) -> usize {
         self.remaining_len
     }
@@ -140,12 +140,12 @@ fn decimal_len(value: u64) -> usize {
 #[derive(Default)]
 struct Chunks {
     done: VecDeque<Bytes>,
-    /// What follows them.
+    /// The bytes that follow the chunks in `done`.
     buffer: BytesMut,
 }
 
 impl Chunks {
-    /// Makes room for the next chunk of so many remaining bytes.
+    /// Reserves space for the next chunk, given that `remaining_len` bytes of the message remain.
     fn reserve(&mut self, remaining_len: usize) {
         self.buffer.reserve(remaining_len.min(CHUNK_LEN + SPARE_LEN).saturating_sub(self.buffer.len()));
     }

@@ -9,15 +9,15 @@ use xds::bootstrap::MetadataError;
 use xds::session::{DeltaRequest, Nonce};
 use xds::{ContentHash, ResourceType};
 
-/// Maximum size of node metadata, in bytes: the longest inline Dataplane and 64 KiB more. It is stored in the insight.
+/// Maximum size of node metadata, in bytes: the largest inline Dataplane plus 64 KiB. The metadata is stored in the insight.
 const METADATA_LEN_MAX: usize = 320 << 10;
-/// Maximum memory for it as parsed JSON, in bytes.
+/// Maximum memory that the metadata may need as parsed JSON, in bytes.
 const METADATA_PARSED_MAX: usize = 512 << 10;
-/// Decoding stops after so many reads, because more fields than that do not fit into this memory.
+/// Decoding stops after this many reads, because more fields would not fit into [`METADATA_PARSED_MAX`].
 const METADATA_READS_MAX: usize = METADATA_PARSED_MAX / 8;
 
-/// The fields of `DeltaDiscoveryRequest` that are used. Others are skipped: in a list of messages, such as the extensions
-/// of a node, two bytes become hundreds when they are decoded.
+/// The fields of `DeltaDiscoveryRequest` that the control plane uses. Other fields are skipped to save memory: in a list of
+/// messages, such as the extensions of a node, two bytes become hundreds when they are decoded.
 #[derive(Message)]
 pub(crate) struct WireRequest {
     #[prost(message, optional, tag = "1")]
@@ -28,7 +28,7 @@ pub(crate) struct WireRequest {
     resource_names_subscribe: Vec<String>,
     #[prost(string, repeated, tag = "4")]
     resource_names_unsubscribe: Vec<String>,
-    /// A map is a list of entries on the wire. It is sorted only once, in [`delta_request`].
+    /// A protobuf map is a list of entries on the wire. The entries are sorted only once, in [`delta_request`].
     #[prost(message, repeated, tag = "5")]
     initial_resource_versions: Vec<WireVersion>,
     #[prost(string, tag = "6")]
@@ -38,7 +38,7 @@ pub(crate) struct WireRequest {
     /// Not a field of Envoy: the report of an ingress replica, as JSON.
     #[prost(bytes = "vec", tag = "1000")]
     pub(crate) replica_report: Vec<u8>,
-    /// Not a field of Envoy: see [`traffic::ReportEnvelope`]. It is decoded only for a proxy that was admitted.
+    /// Not a field of Envoy: see [`traffic::ReportEnvelope`]. The report is decoded only after the proxy was admitted.
     #[prost(bytes = "vec", optional, tag = "1001")]
     pub(crate) call_report: Option<Vec<u8>>,
 }
@@ -51,7 +51,7 @@ struct WireVersion {
     version: String,
 }
 
-/// The same for `Node`.
+/// The fields of Envoy's `Node` that the control plane uses.
 #[derive(Clone, Message)]
 pub(crate) struct WireNode {
     #[prost(string, tag = "1")]
@@ -61,7 +61,7 @@ pub(crate) struct WireNode {
     metadata: Option<Vec<u8>>,
 }
 
-/// The same for `google.rpc.Status`.
+/// The field of `google.rpc.Status` that the control plane uses.
 #[derive(Message)]
 struct WireStatus {
     #[prost(string, tag = "2")]
@@ -78,20 +78,20 @@ impl WireRequest {
         !self.initial_resource_versions.is_empty()
     }
 
-    /// The metadata of its node as JSON.
+    /// The node metadata as JSON.
     ///
     /// # Errors
-    /// When it is too long, or no `Struct`.
+    /// The metadata is too large, or is not a protobuf `Struct`.
     pub(crate) fn metadata(&self) -> Result<Option<serde_json::Map<String, serde_json::Value>>, MetadataError> {
         self.node.as_ref().map_or(Ok(None), WireNode::json)
     }
 }
 
 impl WireNode {
-    /// Its metadata as JSON.
+    /// The node metadata as JSON.
     ///
     /// # Errors
-    /// When it is too long, or no `Struct`.
+    /// The metadata is too large, or is not a protobuf `Struct`.
     pub(crate) fn json(&self) -> Result<Option<serde_json::Map<String, serde_json::Value>>, MetadataError> {
         let Some(encoded) = self.metadata.as_deref() else { return Ok(None) };
         let invalid = |why| MetadataError::Shape { field: "as a whole", why };
@@ -128,7 +128,7 @@ pub(crate) fn delta_request(request: WireRequest) -> Option<DeltaRequest> {
     })
 }
 
-/// The hash in a version; `None` when this control plane did not make the version.
+/// Parses a resource version into its hash; `None` if the version does not have this control plane's format.
 fn parse_version(version: &str) -> Option<ContentHash> {
     let is_ours = version.len() == 16 && version.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
     is_ours.then(|| u64::from_str_radix(version, 16).ok().map(ContentHash)).flatten()

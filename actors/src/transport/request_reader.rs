@@ -1,5 +1,5 @@
-//! Reads the requests of a stream. Between them it keeps no buffer. That of tonic stays as large as the longest request, which names all
-//! resources of the proxy.
+//! Reads the requests of a stream, and keeps no buffer between them. Tonic's reader would keep a buffer as large as the
+//! longest request, which names all resources of the proxy.
 //!
 //! The format is "Length-Prefixed-Message" of gRPC over HTTP/2: a flag for compression, four bytes of length, and the message.
 
@@ -25,7 +25,8 @@ impl RequestReader {
         Self { body, unread: Bytes::new(), len_max }
     }
 
-    /// The next request; `None` when the proxy has ended the stream. The reader is of no use after a call that was cancelled.
+    /// The next request; `None` when the proxy has ended the stream. This is not cancel safe: do not use the reader after a
+    /// cancelled call.
     ///
     /// # Errors
     /// The request is compressed, too long, incomplete or malformed, or the connection has failed. Nothing is read after that.
@@ -46,7 +47,8 @@ impl RequestReader {
             return Ok(None);
         }
         let mut prefix = Bytes::from(self.read_exact(PREFIX_LEN).await?);
-        let (is_compressed, len) = (prefix.get_u8() != 0, prefix.get_u32() as usize);
+        let is_compressed = prefix.get_u8() != 0;
+        let len = prefix.get_u32() as usize;
         if is_compressed {
             return Err(Status::internal("a request is compressed: send requests without compression"));
         }
@@ -58,7 +60,7 @@ impl RequestReader {
     }
 
     async fn read_exact(&mut self, len: usize) -> Result<Vec<u8>, Status> {
-        // It grows with what arrives, not with what is announced.
+        // The buffer grows with the bytes that arrive, so a client cannot allocate memory by announcing a large length.
         let mut read = Vec::new();
         while read.len() < len {
             if !self.has_more().await? {

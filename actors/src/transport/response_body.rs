@@ -18,13 +18,13 @@ use super::encode::Encoder;
 use crate::permits::Permit;
 use crate::when_woken::WhenWoken;
 
-/// The status with a short message. It can quote a long request, and is kept until the proxy reads it.
+/// Shortens the message of a status. The message can quote a long request, and stays in memory until the proxy reads it.
 pub(crate) fn short_status(status: Status) -> Status {
     let message = model::shortened(status.message().to_owned());
     if message == status.message() { status } else { Status::new(status.code(), message) }
 }
 
-/// Converts the error to the status that the client receives.
+/// The status for a client whose first message was not read: it timed out, or the client was evicted.
 pub(crate) fn unauthenticated(why: FirstMessageError) -> Status {
     match why {
         FirstMessageError::Timeout(_) => Status::deadline_exceeded(why.to_string()),
@@ -35,9 +35,9 @@ pub(crate) fn unauthenticated(why: FirstMessageError) -> Status {
 /// A message on the stream.
 #[derive(Debug)]
 pub(crate) enum Outgoing {
-    /// A response, when it was queued, and the permit to keep until it is written.
+    /// A response, the time when it was queued, and a permit that is held until the response is written.
     Response(DeltaResponse, Instant, Option<Permit>),
-    /// A whole gRPC message.
+    /// A complete, encoded gRPC message.
     Encoded(Bytes),
     /// The end of the stream, with the reason.
     End(Status),
@@ -50,15 +50,15 @@ pub(crate) type OutgoingSender = mpsc::Sender<Box<Outgoing>>;
 pub(crate) struct OutgoingBody {
     responses: mpsc::Receiver<Box<Outgoing>>,
     control_plane: Arc<str>,
-    /// What remains of the current response.
+    /// The unwritten rest of the current response.
     current: Option<(Encoder, Option<Permit>)>,
-    /// Cancelled when this side closes the connection.
+    /// Fires when the server closes the connection to move the proxy to another replica.
     closing: WhenWoken<Once<WaitForCancellationFutureOwned>>,
     ended: bool,
 }
 
 impl OutgoingBody {
-    /// Writes what is sent to `responses`, until `closing` is cancelled.
+    /// Creates a body that writes the messages from `responses`, until `closing` is cancelled.
     pub(crate) fn new(
         responses: mpsc::Receiver<Box<Outgoing>>,
         control_plane: Arc<str>,

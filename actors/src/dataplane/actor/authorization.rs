@@ -61,8 +61,8 @@ impl Authorization {
         }
         let state = shared.store.snapshot();
         let stored = published.stored(&entry.resource);
-        let is_own =
-            self.own_dataplane.is(stored) && self.grants.check_stored(&state, &shared.settings, id, stored).is_ok();
+        let is_own = self.own_dataplane.may_serve(stored)
+            && self.grants.check_stored(&state, &shared.settings, id, stored).is_ok();
         self.checked_dataplane = is_own.then(|| Arc::clone(entry));
         is_own
     }

@@ -1,5 +1,5 @@
-//! Sends a listener again whose address another program on the machine of the proxy has. No event says when it becomes free, so
-//! this is tried after pauses that grow.
+//! Resends a listener that Envoy rejected because another program on its machine uses the address. No event signals that
+//! the address is free again, so the retries use a backoff.
 
 use std::time::Duration;
 
@@ -13,28 +13,28 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(super) struct AddressRetries {
-    /// The last pause; zero if no address was refused after it.
+    /// The last pause; zero if no address was still in use after it.
     pause: Duration,
-    is_planned: bool,
+    is_scheduled: bool,
 }
 
 impl DataplaneActor {
-    /// Plans the next try, if an address is refused.
+    /// Schedules the next retry, if an address is in use.
     pub(super) fn retry_addresses_later(&mut self, ctx: &mut Context<Self>) {
-        if self.rejections.address_retries.is_planned || !self.waits_for_addresses() {
+        if self.rejections.address_retries.is_scheduled || !self.waits_for_addresses() {
             return;
         }
         let pause = (2 * self.rejections.address_retries.pause).clamp(PAUSE_MIN, PAUSE_MAX);
-        self.rejections.address_retries = AddressRetries { pause, is_planned: true };
+        self.rejections.address_retries = AddressRetries { pause, is_scheduled: true };
         ctx.run_later(pause, |actor, ctx| {
-            actor.rejections.address_retries.is_planned = false;
+            actor.rejections.address_retries.is_scheduled = false;
             if !actor.waits_for_addresses() {
                 actor.rejections.address_retries.pause = Duration::ZERO;
                 return;
             }
             actor.exchange.session.retry_addresses();
             actor.rejections.exclusions.retry_addresses();
-            actor.pump(ctx);
+            actor.send_responses(ctx);
             actor.retry_excluded(ctx);
             actor.retry_addresses_later(ctx);
         });

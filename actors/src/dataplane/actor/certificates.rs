@@ -15,22 +15,23 @@ use crate::identities::{AdminCertificate, CertificateAction, CertificateRequest,
 use crate::insights::mtls;
 use crate::publisher::PublishedView;
 
-/// No identifier of a MeshIdentity is longer. The name that a proxy reports is copied into each of its clusters.
+/// Maximum length of a secret name that is accepted from a proxy, because the name is copied into each of its clusters. No
+/// identifier of a MeshIdentity is longer.
 const SECRET_NAME_LEN_MAX: usize = 512;
 
-/// How long a new proxy waits for a view with its Dataplane. One whose host name cannot be resolved gets none.
+/// How long a new proxy waits for a view that contains its Dataplane. No such view arrives if its host name cannot be resolved.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The state of a proxy before and after its first configuration.
 #[derive(Debug)]
 enum Readiness {
-    /// Nothing was done for it yet.
+    /// The certificates were not checked yet.
     New,
-    /// It waits for a permit to get its certificates and its first configuration.
+    /// The proxy waits for a permit to get its certificates and its first configuration.
     AwaitsPermit,
-    /// Its first certificates are missing.
+    /// The proxy does not have its first certificates yet.
     Uncertified,
-    /// It gets configurations. Holds the identity epoch and the Dataplane for which its certificates are
+    /// The proxy gets configurations. The value is the identity epoch and the Dataplane for which its certificates are
     /// right; `None` when they must be checked.
     Ready(Option<(u64, Arc<DataplaneEntry>)>),
 }
@@ -82,7 +83,7 @@ impl Certificates {
     }
 }
 
-/// The certificate may now start in the future, or expire before the timer of its renewal.
+/// Message: the system clock has jumped. The certificate may now start in the future, or expire before its renewal timer fires.
 pub(super) struct ClockJumped;
 
 impl StreamHandler<ClockJumped> for DataplaneActor {
@@ -110,9 +111,12 @@ impl DataplaneActor {
         }
     }
 
-    /// Most certificates are there at once. For the others, all is checked again when they arrive.
+    /// Requests a workload certificate. Most are issued immediately. If not, all certificates are checked again when this
+    /// one arrives.
     fn issue(&mut self, wanted: Box<CertificateRequest>, ctx: &mut Context<Self>) -> CertificateAction {
-        let (shared, id, token) = (Arc::clone(&self.shared), self.slot.id.clone(), self.authorization.token_hash);
+        let shared = Arc::clone(&self.shared);
+        let id = self.slot.id.clone();
+        let token = self.authorization.token_hash;
         let mut issuing = Box::pin(async move { shared.certificate_issuer.issue(&id, token, *wanted).await });
         let result = match futures::FutureExt::now_or_never(&mut issuing) {
             Some(Some(issued)) => return self.certificates.identity.accept(issued),
@@ -126,14 +130,15 @@ impl DataplaneActor {
         CertificateAction::Waiting
     }
 
-    /// A proxy that reconnects asks for the certificate that it has. It keeps that one if no new one can be issued.
-    pub(super) fn note_secrets(&mut self, names: &[Arc<str>], ctx: &mut Context<Self>) {
+    /// A proxy that reconnects subscribes to the secret of the certificate that it has. Records that certificate, so the
+    /// proxy can keep using it if no new one can be issued.
+    pub(super) fn record_subscribed_secrets(&mut self, names: &[Arc<str>], ctx: &mut Context<Self>) {
         let is_own = |kri: &Kri| kri.kind == MESH_IDENTITY && kri.mesh == self.slot.id.mesh;
         let short = names.iter().filter(|name| name.len() <= SECRET_NAME_LEN_MAX);
         if short
             .filter_map(|name| Kri::parse(name))
             .find(is_own)
-            .is_some_and(|kri| self.certificates.identity.proxy_has(kri))
+            .is_some_and(|kri| self.certificates.identity.record_existing_certificate(kri))
         {
             self.continue_certificates(ctx);
         }
@@ -142,7 +147,8 @@ impl DataplaneActor {
     /// Requests a certificate for the admin listener when the address of the proxy or the CA has changed.
     fn renew_admin_certificate(&mut self, state: &State, ctx: &mut Context<Self>) {
         let Some(wanted) = self.certificates.admin.step(state, &self.slot.id) else { return };
-        let (shared, token) = (Arc::clone(&self.shared), self.authorization.token_hash);
+        let shared = Arc::clone(&self.shared);
+        let token = self.authorization.token_hash;
         let mut issuing = Box::pin(async move { shared.certificate_issuer.issue_admin(token, wanted).await });
         if let Some(certificate) = futures::FutureExt::now_or_never(&mut issuing) {
             self.generator.inputs.admin = self.certificates.admin.issued(certificate);
@@ -162,7 +168,7 @@ impl DataplaneActor {
         }
     }
 
-    /// Checks the certificates, then generates a configuration if all of them are there.
+    /// Checks the Dataplane and the certificates, then generates a configuration if the proxy has all certificates.
     pub(super) fn update_certificates(&mut self, ctx: &mut Context<Self>) {
         // The newest state is used: it may have a new CA that is not yet in a view of this proxy.
         let state = self.shared.store.snapshot();
@@ -183,22 +189,24 @@ impl DataplaneActor {
                 .identity
                 .issued_now()
                 .map(|issued| mtls(issued, &self.shared.store.snapshot(), &self.slot.id.mesh));
-            self.shared.insights.identity(self.slot.stream, mtls);
+            self.shared.insights.record_certificate(self.slot.stream, mtls);
             self.offer_newest(ctx);
         }
     }
 
-    /// A proxy continues with the permit of its admission, unless it must wait for something. Then it queues again.
+    /// A proxy keeps the start permit from its admission, unless it must wait for its Dataplane or for current endpoints.
+    /// In that case it releases the permit, and queues again after the wait.
     fn request_permit(&mut self, ctx: &mut Context<Self>) -> Readiness {
-        let (shared, mut offers, name) =
-            (Arc::clone(&self.shared), self.slot.offers.clone(), Arc::clone(&self.slot.id.name));
+        let shared = Arc::clone(&self.shared);
+        let mut offers = self.slot.offers.clone();
+        let name = Arc::clone(&self.slot.id.name);
         let has_dataplane = move |offer: &Option<Arc<PublishedView>>| {
             offer.as_ref().is_some_and(|it| it.view.dataplane(&name).is_some())
         };
         // After a restore, a running proxy has newer endpoints than the store.
         let keeps_endpoints = self.certificates.is_resumed && !shared.endpoints_current.is_cancelled();
         let must_wait = keeps_endpoints || !has_dataplane(&self.generator.newest);
-        // An ingress replica gets its views from its group, which has already waited.
+        // An ingress replica gets its views from a control plane, which has already waited.
         if matches!(self.delivery, super::Delivery::FromReplica(_)) || !must_wait {
             return Readiness::Uncertified;
         }

@@ -47,7 +47,7 @@ impl Exchange {
     /// The request exceeds a limit of the session, and the stream must end.
     pub(super) fn receive(&mut self, request: &DeltaRequest) -> Result<RequestKind, Status> {
         let kind = self.session.request(request).map_err(|reason| Status::resource_exhausted(reason.to_string()))?;
-        self.log.heard(request.ty, kind, Timestamp::now());
+        self.log.count_request(request.ty, kind, Timestamp::now());
         let requests = match kind {
             RequestKind::Ack => &crate::metrics::ACKS,
             RequestKind::Nack => &crate::metrics::NACKS,
@@ -72,12 +72,12 @@ impl Exchange {
 
 impl DataplaneActor {
     /// Sends all responses that may be sent now, and reports the state of the proxy.
-    pub(super) fn pump(&mut self, ctx: &mut Context<Self>) {
-        self.pump_with(None, ctx);
+    pub(super) fn send_responses(&mut self, ctx: &mut Context<Self>) {
+        self.send_responses_with(None, ctx);
     }
 
-    fn pump_with(&mut self, mut permit: Option<Permit>, ctx: &mut Context<Self>) {
-        // Unless debug logging is on, this costs nothing for each proxy.
+    fn send_responses_with(&mut self, mut permit: Option<Permit>, ctx: &mut Context<Self>) {
+        // The span is at debug level, so it normally costs nothing.
         let revision = self.generator.newest.as_ref().map(|published| published.revision.0);
         let _span = tracing::debug_span!("push", proxy = %self.slot.id, revision).entered();
         while let Some(response) = self.next_response(&mut permit, ctx) {
@@ -101,7 +101,7 @@ impl DataplaneActor {
         self.report_presence(ctx);
     }
 
-    /// The next response. For a large one it takes a permit, or joins the queue for one.
+    /// Takes the next response from the session. A large response needs a permit: if none is free, the actor queues for one.
     fn next_response(&mut self, permit: &mut Option<Permit>, ctx: &mut Context<Self>) -> Option<DeltaResponse> {
         if permit.is_none() && !self.exchange.awaits_write_permit && self.exchange.session.has_large_response() {
             *permit = self.shared.write_permits.try_acquire();
@@ -109,7 +109,7 @@ impl DataplaneActor {
                 self.exchange.awaits_write_permit = true;
                 ctx.spawn(self.shared.write_permits.clone().acquire().into_actor(self).map(|permit, actor, ctx| {
                     actor.exchange.awaits_write_permit = false;
-                    actor.pump_with(permit, ctx);
+                    actor.send_responses_with(permit, ctx);
                 }));
             }
         }
@@ -125,7 +125,7 @@ impl DataplaneActor {
             self.exchange.retention_timer = Some(ctx.run_later(RETENTION_TICK, |actor, ctx| {
                 actor.exchange.retention_timer = None;
                 actor.exchange.session.tick_retained();
-                actor.pump(ctx);
+                actor.send_responses(ctx);
             }));
         }
     }
@@ -138,9 +138,9 @@ impl DataplaneActor {
         } else if self.exchange.warming_timer.is_none() {
             self.exchange.warming_timer = Some(ctx.run_later(WARMING_TIMEOUT, |actor, ctx| {
                 actor.exchange.warming_timer = None;
-                debug!(proxy = %actor.slot.id, "clusters take long to get ready, the rest is sent");
+                debug!(proxy = %actor.slot.id, "timed out waiting for clusters to warm, sending the remaining resources");
                 actor.exchange.session.stop_waiting();
-                actor.pump(ctx);
+                actor.send_responses(ctx);
             }));
         }
     }

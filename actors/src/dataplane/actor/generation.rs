@@ -61,11 +61,11 @@ impl Generator {
         has_same_identity: bool,
     ) {
         let Some(rebuilt) = &published.rebuilt else { return };
-        let from_scratch = self_check::with_rebuilt(config, rebuilt.for_proxy(&id.name), &self.inputs);
+        let from_scratch = self_check::compare_with_rebuilt(config, rebuilt.for_proxy(&id.name), &self.inputs);
         let previous = self.offered.as_ref().filter(|_| has_same_identity);
-        let untouched = self_check::with_former(config, previous, published, &id.name);
+        let untouched = self_check::compare_with_previous(config, previous, published, &id.name);
         for difference in [from_scratch, untouched].into_iter().flatten() {
-            shared.found_difference(difference.of);
+            shared.count_difference(difference.of);
             error!(proxy = %id, of = difference.of, resource = difference.resource, "the incremental configuration is wrong");
         }
     }
@@ -104,7 +104,7 @@ impl DataplaneActor {
             let has_same_identity = previous_identity == generator.inputs.identity;
             generator.verify(&self.shared, &self.slot.id, &published, &config, has_same_identity);
         }
-        self.status.propagation_timer.made(&published, started, is_changed);
+        self.status.propagation_timer.record_generation(&published, started, is_changed);
         generator.offered = Some((published.number, Arc::clone(&config)));
         // Deleting a rejected policy affects the proxy, although it already runs without it.
         let is_unaltered = !is_changed && excluded_len == exclusions.excluded().len();
@@ -113,7 +113,7 @@ impl DataplaneActor {
         let revision = self.offered_revision().filter(|_| self.certificates.identity.waits_for_issuer());
         let revision = revision.unwrap_or(published.revision.0);
         if let Some(after) = self.offered_revision().filter(|after| is_unaltered && *after < revision) {
-            self.slot.publisher().unaltered(
+            self.slot.publisher().record_unaltered(
                 &self.slot.id.name,
                 self.slot.stream,
                 RevisionRange { after, upto: revision },

@@ -1,5 +1,4 @@
-//! What happens after a NACK: the policy that caused it is searched, and the proxy runs without that policy until it
-//! changes.
+//! Handles a NACK: finds the policy that caused it, and lets the proxy run without that policy until the policy changes.
 
 use std::sync::Arc;
 
@@ -44,7 +43,8 @@ impl Rejections {
 }
 
 impl DataplaneActor {
-    /// Updates the list of rejected resources, and searches their causes, one of each queue at a time. The first cause often ends the others.
+    /// Updates the list of rejected resources, and searches for their causes. Each queue runs one diagnosis at a time,
+    /// because the first cause that is found often explains the other rejections too.
     pub(super) fn diagnose_rejections(&mut self, ctx: &mut Context<Self>) {
         self.rejections.nacks.update(self.exchange.session.rejections(), self.rejections.exclusions.reasons());
         for queue in Queue::ALL {
@@ -68,7 +68,7 @@ impl DataplaneActor {
         let diagnosis = NackDiagnosis {
             changed: rejection
                 .as_ref()
-                .and_then(|rejection| self.slot.publisher().changed(&self.slot.id.name, rejection)),
+                .and_then(|rejection| self.slot.publisher().find_changed_resources(&self.slot.id.name, rejection)),
             rejection,
             exclusions: self.rejections.exclusions.start_search(),
             inputs: self.generator.inputs.clone(),
@@ -79,7 +79,7 @@ impl DataplaneActor {
         self.rejections.is_diagnosing[queue as usize] = true;
         ctx.spawn(finding.into_actor(self).map(move |diagnosed, actor, ctx| {
             if let Some(diagnosed) = diagnosed {
-                actor.found(diagnosed, ctx);
+                actor.apply_diagnosis(diagnosed, ctx);
             }
             actor.rejections.is_diagnosing[queue as usize] = false;
             actor.diagnose_rejections(ctx);
@@ -87,14 +87,15 @@ impl DataplaneActor {
         }));
     }
 
-    /// The queue in which the policies to leave out are searched again. It is the urgent one only if a permission may depend on it.
+    /// The queue for a search that only recomputes which policies to leave out. The access queue is used only if a
+    /// permission may depend on the result.
     fn queue_for_exclusions(&self) -> Queue {
         let mut queues = self.exchange.session.rejections().map(|rejection| Queue::for_resource(&rejection.name));
         queues.find(|queue| *queue == Queue::Access).unwrap_or(Queue::Other)
     }
 
-    /// A search has ended. The proxy gets its configuration without the policies that were found.
-    fn found(&mut self, diagnosed: Diagnosed, ctx: &mut Context<Self>) {
+    /// Handles a finished diagnosis: the proxy gets its configuration without the policies that were found.
+    fn apply_diagnosis(&mut self, diagnosed: Diagnosed, ctx: &mut Context<Self>) {
         if self.rejections.record_diagnosis(diagnosed) {
             self.offer_newest(ctx);
             self.remember_exclusions();
@@ -104,11 +105,11 @@ impl DataplaneActor {
         }
     }
 
-    /// Leaves the exclusions with the publisher, for the next stream of the proxy.
+    /// Stores the exclusions in the publisher, for the next stream of the proxy.
     fn remember_exclusions(&self) {
-        // A standby stream must not, or the second attempt of a failed reload would succeed without the policy.
+        // Skip standby streams: otherwise the second attempt of a failed reload would succeed, without the policy.
         if !self.slot.is_standby {
-            self.slot.publisher().exclude(
+            self.slot.publisher().remember_exclusions(
                 &self.slot.id.name,
                 self.authorization.token_hash,
                 &self.rejections.exclusions,

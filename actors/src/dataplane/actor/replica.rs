@@ -1,5 +1,5 @@
-//! An ingress with a replica has two actors. That of the group admits it, issues its certificates and records its answers.
-//! That of the replica talks to Envoy.
+//! A zone ingress with a replica has two dataplane actors. The actor in the control plane issues its certificates and
+//! records its answers. The actor in the replica talks to Envoy.
 
 use std::sync::Arc;
 
@@ -16,14 +16,14 @@ use crate::publisher::PublishedView;
 pub(crate) enum Delivery {
     /// Envoy is connected to this control plane.
     Direct,
-    /// An ingress replica is connected in its place. The session is not used.
+    /// An ingress replica is connected in place of Envoy. The session is not used.
     ToReplica(Box<ReplicaFeed>),
-    /// This process is that replica, and reports the answers of Envoy here.
+    /// This process is the ingress replica. Envoy's answers are reported on this channel.
     FromReplica(watch::Sender<ProgressReport>),
 }
 
 impl DataplaneActor {
-    /// Sends a new configuration on its way.
+    /// Passes a new configuration to the session, or to the ingress replica.
     pub(super) fn deliver(&mut self, published: &PublishedView, revision: u64, config: &Arc<ProxyConfig>) {
         match &mut self.delivery {
             Delivery::Direct => {}
@@ -41,7 +41,7 @@ impl DataplaneActor {
                 progress.send_modify(|progress| progress.differs = differs);
             }
         }
-        // There a Service still takes calls after it has lost its MeshService.
+        // On Kubernetes, a Service still takes calls after it has lost its MeshService.
         if published.view.settings().kubernetes {
             self.exchange.session.retain_clusters();
         }
@@ -57,9 +57,11 @@ impl DataplaneActor {
         }
     }
 
-    /// The newest revision that Envoy has answered, and its rejections if they have changed. A replica passes them on.
+    /// The newest revision that Envoy has answered, and its rejections if they have changed. An ingress replica also
+    /// forwards both to the control plane.
     pub(super) fn collect_answers(&mut self) -> (Option<u64>, Option<Arc<[RejectedResource]>>) {
-        let (answered, rejections) = (self.exchange.session.answered(), self.rejections.nacks.news());
+        let answered = self.exchange.session.answered();
+        let rejections = self.rejections.nacks.take_if_changed();
         if let Delivery::ToReplica(feed) = &mut self.delivery {
             return (feed.answered(), feed.rejections.take());
         }
@@ -76,15 +78,15 @@ impl DataplaneActor {
     /// Records the report of a replica.
     pub(super) fn receive_report(&mut self, json: &[u8], ctx: &mut Context<Self>) {
         let Delivery::ToReplica(feed) = &mut self.delivery else { return };
-        let former_problem = feed.problem();
+        let previous_problem = feed.problem();
         match feed.receive(json) {
             Ok(report) => self.exchange.log.take_counts(&report.log, model::Timestamp::now()),
             Err(status) => return self.end(status, ctx),
         }
-        if feed.problem() != former_problem {
+        if feed.problem() != previous_problem {
             self.generate();
         }
-        self.pump(ctx);
+        self.send_responses(ctx);
     }
 
     /// What is wrong with the replica of this proxy.

@@ -7,23 +7,24 @@ use model::kinds::dataplane::Presence;
 
 use super::DataplaneActor;
 
-/// Envoy acknowledges its first listeners before it asks for their secrets and starts its workers, and reports neither. Callers of
-/// one that needs longer than this retry at another instance.
+/// How long after its ACK a proxy is assumed to listen. Envoy acknowledges its first listeners before it requests their
+/// secrets and starts its workers, and reports neither step. If a proxy needs longer, its callers retry at another
+/// instance.
 const LISTEN_DELAY: Duration = Duration::from_millis(200);
 
 /// How far the proxy of a stream has started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Startup {
-    /// It has not accepted its listeners and secrets.
+    /// The proxy has not accepted its listeners and secrets yet.
     Waiting,
-    /// It has, less than [`LISTEN_DELAY`] ago.
+    /// The proxy accepted its listeners and secrets less than [`LISTEN_DELAY`] ago.
     Acknowledged,
-    /// It can answer calls.
+    /// The proxy can answer calls.
     Configured,
 }
 
 impl DataplaneActor {
-    /// Advances the startup, and has the presence of the Dataplane corrected if it is wrong.
+    /// Advances the startup state, and asks the insight writer to correct the stored presence of the Dataplane if that is wrong.
     pub(super) fn report_presence(&mut self, ctx: &mut Context<Self>) {
         if self.startup == Startup::Waiting && self.has_accepted_listeners() {
             self.startup = Startup::Acknowledged;
@@ -32,7 +33,7 @@ impl DataplaneActor {
                 actor.record_presence();
             });
         }
-        // The leader may have taken this replica for dead, or a user has created the Dataplane again.
+        // The stored presence can be wrong if the leader took this replica for dead, or a user created the Dataplane again.
         match self.stored_presence() {
             Presence::Offline(_) => self.record_presence(),
             Presence::Pending if self.startup == Startup::Configured => self.record_presence(),
@@ -53,6 +54,6 @@ impl DataplaneActor {
 
     fn record_presence(&self) {
         let Some(entry) = self.authorization.checked_dataplane() else { return };
-        self.shared.insights.configured(self.slot.stream, self.startup == Startup::Configured, entry.presence());
+        self.shared.insights.record_configured(self.slot.stream, self.startup == Startup::Configured, entry.presence());
     }
 }

@@ -32,7 +32,7 @@ impl ReportedStatus {
             return false;
         }
         self.answered = answered;
-        slot.publisher().answered(&slot.id.name, slot.stream, answered.map(Revision), rejections);
+        slot.publisher().record_answers(&slot.id.name, slot.stream, answered.map(Revision), rejections);
         true
     }
 
@@ -44,7 +44,7 @@ impl ReportedStatus {
     fn update_unapplied<'a>(&mut self, slot: &ConnectionSlot, items: impl Iterator<Item = &'a Unapplied> + Clone) {
         if !self.unapplied.as_ref().is_some_and(|reported| reported.iter().eq(items.clone())) {
             let unapplied: Box<[_]> = items.cloned().collect();
-            slot.publisher().unapplied(&slot.id.name, slot.stream, &unapplied);
+            slot.publisher().record_unapplied(&slot.id.name, slot.stream, &unapplied);
             self.unapplied = Some(unapplied);
         }
     }
@@ -53,13 +53,13 @@ impl ReportedStatus {
 impl DataplaneActor {
     /// Reports the answered revision and the rejections to the publisher, and message counts to the insight.
     pub(super) fn report(&mut self) {
-        self.shared.insights.exchanged(self.slot.stream, self.exchange.log);
+        self.shared.insights.record_counts(self.slot.stream, self.exchange.log);
         let (answered, rejections) = self.collect_answers();
         if self.status.update_answers(&self.slot, answered, rejections)
             && let Some(revision) = answered
         {
             self.counted.start_permit = None;
-            self.status.propagation_timer.answered(revision, &self.shared.commit_latency);
+            self.status.propagation_timer.record_answer(revision, &self.shared.commit_latency);
         }
     }
 

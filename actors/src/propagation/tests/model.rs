@@ -122,7 +122,7 @@ impl Net {
         if proxy.offered < proxy.told {
             proxy.offered = proxy.told;
             proxy.session.offer(proxy.told, config(&proxy.world));
-            self.pump(name);
+            self.send_responses(name);
         }
     }
 
@@ -142,10 +142,10 @@ impl Net {
         let error = bad.map(|entry| format!("{} is bad", entry.resource.name));
         let answer = DeltaRequest { nonce: Some(response.nonce), error, ..DeltaRequest::for_type(response.ty) };
         proxy.session.request(&answer).unwrap();
-        self.pump(name);
+        self.send_responses(name);
     }
 
-    fn pump(&mut self, name: &'static str) {
+    fn send_responses(&mut self, name: &'static str) {
         let Some(proxy) = self.proxies.get_mut(name) else { return };
         proxy.in_flight.extend(std::iter::from_fn(|| proxy.session.next_response()));
         let refused = |rejection: &Rejection| RejectedResource { rejection: rejection.clone(), causes: Arc::default() };

@@ -59,7 +59,7 @@ async fn a_proxy_that_gets_no_new_certificate_keeps_its_own_and_obeys_changed_pe
     control_plane.start_again().await?;
     let both_keep_theirs = |faults: &Value| {
         let text = faults.to_string();
-        ["keeps its former certificate", "backend-1", "client-1"].iter().all(|part| text.contains(part))
+        ["keeps its previous certificate", "backend-1", "client-1"].iter().all(|part| text.contains(part))
     };
     control_plane.until("/faults", Duration::from_secs(90), both_keep_theirs).await?;
 
