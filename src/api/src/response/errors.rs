@@ -91,7 +91,7 @@ impl Problem {
 
     /// The mesh of a new resource does not exist.
     pub fn mesh_missing(title: &str, mesh: &str) -> Self {
-        let reason = format!("mesh of name {mesh} is not found");
+        let reason = format!("the mesh {mesh:?} does not exist; check the name, or create the Mesh first");
         Self { detail: "Mesh is not found".to_owned(), ..Self::invalid_field(title, "mesh", reason) }
     }
 

@@ -77,7 +77,9 @@ async fn ensure(
 ) -> Result<usize> {
     let txn = || Txn::new().require_term(leadership.term);
     let former = other_zones(&store.snapshot(), &settings.mode);
-    former.iter().for_each(|zone| tracing::info!(%zone, "deleting a former zone: this zone was renamed"));
+    former
+        .iter()
+        .for_each(|zone| tracing::info!(%zone, "this zone was renamed: deleting the Zone with its previous name"));
     for deletions in txn().delete_in_chunks(&former) {
         store.commit(deletions).await?;
     }

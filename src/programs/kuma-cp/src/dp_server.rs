@@ -60,7 +60,7 @@ pub(crate) async fn read_limited(request: Request, next: Next) -> Response {
                 if matches!(error, server::http::ReadBodyError::TooLong(_)) {
                     client.count_too_long();
                 }
-                let text = format!("the request could not be read (at most {limit} bytes are): {error}\n");
+                let text = format!("could not read the request (the limit is {limit} bytes): {error}\n");
                 (StatusCode::PAYLOAD_TOO_LARGE, text).into_response()
             }
         }

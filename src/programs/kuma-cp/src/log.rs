@@ -13,7 +13,8 @@ use crate::log_levels::{self, LogLevels};
 /// # Errors
 /// If the level is unknown or the log file cannot be opened.
 pub(crate) fn start(flags: &LogFlags) -> Result<LogLevels> {
-    let level = log_levels::level(&flags.log_level).map_err(|_| anyhow!("unknown log level {:?}", flags.log_level))?;
+    let level = log_levels::level(&flags.log_level)
+        .map_err(|_| anyhow!("--log-level: unknown log level {:?}; use off, info or debug", flags.log_level))?;
     let limits = Limits::from_flags(flags.log_max_size, flags.log_max_retained_files, flags.log_max_age);
     let writer = logging::writer("kuma-cp", &flags.log_output_path, limits)?;
     // openraft logs each lost message several times and as an error. The crate `raft` logs which replicas

@@ -21,7 +21,7 @@ pub(crate) struct LogLevels {
 /// Why a level was not set.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LevelError {
-    #[error("invalid log level: unknown log level {0:?}")]
+    #[error("unknown log level {0:?}: use off, info or debug")]
     UnknownLevel(String),
     /// The name of the component is invalid.
     #[error("invalid component name {0:?}: expected at most {NAME_LEN_MAX} letters, digits, dots, dashes, underscores")]
@@ -105,7 +105,7 @@ mod tests {
         levels.set("xds.session", "debug").unwrap();
         assert_eq!(levels.all(), [("xds.session".to_owned(), "debug".to_owned())].into());
         for (component, level, message) in [
-            ("xds", "loud", "invalid log level: unknown log level \"loud\""),
+            ("xds", "loud", "unknown log level \"loud\": use off, info or debug"),
             ("", "info", "invalid component name \"\""),
             (".x", "info", "invalid component name \".x\""),
             ("a b", "info", "invalid component name \"a b\""),

@@ -1,21 +1,21 @@
 //! `kuma-cp`, the control plane: configuration, wiring and servers. The logic is in the other crates.
 //!
-//! `run.rs` starts and stops it.
+//! Start with `run.rs`, which opens the store, starts the servers and background tasks, and shuts them down.
 //!
 //! | directory | what it contains |
 //! |---|---|
-//! | `adoption` | takes over the resources of Kuma, and reports what then differs; also for a start on Kuma's database |
+//! | `adoption` | takes over Kuma's resources, in an import or at a start on Kuma's database, and reports how behavior will differ |
 //! | `defaults` | the resources that a new control plane creates |
 //! | `dp_server` | the server for proxies: bootstrap and gRPC |
 //! | `import` | `kuma-cp import`: reads Kuma's API, database or export, and fills a new store |
-//! | `kubernetes` | the cluster that keeps the resources: admission, events, the status of policies, tokens of Pods |
+//! | `kubernetes` | Kubernetes as the store: admission webhooks, Events, the status of policies, and the tokens of Pods |
 //! | `mads` | the discovery service for Prometheus |
-//! | `metrics` | gauges that are read for each scrape, and the timing of the store |
-//! | `peers` | how replicas without Raft find and ask each other |
+//! | `metrics` | gauges that are read for each scrape, and the latency of store operations |
+//! | `peers` | discovery and status requests between replicas that do not use Raft |
 //! | `replica` | the store, its Raft group, backup and recovery; the process of an ingress replica |
-//! | `server` | all servers: their ports, certificates, limits and balancing |
-//! | `settings` | the settings as checked types |
-//! | `tasks` | the list of all background tasks, and their owner |
+//! | `server` | all servers: their ports, certificates and client limits, and the balancing of connections among replicas |
+//! | `settings` | loads and validates the settings, and converts them to typed values |
+//! | `tasks` | the list of all background tasks, and the code that starts and stops them |
 //! | `zones` | the server for zones, and the connection to the global control plane |
 
 mod adoption;

@@ -150,7 +150,7 @@ fn start_proxies(settings: &Settings, open: &OpenStore, instance_id: &str) -> Re
     }
     let reviewer = open.cluster.as_ref().map(|cluster| cluster.token_reviewer());
     let proxies = ControlPlane::start(Arc::clone(&open.store), settings.proxies(instance_id, reviewer)?);
-    proxies.map(Some).context("could not start the actors of proxies")
+    proxies.map(Some).context("could not start the xDS server for proxies")
 }
 
 /// The signals that stop the process.
@@ -186,7 +186,7 @@ impl StopSignals {
 async fn wait_for_shutdown(open: &OpenStore, signals: &mut StopSignals) -> Result<Next> {
     tokio::select! {
         name = signals.next() => {
-            tracing::info!("{name}: draining");
+            tracing::info!("received {name}: draining connections and shutting down");
             SystemdState::Stopping.report("Draining");
             Ok(Next::Exit)
         }

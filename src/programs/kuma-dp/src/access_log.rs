@@ -35,7 +35,7 @@ pub(crate) async fn run(path: PathBuf, stop: CancellationToken) -> Result<()> {
     let mut backends = Backends::default();
     loop {
         tokio::select! {
-            line = lines.next_segment() => match line.context("access log pipe")? {
+            line = lines.next_segment() => match line.context("could not read the access log pipe")? {
                 Some(line) => backends.forward(&String::from_utf8_lossy(&line)),
                 None => return Ok(()),
             },
@@ -52,7 +52,7 @@ impl Backends {
     /// Never waits: while the pipe is full, Envoy writes none of its logs, and keeps them all in memory.
     fn forward(&mut self, line: &str) {
         let Some((address, message)) = parse(line) else {
-            tracing::warn!("dropping an access log line of unknown form");
+            tracing::warn!("dropping a malformed access log line");
             return;
         };
         if !self.0.contains_key(&address) {

@@ -18,9 +18,9 @@ use crate::settings::{ControlPlane, Settings};
 /// How long one attempt may take.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
-const NOT_FOUND_ADVICE: &str = "Dataplane entity not found. If you are running on Universal please create a Dataplane entity on kuma-cp before \
-     starting kuma-dp or pass it to kuma-dp run --dataplane-file=/file. If you are running on Kubernetes, please check \
-     the kuma-cp logs to determine why the Dataplane entity could not be created by the automatic sidecar injection.";
+const NOT_FOUND_ADVICE: &str = "Dataplane entity not found. On Universal, check --name and --mesh and create the Dataplane \
+    first, or pass it with --dataplane-file. On Kubernetes, see the log of kuma-cp for why it has \
+    not created the Dataplane of this Pod.";
 
 const WRONG_PORT_ADVICE: &str = "there is no /bootstrap at this address. Double check --cp-address: it has to be the dataplane server of kuma-cp \
      (port 5678 by default), not its HTTP API (port 5681).";
@@ -132,7 +132,7 @@ pub(crate) async fn fetch(settings: &Settings, request: impl AsyncFn() -> Result
         attempt(control_plane, &request, number).await
     })
     .await
-    .context("Failed to fetch Envoy bootstrap config.")
+    .context("could not fetch Envoy's bootstrap configuration")
 }
 
 /// Asks once, for a proxy that can start without an answer.
@@ -191,13 +191,14 @@ async fn attempt(control_plane: &ControlPlane, request: &Request, number: usize)
     }
     // A busy control plane, or its load balancer, answers 408 or 429.
     if status.is_client_error() && !matches!(status.as_u16(), 408 | 429) {
-        return Err(Failure::Final(anyhow!("Invalid request: {text}")));
+        return Err(Failure::Final(anyhow!("the control plane rejected the request: {text}")));
     }
-    Err(Failure::Passing(anyhow!("unexpected status code: {}", status.as_u16())))
+    Err(Failure::Passing(anyhow!("the control plane responded with HTTP status {}", status.as_u16())))
 }
 
 fn decode(body: &[u8], control_plane: &ControlPlane) -> Result<Bootstrap> {
-    let response: Response = serde_json::from_slice(body).context("the control plane's answer is not a bootstrap")?;
+    let response: Response =
+        serde_json::from_slice(body).context("the control plane's response is not a bootstrap configuration")?;
     let yaml = STANDARD.decode(response.bootstrap).context("the bootstrap is not valid base64")?;
     let yaml = String::from_utf8(yaml).context("the bootstrap is not valid UTF-8")?;
     let mut value = serde_saphyr::from_str(&yaml).context("the bootstrap is not valid YAML")?;

@@ -31,10 +31,10 @@ pub(crate) struct DataplaneResource {
 pub(crate) fn load(settings: &Settings) -> Result<Option<DataplaneResource>> {
     let runtime = &settings.dataplane_runtime;
     let template = if runtime.resource_path == "-" {
-        Generation::current().read_input().context("error while reading provided file")?
+        Generation::current().read_input().context("--dataplane-file: could not read standard input")?
     } else if !runtime.resource_path.is_empty() {
         std::fs::read_to_string(&runtime.resource_path)
-            .with_context(|| format!("error while reading provided file: {}", runtime.resource_path))?
+            .with_context(|| format!("--dataplane-file: could not read {}", runtime.resource_path))?
     } else {
         runtime.resource.clone()
     };
@@ -43,8 +43,8 @@ pub(crate) fn load(settings: &Settings) -> Result<Option<DataplaneResource>> {
     }
     if !settings.dataplane.name.is_empty() || !settings.dataplane.mesh.is_empty() {
         bail!(
-            "--name and --mesh cannot be specified when a dataplane definition is provided, mesh and name will be read \
-             from the dataplane definition"
+            "--name and --mesh cannot be specified with --dataplane-file or --dataplane: remove them, the \
+             Dataplane has its own name and mesh"
         );
     }
     parse(&template, &runtime.resource_vars).map(Some)
@@ -91,7 +91,7 @@ fn parse(template: &str, variables: &BTreeMap<String, String>) -> Result<Datapla
 fn text_field(fields: &mut Map<String, Value>, name: &str) -> Result<String> {
     match fields.remove(name) {
         Some(Value::String(text)) => Ok(text),
-        Some(other) => bail!("dataplane: {name}: expected a text, got {other}"),
+        Some(other) => bail!("dataplane: {name}: expected a string, got {other}"),
         None => bail!("dataplane: {name}: cannot be empty"),
     }
 }

@@ -6,7 +6,7 @@ use model::kinds::duration::GoDuration;
 
 /// A text that is no duration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("time: invalid duration {0:?}")]
+#[error("invalid duration {0:?}: expected a value such as 30s or 1m30s")]
 pub(crate) struct InvalidDuration(String);
 
 /// Parses a duration that is not negative.

@@ -1,22 +1,24 @@
-//! `kuma-dp`: the agent beside a workload. It registers the workload's Dataplane, gets Envoy's
-//! bootstrap from the control plane, runs Envoy, watches it, drains it and stops it, and gives it
-//! what it needs on this machine: DNS, readiness, access logs, dynamic configuration.
+//! `kuma-dp`: the agent that runs Envoy beside a workload.
+//!
+//! The agent registers the workload's Dataplane, fetches Envoy's bootstrap configuration from the control plane, and
+//! starts, monitors, drains and stops Envoy. It also serves DNS, readiness and metrics, and forwards access logs.
+//! Start with `run.rs`.
 //!
 //! | directory | what it contains |
 //! |---|---|
 //! | `access_log` | forwards access logs from a named pipe over TCP |
 //! | `cache` | the last configuration on disk, for a start without a control plane |
-//! | `control_plane` | requests to the control plane, and why the proxy is refused |
+//! | `control_plane` | requests to the control plane, and the diagnosis of a rejected or lost connection |
 //! | `credentials` | the token and the CA of the control plane: hidden from the process list, reloaded when their files change |
 //! | `dns` | the DNS server for the workload: answers names of the mesh, and forwards other queries to the server that the client has chosen |
 //! | `envoy` | the Envoy process: its binary, its admin API, start and stop; the local replica of an ingress |
-//! | `generation` | the role of this process during a reload, and the sockets that it inherits |
+//! | `generation` | whether this process is the previous or the new one in a reload, and the sockets that it inherits |
 //! | `health` | readiness of the proxy, and probes of the application |
 //! | `joining` | `join` and `leave`: preconditions, the state directory, the user, the systemd unit, iptables rules and the process that updates them, renewal of the token |
 //! | `machine` | information about the host, and files that only their owner can read |
 //! | `metrics` | the merged metrics of Envoy and the application |
 //! | `otel` | access logs, traces and metrics sent to an OpenTelemetry collector |
-//! | `reload` | signals, and the replacement of the agent and Envoy while they serve |
+//! | `reload` | handles signals, and replaces the agent and Envoy without downtime |
 //! | `relay` | forwards Envoy's xDS streams to the control plane, or answers them from the cache |
 //! | `settings` | flags, environment and configuration file |
 

@@ -153,7 +153,7 @@ async fn until_drained(drain: &Drain) {
     tracing::info!(drain_time = ?drain.time, "draining Envoy connections");
     tokio::select! {
         () = tokio::time::sleep(drain.time) => {}
-        () = connections::until_none(admin) => tracing::info!("no connection is left"),
+        () = connections::until_none(admin) => tracing::info!("all connections have drained"),
         () = generation.stop_signal() => tracing::info!("second signal: stopping without waiting for open connections"),
     }
 }

@@ -18,7 +18,7 @@ pub(crate) fn start(flags: &LogFlags) -> Result<()> {
         "off" => LevelFilter::OFF,
         "info" => LevelFilter::INFO,
         "debug" => LevelFilter::DEBUG,
-        other => bail!("unknown log level {other:?}"),
+        other => bail!("--log-level: unknown log level {other:?}; use off, info or debug"),
     };
     let limits = Limits::from_flags(flags.log_max_size, flags.log_max_retained_files, flags.log_max_age);
     let writer = logging::writer("kuma-dp", &flags.log_output_path, limits)?;

@@ -1,4 +1,4 @@
-//! The program `kuma-dp`; what it does is in the library beside it.
+//! The entry point of `kuma-dp`. The code is in the library of this crate: see `lib.rs`.
 
 use std::process::ExitCode;
 

@@ -105,14 +105,14 @@ fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) -> Result<S
     {
         tracing::info!(
             workers,
-            "the memory allows fewer worker threads than there are cores; --concurrency sets another number"
+            "starting fewer Envoy worker threads than there are cores, to fit the memory limit; override \
+             with --concurrency"
         );
         settings.dataplane_runtime.concurrency = workers;
     }
     let control_plane = &mut settings.control_plane;
-    control_plane.ca_cert = without_private_keys(&control_plane.ca_cert).context(
-        "the certificate authority of the control plane (KUMA_CONTROL_PLANE_CA_CERT) has a private key and no certificate",
-    )?;
+    control_plane.ca_cert = without_private_keys(&control_plane.ca_cert)
+        .context("the CA of the control plane (KUMA_CONTROL_PLANE_CA_CERT) has a private key and no certificate")?;
     settings.dataplane_runtime.ipv6_enabled &= machine::has_ipv6();
     Ok(settings)
 }

@@ -33,14 +33,14 @@ pub(crate) async fn run(flags: &WaitFlags) -> Result<()> {
     };
     match tokio::time::timeout(flags.timeout, probing).await {
         Ok(()) => Ok(()),
-        Err(_) => bail!("timeout occurred while waiting for data plane proxy to be ready"),
+        Err(_) => bail!("timed out waiting for the data plane proxy to be ready (--timeout)"),
     }
 }
 
 async fn probe(client: &reqwest::Client, url: &reqwest::Url) -> Result<()> {
     let host = url.host_str().unwrap_or_default();
     if !matches!(host, "localhost" | "127.0.0.1" | "[::1]") {
-        bail!("URL host must be a loopback address, got {host:?}");
+        bail!("--url: the host must be a loopback address, got {host:?}");
     }
     let status = client.get(url.clone()).send().await?.status();
     if status.as_u16() != 200 {
@@ -65,6 +65,6 @@ mod tests {
             request_timeout: Duration::from_millis(500),
         };
         let error = run(&flags).await.unwrap_err().to_string();
-        assert_eq!(error, "timeout occurred while waiting for data plane proxy to be ready");
+        assert_eq!(error, "timed out waiting for the data plane proxy to be ready (--timeout)");
     }
 }

@@ -309,7 +309,7 @@ fn explain(error: reqwest::Error) -> anyhow::Error {
 
 /// Parses the URLs of an API server.
 pub(crate) fn addresses(urls: &str) -> Result<AddressList> {
-    urls.parse().with_context(|| format!("API Server URL is invalid: {urls}"))
+    urls.parse().with_context(|| format!("the address of the control plane is invalid: {urls}"))
 }
 
 fn user_agent() -> String {
@@ -329,10 +329,11 @@ fn headers(server: &ApiServer) -> Result<HeaderMap> {
         "" | OIDC_AUTH_TYPE => {}
         "tokens" => {
             let token = server.auth_conf.get("token").map_or("", String::as_str);
-            let value = HeaderValue::try_from(format!("Bearer {token}")).context("the token is not a valid header")?;
+            let value = HeaderValue::try_from(format!("Bearer {token}"))
+                .context("the token has characters that are not allowed in an HTTP header")?;
             headers.insert("Authorization", value);
         }
-        other => bail!("authentication plugin of type {other:?} not found"),
+        other => bail!("unknown authType {other:?} in the configuration file: use tokens, or run `kumactl login`"),
     }
     headers.entry("user-agent").or_insert(user_agent().try_into()?);
     Ok(headers)

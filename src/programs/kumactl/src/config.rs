@@ -103,11 +103,12 @@ pub(crate) struct Header {
 pub(crate) const LOCAL_URL: &str = "http://localhost:5681";
 
 /// The remedy when nothing answers at [`LOCAL_URL`].
-pub(crate) const HOW_TO_CONFIGURE: &str = "For one in Kubernetes, run `kumactl connect`; for any other, `kumactl config control-planes add --name NAME --address URL`";
+pub(crate) const HOW_TO_CONFIGURE: &str = "For a control plane in Kubernetes, run `kumactl connect`; for any other, \
+    `kumactl config control-planes add --name NAME --address URL`";
 
 const NOT_SET: &str = "active Control Plane is not set. Use `kumactl config control-planes add` to add a Control Plane and make it active, or `kumactl connect` for one in Kubernetes";
-const BROKEN: &str = "apparently, configuration is broken. Use `kumactl config control-planes add` to add a Control \
-                      Plane and make it active";
+const BROKEN: &str = "the selected Control Plane is not in the configuration file. See `kumactl config \
+    control-planes list`, or add it with `kumactl config control-planes add`";
 
 impl Config {
     /// The default: a control plane on this machine.

@@ -1,17 +1,18 @@
-//! `kumactl`: the command line of a control plane.
+//! `kumactl`: the command line client of the control plane's REST API. It also installs Kuma and transparent proxying.
 //!
 //! | directory or file | what it contains |
 //! |---|---|
 //! | `cli` | the commands and their flags |
-//! | `names.rs` | the one table of the names of types, such as `proxy` and `dataplanes` |
+//! | `names.rs` | the names that commands accept for resource types, such as `proxy` and `dataplanes` |
 //! | `commands` | what each command does and prints |
 //! | `commands/lists` | the tables that `get` and `inspect` share |
 //! | `client` | requests to a control plane, directly or through Kubernetes; responses are decoded to `api_types` |
-//! | `output` | tables that fit a terminal, JSON and YAML, and the lines for faults |
-//! | `config` | the configuration file |
-//! | `manifests` | reads the resources in files |
+//! | `output` | tables that fit a terminal, JSON and YAML, and the text that describes faults |
+//! | `config` | the configuration file, with the known control planes and their credentials |
+//! | `manifests` | reads and validates resources from files, URLs and standard input |
 //! | `chart` | renders the Helm chart for `install` |
-//! | `transparent_proxy` | installs and removes the redirection of traffic |
+//! | `transparent_proxy` | installs and removes the iptables rules that redirect traffic to a proxy |
+//! | `usage.rs` | the messages for errors in the command line |
 
 #[macro_use]
 mod print;
@@ -181,7 +182,7 @@ fn start_log(level: &str) -> Result<()> {
         "off" => return Ok(()),
         "info" => tracing::Level::INFO,
         "debug" => tracing::Level::DEBUG,
-        other => bail!("unknown log level {other:?}"),
+        other => bail!("--log-level: unknown log level {other:?}; use off, info or debug"),
     };
     let subscriber = tracing_subscriber::fmt().with_max_level(level).with_writer(std::io::stderr).finish();
     tracing::subscriber::set_global_default(subscriber).context("logging was started twice")

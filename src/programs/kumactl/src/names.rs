@@ -76,10 +76,7 @@ pub(crate) fn parse_subcommand(argument: &str, command: &str) -> Result<TypeName
 /// The subject of a command that works only on stored resources.
 pub(crate) fn parse_resource_type(argument: &str) -> Result<Subject> {
     let subject = find(argument).with_context(|| format!("unknown TYPE: {argument}{}", hint(argument)))?.subject;
-    anyhow::ensure!(
-        !subject.kinds().is_empty(),
-        "TYPE: {argument} is not a resource: see `kumactl inspect {argument}`"
-    );
+    anyhow::ensure!(!subject.kinds().is_empty(), "{argument} is not a resource type: see `kumactl inspect {argument}`");
     Ok(subject)
 }
 

@@ -1,4 +1,4 @@
-//! Command line errors with the messages of Kuma, which uses Go's cobra. Scripts depend on them.
+//! Errors in the command line. Each is one line that names the wrong or missing argument, and a remedy if there is one.
 
 use clap::Error;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -32,10 +32,16 @@ const SYNONYMS: [(&str, &str); 6] = [
     ("remove", "delete"),
 ];
 
-/// The successor of an unknown flag or command, or the similar one that clap found.
+/// The successor of an unknown flag or command, or the similar one that clap found, or else where to find help.
 fn hint(name: &str, error: &Error) -> String {
     let similar = [ContextKind::SuggestedArg, ContextKind::SuggestedSubcommand].map(|kind| context(error, kind));
-    input::hint(name, REMOVED.find(name), similar.iter().flatten().map(String::as_str))
+    let advice = input::hint(name, REMOVED.find(name), similar.iter().flatten().map(String::as_str));
+    if advice.is_empty() { help_hint(error) } else { advice }
+}
+
+/// The end of a message that points to the help of the command.
+fn help_hint(error: &Error) -> String {
+    format!(" (see `{} --help`)", command_path(error))
 }
 
 /// The error on one line; `None` if the user asked for help.
@@ -45,7 +51,7 @@ pub(crate) fn describe(error: &Error) -> Option<String> {
         | ErrorKind::DisplayVersion
         | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
         | ErrorKind::MissingSubcommand => return None,
-        ErrorKind::MissingRequiredArgument => missing(&context(error, ContextKind::InvalidArg)),
+        ErrorKind::MissingRequiredArgument => missing(error),
         ErrorKind::InvalidSubcommand => {
             let given = context(error, ContextKind::InvalidSubcommand).join(" ");
             let synonym = SYNONYMS.iter().find(|(other, _)| *other == given && command_path(error) == "kumactl");
@@ -58,7 +64,8 @@ pub(crate) fn describe(error: &Error) -> Option<String> {
         }
         ErrorKind::UnknownArgument => unknown(&context(error, ContextKind::InvalidArg).join(" "), error),
         ErrorKind::InvalidValue if first(error, ContextKind::InvalidArg).starts_with("--output") => {
-            format!("unknown output format {:?}", first(error, ContextKind::InvalidValue))
+            let formats = context(error, ContextKind::ValidValue).join(", ");
+            format!("unknown output format {:?}: use one of {formats}", first(error, ContextKind::InvalidValue))
         }
         _ => {
             let text = error.to_string();
@@ -89,28 +96,22 @@ fn command_path(error: &Error) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Flags are listed without dashes and values. Without flags, an argument is missing.
-fn missing(arguments: &[String]) -> String {
-    let flags: Vec<_> = arguments
+/// Lists the required arguments and flags that were not given.
+fn missing(error: &Error) -> String {
+    // clap writes `<NAME>`, `<TEXT>...`, `--file <FILE>`, and for alternatives `<--file <FILE>|--delete <FILE>>`.
+    let names: Vec<String> = context(error, ContextKind::InvalidArg)
         .iter()
-        .filter_map(|argument| argument.trim_start_matches('<').strip_prefix("--"))
-        .map(|flag| format!("{:?}", flag.split([' ', '>', '|']).next().unwrap_or_default()))
+        .map(|argument| argument.trim_end_matches('.').replace(['<', '>'], "").replace('|', " or "))
         .collect();
-    if flags.is_empty() {
-        // Only `delete` takes two arguments; all others take one.
-        let wanted = if arguments.iter().any(|argument| argument == "<NAME>") { 2 } else { 1 };
-        return format!("accepts {wanted} arg(s), received {}", wanted - arguments.len().min(wanted));
-    }
-    format!("required flag(s) {} not set", flags.join(", "))
+    let noun = if names.len() == 1 { "argument" } else { "arguments" };
+    format!("missing {noun} {}{}", names.join(" and "), help_hint(error))
 }
 
 fn unknown(argument: &str, error: &Error) -> String {
-    if argument.starts_with("--") {
-        return format!("unknown flag: {argument}{}", hint(argument, error));
-    }
-    match argument.strip_prefix('-').and_then(|letters| letters.chars().next()) {
-        Some(letter) => format!("unknown shorthand flag: '{letter}' in {argument}"),
-        None => format!("unexpected argument {argument:?} (see `{} --help`)", command_path(error)),
+    if argument.starts_with('-') && argument != "-" {
+        format!("unknown flag: {argument}{}", hint(argument, error))
+    } else {
+        format!("unexpected argument {argument:?}{}", help_hint(error))
     }
 }
 
@@ -128,17 +129,25 @@ mod tests {
     #[test]
     fn mistakes_are_told_in_the_words_of_kuma() {
         let cases = [
-            ("kumactl apply", "required flag(s) \"file\" not set"),
-            ("kumactl config control-planes add", "required flag(s) \"name\", \"address\" not set"),
-            ("kumactl nothing", "unknown command \"nothing\" for \"kumactl\""),
-            ("kumactl config nothing", "unknown command \"nothing\" for \"kumactl config\""),
+            ("kumactl apply", "missing argument --file FILE (see `kumactl apply --help`)"),
+            (
+                "kumactl config control-planes add",
+                "missing arguments --name NAME and --address ADDRESS (see `kumactl config control-planes add --help`)",
+            ),
+            ("kumactl nothing", "unknown command \"nothing\" for \"kumactl\" (see `kumactl --help`)"),
+            (
+                "kumactl config nothing",
+                "unknown command \"nothing\" for \"kumactl config\" (see `kumactl config --help`)",
+            ),
             ("kumactl top proxies", "unknown command \"proxies\" for \"kumactl top\" (see `kumactl inspect proxies`)"),
             ("kumactl describe proxy web", "unknown command \"describe\" for \"kumactl\" (see `kumactl inspect`)"),
             ("kumactl get proxy web canary", "unexpected argument \"canary\" (see `kumactl get --help`)"),
-            ("kumactl version --nothing", "unknown flag: --nothing"),
-            ("kumactl version -x", "unknown shorthand flag: 'x' in -x"),
-            ("kumactl delete mesh", "accepts 2 arg(s), received 1"),
-            ("kumactl get meshes -o xml", "unknown output format \"xml\""),
+            ("kumactl version --nothing", "unknown flag: --nothing (see `kumactl version --help`)"),
+            ("kumactl version -x", "unknown flag: -x (see `kumactl version --help`)"),
+            ("kumactl delete", "missing arguments TYPE and NAME (see `kumactl delete --help`)"),
+            ("kumactl delete mesh", "missing argument NAME (see `kumactl delete --help`)"),
+            ("kumactl diff", "missing argument --file FILE or --delete FILE (see `kumactl diff --help`)"),
+            ("kumactl get meshes -o xml", "unknown output format \"xml\": use one of table, wide, yaml, json"),
         ];
         for (line, expected) in cases {
             assert_eq!(said(line).as_deref(), Some(expected), "{line}");

@@ -10,15 +10,11 @@ const PRODUCT: &str = "Kuma";
 /// Prints a warning if client and server have different versions.
 pub(crate) async fn check(client: &Client) {
     match client.index().await {
-        Err(error) => eprintln!(
-            "WARNING: Failed to retrieve server version, can't check compatibility: Unable to retrieve server version: \
-             {error:#}"
-        ),
+        Err(error) => eprintln!("WARNING: could not check the version of the control plane: {error:#}"),
         Ok(ControlPlaneIndex { product, version, .. }) => {
             if (version != KUMA_VERSION || product != PRODUCT) && !version.contains("preview") {
                 eprintln!(
-                    "WARNING: You are using kumactl version {KUMA_VERSION} for {PRODUCT}, but the server returned version: \
-                     {product} for {version}"
+                    "WARNING: this kumactl is for {PRODUCT} {KUMA_VERSION}, but the control plane is {product} {version}"
                 );
             }
         }

@@ -108,7 +108,7 @@ async fn a_missing_envoy_is_named() -> Result<()> {
     let log = sandbox.dir().join("agent.log");
     let mut agent = Process::start("kuma-dp", &sandbox.bin("kuma-dp"), &arguments, &[], log)?;
     assert_eq!(agent.ended(Duration::from_secs(60)).await?.code(), Some(1));
-    assert!(agent.log().contains("could not find executable binary in any of the following paths"));
+    assert!(agent.log().contains("could not find the Envoy executable"));
     Ok(())
 }
 

@@ -88,7 +88,7 @@ async fn resources_are_applied_shown_and_deleted() -> Result<()> {
     assert!(error.contains("did you mean \"meshretry\"?"), "{error}");
 
     let (code, _, error) = kumactl.run(&["apply", "-f", "-"], "type: Nothing\nname: x\n").await?;
-    assert!(code == Some(1) && error.contains("failed to validate some resources"), "{error}");
+    assert!(code == Some(1) && error.contains("some resources are invalid"), "{error}");
     Ok(())
 }
 

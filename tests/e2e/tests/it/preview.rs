@@ -36,7 +36,7 @@ async fn diff_predicts_what_apply_does() -> Result<()> {
     expect(kumactl, &["diff", "--fiel", "x"], none, 2, "--fiel").await?;
     let mut other_mesh = resource("MeshScope", "all", json!({"default": {"mode": "All"}}));
     other_mesh["mesh"] = "new".into();
-    expect(kumactl, DIFF, &other_mesh, 2, "mesh of name new is not found").await?;
+    expect(kumactl, DIFF, &other_mesh, 2, "the mesh \"new\" does not exist").await?;
 
     let typo = crate::status::route("backend", "bakend", 80);
     for text in [

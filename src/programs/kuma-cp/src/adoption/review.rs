@@ -148,8 +148,9 @@ fn check_views(report: &mut ImportReport, state: &State, settings: &Settings, ba
         lenient.tree.set(key, true);
         let left = unapplied(&lenient);
         for item in items.extract_if(.., |item| !left.contains(item)) {
-            let message =
-                format!("This would stop working. Change it, or set {key}: true as in Kuma, or false to confirm");
+            let message = format!(
+                "This resource would stop working. Change it, or set {key}: true as in Kuma, or false to confirm"
+            );
             report.error(format!("{}: {}", item.key, item.message), message);
         }
     }

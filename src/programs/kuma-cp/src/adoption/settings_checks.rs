@@ -53,7 +53,10 @@ pub(super) fn check(report: &mut ImportReport, data: &KumaData, state: &State, s
     wrong.iter().for_each(|setting| report.error(setting, AS_IN_KUMA));
     match &data.config {
         Some(config) => compare(report, settings, "", config, &tree.masked()),
-        None => report.difference("--from-api", "The settings of Kuma were not compared. Only this source has them"),
+        None => report.difference(
+            "--from-api",
+            "The settings of Kuma were not compared. Only an import with this flag can read them",
+        ),
     }
     if tree.anonymous_access() != AnonymousAccess::Write {
         report.difference(keys::ACCESS_ANONYMOUS.path(), CLOSED_API);
@@ -71,8 +74,9 @@ pub(super) fn check(report: &mut ImportReport, data: &KumaData, state: &State, s
         }
     }
     if data.setting("store.raft").is_some() {
-        let message = "The source is not Kuma. Machines and zones that joined it with a join token need new tokens, and Kuma \
-                       ignores MeshScopes and other additions. Between Raft stores, use this instead";
+        let message = "The source is not Kuma. Machines and zones that joined it with a join token need new tokens, \
+            and Kuma ignores MeshScopes and other additions. To move between Raft stores, use this \
+            command instead";
         report.difference("kuma-cp restore", message);
     }
     wrong.is_empty()

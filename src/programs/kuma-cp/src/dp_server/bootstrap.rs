@@ -56,8 +56,8 @@ enum BootstrapError {
     #[error("the request is not a valid bootstrap request: {0}")]
     Malformed(serde_json::Error),
     #[error(
-        "Dataplane Token is required. Generate token using 'kumactl generate dataplane-token > /path/file' and \
-         provide it via --dataplane-token-file=/path/file argument to Kuma DP"
+        "Dataplane Token is required. Create one with `kumactl generate dataplane-token --valid-for \
+         DURATION > FILE`, and start kuma-dp with --dataplane-token-file=FILE"
     )]
     NoToken,
     #[error("{0}")]
@@ -71,9 +71,9 @@ enum BootstrapError {
     #[error("there is no such Dataplane or mesh")]
     NotFound,
     #[error(
-        "A data plane proxy is trying to verify the control plane using the certificate which is not a certificate \
-         authority (basic constraint 'CA' is set to 'false').\nProvide CA that was used to sign a certificate used in \
-         the control plane by using 'kuma-dp run --ca-cert-file=file' or via KUMA_CONTROL_PLANE_CA_CERT_FILE"
+        "the certificate with which the proxy verifies the control plane is not a certificate \
+         authority (its basic constraint 'CA' is 'false').\nPass the CA that signed the control \
+         plane's certificate with `kuma-dp run --ca-cert-file=FILE` or KUMA_CONTROL_PLANE_CA_CERT_FILE"
     )]
     NoAuthority,
 }
@@ -111,7 +111,7 @@ pub(super) async fn answer(
         Ok(made) => ([(header::CONTENT_TYPE, "text/x-yaml")], made.yaml).into_response(),
         Err(refusal) => {
             if REFUSALS.allows() {
-                tracing::info!(%refusal, "bootstrap was refused");
+                tracing::info!(%refusal, "rejected the bootstrap request of a proxy");
             }
             refusal.into_response()
         }
@@ -250,10 +250,12 @@ fn brought_along(state: &Snapshot, request: &BootstrapRequest, is_trusted: bool)
     if !is_trusted {
         violations.append(model::labels::check_known(&submission.labels));
     }
-    let dataplane = submission.spec.get::<Dataplane>().cloned().ok_or_else(|| unreadable(&"its spec"))?;
+    let dataplane =
+        submission.spec.get::<Dataplane>().cloned().ok_or_else(|| unreadable(&"its spec is of another type"))?;
     let redirected = request.dataplane_config.as_ref().is_some_and(|config| config.enabled(dataplane.address()));
     if redirected && !dataplane.outbounds().is_empty() {
-        violations.add("outbound", "should be empty since dataplane is in Transparent Proxying mode");
+        violations
+            .add("outbound", "must be empty with transparent proxying: remove networking.outbound from the Dataplane");
     }
     if state.get(&Key::global(MESH, &mesh)).is_none() {
         violations.add("mesh", format!("mesh \"{mesh}\" does not exist"));

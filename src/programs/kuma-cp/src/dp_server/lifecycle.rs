@@ -46,7 +46,7 @@ pub(super) async fn take_stop_notice(
         Ok(()) => Ok(StatusCode::NO_CONTENT),
         Err(error) => {
             if REFUSALS.allows() {
-                tracing::info!(proxy = %id, %error, "rejected the notice of a proxy that it stops");
+                tracing::info!(proxy = %id, %error, "rejected a proxy's shutdown notice");
             }
             Err((StatusCode::FORBIDDEN, server::limits::short_reason(&error) + "\n"))
         }

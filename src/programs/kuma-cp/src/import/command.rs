@@ -33,7 +33,10 @@ pub(crate) async fn run(Loaded { settings, warnings }: Loaded, flags: &ImportFla
     };
     let (read, now, on_kubernetes) = (data.state(), Timestamp::now(), data.is_on_kubernetes());
     ensure!(flags.dry_run || !on_kubernetes, ON_KUBERNETES);
-    ensure!(read.count(MESH) > 0 || data.report.error_count() > 0, "the source has no Mesh: is it the right one?");
+    ensure!(
+        read.count(MESH) > 0 || data.report.error_count() > 0,
+        "the source has no Mesh: check that you import from the right API, database or file"
+    );
     let counts =
         [MESH, ZONE, MESH_SERVICE, DATAPLANE, SECRET, GLOBAL_SECRET].map(|it| format!("{it}: {}", read.count(it)));
     println!("Read {} resources ({}).", read.len(), counts.join(", "));

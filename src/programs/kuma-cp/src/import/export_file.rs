@@ -29,7 +29,10 @@ pub(super) fn read(file: &Path) -> Result<KumaData> {
     // The parser limits the size of a text, so it gets one document at a time.
     for (number, part) in text.split("\n---\n").enumerate() {
         for document in model::yaml::read_all(part).with_context(|| format!("document {number}"))? {
-            ensure!(document["type"].is_string(), "document {number} is no resource in the Universal format. {REMEDY}");
+            ensure!(
+                document["type"].is_string(),
+                "document {number} is not a resource in the Universal format. {REMEDY}"
+            );
             data.add(document);
         }
     }
@@ -42,7 +45,10 @@ pub(super) fn read(file: &Path) -> Result<KumaData> {
 fn check_complete(state: &State) -> Result<()> {
     // This key comes last, so a file that was cut off lacks it too.
     let key = identity::token::latest_signing_key(&KeyRing::User, state.list_kind(GLOBAL_SECRET).map(|it| &**it));
-    ensure!(key.is_ok(), "it lacks the signing keys, so all tokens and certificates would become invalid. {REMEDY}");
+    ensure!(
+        key.is_ok(),
+        "the export lacks the signing keys, so all tokens and certificates would become invalid. {REMEDY}"
+    );
     let has_proxies = |status: &WorkloadStatus| status.dataplane_proxies.total > 0;
     let counts_proxies = state.list_kind(WORKLOAD).any(|it| it.status().is_some_and(has_proxies));
     let has_workloads = state.list_kind(DATAPLANE).any(|it| it.label(model::labels::WORKLOAD).is_some());
@@ -50,13 +56,13 @@ fn check_complete(state: &State) -> Result<()> {
         || counts_proxies && state.count(DATAPLANE) == 0
         || has_workloads && state.count(WORKLOAD) == 0
     {
-        bail!("it lacks Zones, Dataplanes or generated resources. {REMEDY}");
+        bail!("the export lacks Zones, Dataplanes or generated resources. {REMEDY}");
     }
     for first in registry::KINDS.iter().flat_map(|kind| state.first_in_each_mesh(*kind)) {
         ensure!(
             state.in_mesh(first.kind, &first.mesh).count() != PAGE_SIZE,
-            "it has exactly {PAGE_SIZE} resources of type {}, and Kuma's export leaves out all further ones. Use --from-api \
-             or --from-database",
+            "the file has exactly {PAGE_SIZE} resources of type {}, and Kuma's export leaves out all \
+             further ones. Use --from-api or --from-database",
             first.kind
         );
     }

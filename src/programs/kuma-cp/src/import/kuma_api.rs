@@ -154,7 +154,10 @@ async fn visit_pages(mut page_at: impl AsyncFnMut(usize) -> Result<Page>, mut vi
             offset -= PAGE_SIZE - OVERLAP;
             continue;
         }
-        ensure!(next.is_none() || items.len() == PAGE_SIZE, "expected pages of {PAGE_SIZE} items: use --from-database");
+        ensure!(
+            next.is_none() || items.len() == PAGE_SIZE,
+            "Kuma's API did not return pages of {PAGE_SIZE} items: use --from-database"
+        );
         items.into_iter().filter(|item| seen.insert(item["name"].to_string())).for_each(&mut visit);
         if next.is_none() {
             return Ok(());

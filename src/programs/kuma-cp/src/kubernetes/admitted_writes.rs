@@ -120,7 +120,7 @@ impl AdmittedWrites {
                 if let Some(record) = HistoryRecord::new(std::iter::once(change).chain(&cascade), origin)
                     && unstored.try_send((record, batch.revision)).is_err()
                 {
-                    tracing::error!(resource = %change.key, "a write is missing in the history: too many records wait");
+                    tracing::error!(resource = %change.key, "the history misses a write: its queue is full");
                 }
             }
         }

@@ -71,7 +71,7 @@ fn causes(list: &UnappliedList) -> BTreeMap<Cause, String> {
 /// Whether the event was written, or a retry would be refused too.
 fn is_done(written: Result<(), ApiError>) -> bool {
     let Err(error) = written else { return true };
-    tracing::warn!(%error, "could not write an event");
+    tracing::warn!(%error, "could not write a Kubernetes Event");
     !error.is_transient()
 }
 

@@ -55,7 +55,7 @@ impl<'a> PolicyStatusWriter<'a> {
                 Ok(()) => drop(self.refused.remove(key)),
                 // The store reports an API server that is unavailable.
                 Err(StatusWriteError::Api(error)) if error.is_transient() => {
-                    tracing::debug!(policy = %key, %error, "could not write a status, will retry");
+                    tracing::debug!(policy = %key, %error, "could not write the status of a policy, will retry");
                 }
                 Err(error) => drop(self.refused.insert(key.clone(), error.to_string())),
             }
@@ -63,7 +63,7 @@ impl<'a> PolicyStatusWriter<'a> {
         let problem =
             self.refused.first_key_value().map(|(key, why)| format!("could not write the status of {key}: {why}"));
         if let (None, Some(problem)) = (self.problem.send_replace(problem.clone()), problem) {
-            tracing::warn!(problem, "policies get no Ready condition, will retry");
+            tracing::warn!(problem, "could not set the Ready condition of policies, will retry");
         }
     }
 

@@ -93,12 +93,15 @@ impl ClusterReviewer {
         });
         let answer = api.create::<TokenReview>("/apis/authentication.k8s.io/v1/tokenreviews", &question).await;
         let status = answer.map_err(|error| ReviewError::Unavailable(format!("{away}: {error}")))?.status;
-        let refused = || ReviewError::Refused("dataplane token verification failed with an error".to_owned());
+        let refused = || {
+            ReviewError::Refused("the Kubernetes API server rejected the service account token of the proxy".to_owned())
+        };
         if !status.authenticated {
             return Err(refused());
         }
         let account = account(&status.user);
-        let account = account.ok_or_else(|| ReviewError::Refused("user is not a service account".to_owned()))?;
+        let account =
+            account.ok_or_else(|| ReviewError::Refused("the token does not belong to a service account".to_owned()))?;
         if let Some(name) = &account.pod {
             // The API server accepts the token of a deleted Pod for some seconds more. By then another Pod can have its name.
             // The Dataplane names that Pod as its owner. The Pod itself can have megabytes.
@@ -195,7 +198,7 @@ mod tests {
         // Somebody whom the cluster knows, but who is no proxy.
         assert_eq!(
             reviewer.review("admin", Timestamp::MIN).await.unwrap_err().to_string(),
-            "user is not a service account"
+            "the token does not belong to a service account"
         );
         assert!(reviewer.review("", Timestamp::MIN).await.is_err());
     }

@@ -43,7 +43,7 @@ impl ReplicaPeers for CatalogPeers {
         let Membership { address: own, client } = self.membership.borrow().clone();
         let Some(client) = client else {
             // Its resources and its catalog may be out of date.
-            let why = "it cannot register in the store; its log says why".to_owned();
+            let why = "the replica cannot register in the store; see its log".to_owned();
             return vec![std::future::ready(reply(own, Err(NoAnswer::Offline(why)))).boxed()];
         };
         let state = self.store.snapshot();
@@ -89,7 +89,7 @@ async fn send(request: reqwest::RequestBuilder) -> anyhow::Result<Value> {
     const ANSWER_LEN_MAX: usize = 64 << 20;
     let (mut response, mut body) = (request.send().await?.error_for_status()?, Vec::new());
     while let Some(chunk) = response.chunk().await? {
-        anyhow::ensure!(body.len() + chunk.len() <= ANSWER_LEN_MAX, "its answer is too long");
+        anyhow::ensure!(body.len() + chunk.len() <= ANSWER_LEN_MAX, "the response of the replica is too large");
         body.extend_from_slice(&chunk);
     }
     Ok(serde_json::from_slice(&body)?)

@@ -62,7 +62,9 @@ pub(crate) async fn run(
         let own = payload.proxies;
         match serde_json::to_value(&payload) {
             Ok(payload) => replica.set_note(payload),
-            Err(error) => tracing::warn!(%error, "could not send the payload of this control plane to the others"),
+            Err(error) => {
+                tracing::warn!(%error, "could not encode the status that this replica shares with the other replicas")
+            }
         }
         let Some(own) = own.filter(|own| spreads && *own > connection_balancer::NEVER_FEWER) else { continue };
         let id = replica.report().id;
@@ -72,7 +74,12 @@ pub(crate) async fn run(
         let others: Vec<_> = healthy.filter_map(|report| GossipPayload::read(&report.note).proxies).collect();
         let closed = connections.close_streaming(balancer.step(own, &others));
         if closed > 0 {
-            tracing::info!(closed, own, ?others, "disconnected proxies, so that they move to replicas with fewer");
+            tracing::info!(
+                closed,
+                own,
+                ?others,
+                "disconnected some proxies, so that they move to replicas with fewer proxies"
+            );
             metrics::counter!("xds_streams_moved_total").increment(closed as u64);
         }
     }

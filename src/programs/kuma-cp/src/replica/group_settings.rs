@@ -46,11 +46,16 @@ pub(super) async fn adopt(replica: &RaftStore, tree: &SettingsTree) -> Result<Se
             match replica.commit(group.txn(&state)?).await {
                 Ok(_) => {}
                 Err(CommitError::Guard(_)) => continue,
-                Err(error) => tracing::warn!(%error, "could not store the settings of the group, the next start will"),
+                Err(error) => {
+                    tracing::warn!(%error, "could not store the settings of the Raft group, will retry at the next start")
+                }
             }
         }
         for (setting, _) in group.differences(tree) {
-            tracing::info!(setting, "using the value of the group, see `kumactl raft settings`");
+            tracing::info!(
+                setting,
+                "the value stored in the Raft group overrides the local setting, see `kumactl raft settings`"
+            );
         }
         return Ok(settings);
     }
@@ -64,7 +69,7 @@ async fn catch_up(replica: &RaftStore, tree: &SettingsTree) -> Result<()> {
             break;
         }
         // The start check has passed, so another replica has newer values.
-        tracing::warn!(%error, "waiting for the changed settings of the group");
+        tracing::warn!(%error, "the settings of the Raft group have changed: waiting to catch up with the group");
         if let Ok(reason) = tokio::time::timeout(RETRY_PAUSE, replica.failed()).await {
             bail!("the store failed: {reason}");
         }

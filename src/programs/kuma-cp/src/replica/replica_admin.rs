@@ -237,7 +237,7 @@ fn to_group_error(error: RestoreError, file: &Path) -> GroupError {
             "the difference is too large for one transaction ({why}): restore offline with `kuma-cp restore`"
         )),
         RestoreError::Uncommitted(CommitError::Guard(why)) => {
-            GroupError::Unavailable(format!("other clients kept writing, nothing was changed: {why}"))
+            GroupError::Unavailable(format!("nothing was restored, because other clients kept writing: {why}"))
         }
         other => GroupError::Unavailable(other.to_string()),
     }

@@ -173,7 +173,10 @@ pub(super) fn peer_group(
     let hostname = crate::server::certificates::hostname();
     let own = own_address(addresses, advertise, listen, &hostname).with_context(|| {
         let list = addresses.join(", ");
-        format!("store.raft.peers: none of {list} is this machine ({hostname}); set store.raft.advertise to its own")
+        format!(
+            "store.raft.peers: none of {list} is this machine ({hostname}); set store.raft.advertise to \
+             this machine's entry"
+        )
     })?;
     Ok(Some(Peers { addresses: addresses.to_vec(), own: own.to_owned(), secret: secret.trim().to_owned() }))
 }

@@ -111,7 +111,11 @@ async fn monitoring(
     let bound = match bind(&conf.listener, http).await {
         Ok(bound) => bound,
         Err(error) => {
-            tracing::error!(error = format!("{error:#}"), "Prometheus cannot discover proxies here");
+            tracing::error!(
+                error = format!("{error:#}"),
+                "could not start the monitoring assignment server: Prometheus cannot discover proxies through \
+                 this replica"
+            );
             return Ok(());
         }
     };

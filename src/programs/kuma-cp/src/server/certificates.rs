@@ -119,7 +119,7 @@ pub(crate) fn has_pair(files: &TlsFiles) -> Result<bool> {
         return Ok(false);
     }
     let checked = private_files::check(&files.certificate).and_then(|()| private_files::check(&files.key));
-    checked.map(|()| true).context("the certificate in general.workDir is not used")
+    checked.map(|()| true).context("refusing to use the certificate in general.workDir")
 }
 
 /// Handshakes are much cheaper with ECDSA keys, which matters when thousands of proxies connect at once.

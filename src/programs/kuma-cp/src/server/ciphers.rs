@@ -36,7 +36,7 @@ const KNOWN: &[&str] = &[
 /// The error message for an unknown name.
 pub(crate) fn check_name(name: &str) -> Option<String> {
     let supported = || KNOWN.join(",");
-    (!KNOWN.contains(&name)).then(|| format!("unsupported tls cipher: {name} supported ciphers:[{}]", supported()))
+    (!KNOWN.contains(&name)).then(|| format!("tlsCipherSuites: unsupported cipher {name}; use any of {}", supported()))
 }
 
 /// A crypto provider with only the named cipher suites, or with all if there is no name. As in Go, the
@@ -81,7 +81,7 @@ mod tests {
     fn an_unknown_name_is_reported() {
         let message = check_name("TLS_NONE").unwrap();
         assert!(
-            message.starts_with("unsupported tls cipher: TLS_NONE supported ciphers:[TLS_AES_128_GCM_SHA256,"),
+            message.starts_with("tlsCipherSuites: unsupported cipher TLS_NONE; use any of TLS_AES_128_GCM_SHA256,"),
             "{message}"
         );
     }

@@ -17,7 +17,11 @@ const ANONYMOUS_MIN: usize = 256;
 pub(crate) fn raise_descriptors() -> u64 {
     let limit = server::limits::raise_open_files().unwrap_or(DESCRIPTORS_MIN);
     if limit < DESCRIPTORS_MIN {
-        tracing::warn!(limit, wanted = DESCRIPTORS_MIN, "few file descriptors: each proxy takes one, raise ulimit -n");
+        tracing::warn!(
+            limit,
+            wanted = DESCRIPTORS_MIN,
+            "the limit of open files is low, and each connected proxy needs one: raise `ulimit -n`"
+        );
     }
     limit
 }

@@ -71,7 +71,10 @@ impl GroupCertificate {
             self.store.watch(Some(self.store.snapshot().revision()), KindFilter::Only(vec![GLOBAL_SECRET, CONFIG]));
         loop {
             if let Err(error) = self.follow(&served).await {
-                tracing::warn!(error = format!("{error:#}"), "could not follow the CA of the group, will retry");
+                tracing::warn!(
+                    error = format!("{error:#}"),
+                    "could not update the server certificate from the CA of the Raft group, will retry"
+                );
             }
             if matches!(tokio::time::timeout(CHECK_INTERVAL, next_change(&mut events)).await, Ok(None)) {
                 return;
@@ -109,7 +112,10 @@ impl GroupCertificate {
                     tracing::info!(is_inherited, "updated the server certificate and the CAs in kuma-cp.crt");
                     self.written.clone_from(&bundle);
                 }
-                Err(error) => tracing::error!(error = format!("{error:#}"), "kuma-cp.crt is out of date"),
+                Err(error) => tracing::error!(
+                    error = format!("{error:#}"),
+                    "could not write kuma-cp.crt, so the file is out of date"
+                ),
             }
         }
         self.pair = Some(pair.clone());

@@ -42,7 +42,10 @@ impl StartupServer {
             Ok(server) => {
                 drop(startup.task.spawn(background::named(server.name(), server.run(router, startup.stop.clone()))))
             }
-            Err(error) => tracing::warn!(error = format!("{error:#}"), "probes get no answer until the store is open"),
+            Err(error) => tracing::warn!(
+                error = format!("{error:#}"),
+                "could not start the diagnostics server early: health probes fail until the store is open"
+            ),
         }
         startup
     }

@@ -72,7 +72,7 @@ fn work_dir(tree: &SettingsTree) -> Result<PathBuf, SettingsError> {
         return Ok(PathBuf::from(given));
     }
     std::env::home_dir().map(|home| home.join(".kuma")).ok_or_else(|| {
-        SettingsError::Invalid("general.workDir: expected a directory, because there is no home directory".to_owned())
+        SettingsError::Invalid("general.workDir: must be set, because the user has no home directory".to_owned())
     })
 }
 
@@ -117,7 +117,8 @@ fn socket_address(tree: &SettingsTree, key: Setting<str>) -> Result<Option<Socke
     let without_brackets = || text.rsplit_once(':').and_then(|(ip, port)| format!("[{ip}]:{port}").parse().ok());
     let parsed = text.parse().ok().or_else(without_brackets).ok_or_else(|| {
         SettingsError::Invalid(format!(
-            "{key}: expected an IP address and a port as 0.0.0.0:5684, got {text:?}; a host name belongs in {}",
+            "{key}: expected an IP address and a port, such as 0.0.0.0:5684, got {text:?}; a host name \
+             belongs in {}",
             keys::RAFT_ADVERTISE
         ))
     });
@@ -178,7 +179,8 @@ fn client_ca_file(tree: &SettingsTree) -> Result<Option<PathBuf>, SettingsError>
     match tree.get(keys::API_HTTPS_TLS_CA_FILE) {
         "" => {
             let flag = flag.path().rsplit('.').next().unwrap_or_default();
-            let why = format!("apiServer.https.tlsCaFile: expected the CAs of clients, as {flag} is set");
+            let why =
+                format!("apiServer.https.tlsCaFile: must name a file with the CAs of clients, because {flag} is set");
             Err(SettingsError::Invalid(why))
         }
         file => Ok(Some(file.into())),

@@ -211,9 +211,9 @@ mod tests {
         let (tree, state) = (tree(&[("KUMA_MODE", "global")]), state(&[(ZONE, "east")]));
         for (path, text, expected) in [
             ("mode", "zone", "has Zones"),
-            ("mode", "other", "invalid mode"),
+            ("mode", "other", "mode must be zone or global"),
             ("dpServer.port", "1", "expected one of mode, "),
-            ("ipam.meshService.cidr", "241", "MeshServiceCIDR is invalid"),
+            ("ipam.meshService.cidr", "241", "meshService.cidr must be a CIDR"),
             ("defaults.skipMeshCreation", "perhaps", "bool"),
         ] {
             let error = global().changed(&[(path.to_owned(), text.to_owned())].into(), &tree, &state).unwrap_err();

@@ -72,17 +72,9 @@ fn what_cannot_be_used_is_refused() {
             vec![],
             "store.postgres.tls.caPath: this tls.mode needs the CA of the server",
         ),
-        (
-            "general: {tlsCipherSuites: [TLS_NONE]}",
-            vec![],
-            "General validation failed: unsupported tls cipher: TLS_NONE",
-        ),
-        ("mode: both", vec![], "Mode validation failed: invalid mode. Available modes: zone, global"),
-        (
-            "store: {type: oracle}",
-            vec![],
-            "Store validation failed: Type should be either postgres, kubernetes, memory or raft",
-        ),
+        ("general: {tlsCipherSuites: [TLS_NONE]}", vec![], "general: tlsCipherSuites: unsupported cipher TLS_NONE"),
+        ("mode: both", vec![], "mode must be zone or global"),
+        ("store: {type: oracle}", vec![], "store: type must be postgres, kubernetes, memory or raft"),
         (
             "environment: kubernetes\nstore: {type: raft}",
             vec![],
@@ -91,34 +83,34 @@ fn what_cannot_be_used_is_refused() {
         (
             "mode: global\nenvironment: kubernetes",
             vec![],
-            "Kubernetes-native Global Control Plane is not supported: mode=global cannot be combined with environment=kubernetes.",
+            "must run in Universal mode: mode=global cannot be combined with environment=kubernetes",
         ),
         (
             "multizone: {zone: {name: Zone_1}}",
             vec![],
-            "Multizone Zone validation failed: Zone name \"Zone_1\" has to be a valid RFC1035 DNS label",
+            "multizone.zone: name \"Zone_1\" must be a valid RFC 1035 DNS label",
         ),
         (
             "multizone: {zone: {globalAddress: 'http://x'}}",
             vec![],
-            "unsupported scheme \"http\" in zone GlobalAddress. Use one of [grpc grpcs]",
+            "globalAddress: unsupported scheme \"http\", use grpc or grpcs",
         ),
         (
             "bootstrapServer: {params: {adminAddress: host}}",
             vec![],
-            "Bootstrap Server validation failed: Params validation failed: AdminAddress should be a valid IP address",
+            "bootstrapServer: params.adminAddress must be an IP address",
         ),
         (
             "apiServer: {authn: {tokens: {validator: {publicKeys: [{kid: a}]}}}}",
             vec![],
-            ".PublicKeys[0] is not valid: either .KeyFile or .Key has to be defined",
+            "apiServer: authn.tokens.validator.publicKeys[0]: key or keyFile is required",
         ),
         (
             "apiServer: {authn: {tokens: {validator: {publicKeys: [{kid: a, key: hello}]}}}}",
             vec![],
             "apiServer.authn.tokens.validator.publicKeys[0]: failed to parse PEM encoded key",
         ),
-        ("apiServer: {authn: {type: ldap}}", vec![], "there is not implementation of authn named ldap"),
+        ("apiServer: {authn: {type: ldap}}", vec![], "apiServer: authn.type must be tokens, got ldap"),
         ("apiServer: {http: {port: many}}", vec![], "apiServer.http.port: expected a whole number, got \"many\""),
         (
             "",
@@ -138,9 +130,9 @@ fn what_cannot_be_used_is_refused() {
 #[test]
 fn numbers_out_of_range_are_refused_with_kumas_message_if_it_has_one() {
     for (yaml, message) in [
-        ("dpServer: {port: 70000}", "DpServer validation failed: .Port must be in the range [0, 65535]"),
-        ("bootstrapServer: {params: {xdsPort: -1}}", "XdsPort must be in the range [0, 65535]"),
-        ("clientLimits: {messages: -1}", "clientLimits validation failed: messages: expected a positive number"),
+        ("dpServer: {port: 70000}", "dpServer: port must be from 0 to 65535"),
+        ("bootstrapServer: {params: {xdsPort: -1}}", "params.xdsPort must be from 0 to 65535"),
+        ("clientLimits: {messages: -1}", "clientLimits: messages: expected a positive number"),
         ("store: {raft: {entriesKept: -1}}", "store.raft.entriesKept: expected 0 or more, got -1"),
     ] {
         let error = loaded(yaml, &[]).unwrap_err();

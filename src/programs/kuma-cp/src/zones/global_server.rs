@@ -24,6 +24,6 @@ pub(crate) fn router(
     instances: Arc<dyn GlobalInstances>,
     draining: CancellationToken,
 ) -> Result<Router> {
-    let arbiters = Arbiters::start(None).context("could not start the actors of zones")?;
+    let arbiters = Arbiters::start(None).context("could not start the server for zones")?;
     Ok(zones::global::services(store, settings, connected, instances, arbiters, draining).into_axum_router())
 }

@@ -52,7 +52,7 @@ pub(crate) async fn close_gone(store: Arc<dyn Store>, instances: Arc<dyn GlobalI
     loop {
         ticks.tick().await;
         while let Err(error) = store.consistent().await {
-            tracing::debug!(%error, "cannot look for instances that are gone yet");
+            tracing::debug!(%error, "the store is unavailable: postponing the search for zone instances that are gone");
             tokio::time::sleep(RETRY_PAUSE).await;
         }
         gone.close(&*store, &instances.live().await).await;

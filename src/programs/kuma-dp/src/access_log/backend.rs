@@ -83,9 +83,13 @@ async fn send_all(mut lines: mpsc::UnboundedReceiver<Queued>, drops: Arc<Drops>)
 async fn send(connection: &mut Option<TcpStream>, address: &str, line: &str) -> Result<()> {
     let mut stream = match connection.take() {
         Some(stream) => stream,
-        None => timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await.context("could not connect")??,
+        None => timeout(CONNECT_TIMEOUT, TcpStream::connect(address))
+            .await
+            .context("timed out connecting to the access log backend")??,
     };
-    timeout(WRITE_TIMEOUT, stream.write_all(line.as_bytes())).await.context("the backend does not read")??;
+    timeout(WRITE_TIMEOUT, stream.write_all(line.as_bytes()))
+        .await
+        .context("timed out writing to the access log backend")??;
     *connection = Some(stream);
     Ok(())
 }

@@ -149,7 +149,7 @@ impl CacheWriter {
                 self.report(&format!("could not write the configuration cache, will retry: {}", error.root_cause()));
                 self.next_write = Instant::now() + RETRY_PAUSE;
                 if desired.urgent > self.written {
-                    self.delete("it is out of date").await;
+                    self.delete("the cache is out of date").await;
                 }
             }
             self.attempted.send_replace(desired.serial);

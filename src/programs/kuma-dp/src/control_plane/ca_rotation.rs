@@ -66,7 +66,7 @@ impl CaRotation {
                     attempt += 1;
                     let error = format!("{error:#}");
                     if logged.allows(&error) {
-                        tracing::warn!("could not follow the CA of the control plane, will retry: {error}");
+                        tracing::warn!("could not update the CA of the control plane, will retry: {error}");
                     }
                     sleep(RETRY_PAUSE).await;
                 }
@@ -83,7 +83,7 @@ impl CaRotation {
     /// Returns when the update is applied and acknowledged. Each new obstacle is reported once.
     async fn follow(&self, version: u64, attempt: usize) -> Result<()> {
         let update: CaUpdate = serde_json::from_str(&self.call(PATH, &[], attempt).await?)?;
-        ensure!(update.version >= version, "the replica is behind its group");
+        ensure!(update.version >= version, "the control plane replica is behind its Raft group");
         let mut reported = String::new();
         while let Err(error) = self.apply(&update).await {
             let error = format!("{error:#}");
@@ -108,7 +108,8 @@ impl CaRotation {
             ),
             _ => ensure!(
                 !trusted.is_empty() && update.applied_to(&trusted) == trusted,
-                "kuma-dp updates only a --ca-cert-file, and not with --skip-verify: restart it with the current kuma-cp.crt"
+                "kuma-dp can update the CA only with --ca-cert-file and without --skip-verify: restart it with \
+                 the current kuma-cp.crt"
             ),
         }
         Ok(())

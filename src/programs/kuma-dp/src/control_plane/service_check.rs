@@ -102,9 +102,9 @@ impl ServiceCheck {
     async fn confirm(&self) -> Result<(), Unconfirmed> {
         let query = [("agent", &*self.agent_id)];
         let answer = timeout(ANSWER_TIMEOUT, self.client.post("/service-check", &query, 0)).await;
-        let probes: Vec<(String, u16)> = match answer.context("no answer")?? {
+        let probes: Vec<(String, u16)> = match answer.context("the request timed out")?? {
             (StatusCode::NO_CONTENT, _) => return Ok(()),
-            (StatusCode::ACCEPTED, probes) => serde_json::from_str(&probes).context("invalid answer")?,
+            (StatusCode::ACCEPTED, probes) => serde_json::from_str(&probes).context("the response is invalid")?,
             (StatusCode::NOT_FOUND, _) => return Err(Unconfirmed::Unsupported),
             (status, text) => return Err(anyhow::anyhow!("{status}: {text}").into()),
         };
@@ -118,7 +118,7 @@ impl ServiceCheck {
 
     /// Connects to the application as Envoy's health check does.
     async fn probe(&self, host: &str, port: u16) -> Result<()> {
-        let address = lookup_host((host, port)).await?.next().context("no address")?;
+        let address = lookup_host((host, port)).await?.next().context("the host of the application has no address")?;
         if self.is_redirected && !address.ip().is_loopback() {
             Dialer::new(address.ip()).connect(port).await?;
         } else {

@@ -27,7 +27,9 @@ impl StopNotice {
     /// Sends the notice. A control plane of Kuma does not support it, and notices only that the stream ends.
     pub(crate) async fn send(&self) {
         match tokio::time::timeout(TIMEOUT, self.request()).await {
-            Ok(Ok(())) => tracing::info!("the control plane sends callers to other instances"),
+            Ok(Ok(())) => {
+                tracing::info!("told the control plane that this proxy stops, so it sends callers to other instances")
+            }
             Ok(Err(error)) => tracing::info!(error = format!("{error:#}"), "{UNKNOWN_STOP}"),
             Err(_) => tracing::info!("{UNKNOWN_STOP}"),
         }

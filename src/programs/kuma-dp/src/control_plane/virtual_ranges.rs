@@ -43,7 +43,7 @@ impl Handler for VirtualRangesFile {
 }
 
 fn parse(bytes: &[u8]) -> Result<Vec<IpNet>> {
-    ensure!(bytes.len() <= FILE_LEN_MAX, "there are too many ranges");
+    ensure!(bytes.len() <= FILE_LEN_MAX, "there are too many virtual IP ranges");
     Ok(str::from_utf8(bytes)?.split_whitespace().map(str::parse).collect::<Result<_, _>>()?)
 }
 

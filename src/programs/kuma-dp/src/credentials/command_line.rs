@@ -60,11 +60,11 @@ fn without_token(arguments: impl Iterator<Item = OsString>) -> Option<(Vec<OsStr
 
 /// Returns only on failure.
 fn run_again(arguments: &[OsString], flag: &str, token: &OsStr) -> Result<()> {
-    let program = std::env::current_exe().context("could not find my own executable")?;
+    let program = std::env::current_exe().context("could not find the executable of kuma-dp")?;
     // Without the flag for it, the file stays open in the program that is run.
     let mut file = File::from(memfd_create(c"dataplane-token", MFdFlags::empty())?);
     file.write_all(token.as_bytes())?;
-    let (name, arguments) = arguments.split_first().context("no name of the program")?;
+    let (name, arguments) = arguments.split_first().context("the command line lacks the program name")?;
     let descriptor = format!("{flag}={}", file.as_raw_fd());
     // Before a `--`, behind which nothing is a flag.
     let at = arguments.iter().position(|argument| argument == "--").unwrap_or(arguments.len());

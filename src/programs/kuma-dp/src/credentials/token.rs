@@ -10,8 +10,8 @@ use credential_files::CredentialFile;
 use crate::machine::private_files;
 
 /// The advice in errors about an unusable token.
-const ADVICE: &str = "dataplane token is invalid, in Kubernetes you must mount a serviceAccount token, in universal you \
-                      must start your proxy with a generated token.";
+const ADVICE: &str = "the dataplane token is invalid (on Kubernetes, mount a service account token; on Universal, \
+    create one with `kumactl generate dataplane-token`)";
 
 /// The token of the settings: an inline text is written to `<work_dir>/<name>` first. `None` when
 /// there is none, which the control plane may accept.
@@ -31,7 +31,7 @@ pub(super) async fn prepare(inline: &str, path: &str, work_dir: &Path, name: &st
     };
     let file = CredentialFile::token(path);
     let token = file.read().await.map_err(|cause| anyhow!("{ADVICE}: {cause}"))?;
-    check_jwt(&token).map_err(|cause| anyhow!("{ADVICE}: not valid JWT token. Can't parse it.: {cause:#}"))?;
+    check_jwt(&token).map_err(|cause| anyhow!("{ADVICE}: not a valid JWT: {cause:#}"))?;
     Ok(Some(file))
 }
 
@@ -39,7 +39,7 @@ pub(super) async fn prepare(inline: &str, path: &str, work_dir: &Path, name: &st
 fn check_jwt(token: &str) -> Result<()> {
     let parts: Vec<_> = token.split('.').collect();
     let [header, claims, _signature] = parts.as_slice() else {
-        bail!("token contains an invalid number of segments: expected 3, got {}", parts.len());
+        bail!("expected 3 segments separated by dots, got {}", parts.len());
     };
     for (name, part) in [("header", header), ("claims", claims)] {
         let bytes = URL_SAFE_NO_PAD.decode(part).context(name)?;
@@ -75,7 +75,7 @@ mod tests {
         };
         assert!(error("").await.contains("is empty"));
         assert!(error("a\nb").await.contains("line breaks within the token"));
-        assert!(error("not-a-token").await.contains("not valid JWT token. Can't parse it."));
+        assert!(error("not-a-token").await.contains("not a valid JWT"));
     }
 
     #[tokio::test]

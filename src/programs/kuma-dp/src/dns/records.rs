@@ -42,7 +42,7 @@ impl Records {
                 match ip.parse() {
                     Ok(IpAddr::V4(v4)) => addresses.v4.push(v4),
                     Ok(IpAddr::V6(v6)) => addresses.v6.push(v6),
-                    Err(_) => tracing::warn!(name = record.name, ip, "skipping an address that is no IP address"),
+                    Err(_) => tracing::warn!(name = record.name, ip, "skipping an invalid IP address in a DNS record"),
                 }
             }
             names.insert(record.name.trim_end_matches('.').to_ascii_lowercase(), addresses);

@@ -151,7 +151,7 @@ async fn serve_udp(socket: Arc<UdpSocket>, resolver: Resolver) -> Result<()> {
             Ok(received) => received,
             // An ICMP error of an earlier answer is reported here and concerns nobody else.
             Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => continue,
-            Err(error) => return Err(error).context("DNS socket"),
+            Err(error) => return Err(error).context("could not read from the DNS socket"),
         };
         let query = match resolver.look_up(&buffer[..len]) {
             None => continue,

@@ -94,7 +94,10 @@ impl Upstreams {
             let is_local = |server: &SocketAddr| server.ip().is_loopback() || own.contains(&server.ip());
             conf.servers.sort_by_key(is_local);
             conf.servers.retain(|server| duplicates < DUPLICATES_MAX || !is_local(server));
-            ensure!(!conf.servers.is_empty(), "a name server on this machine sends the query back");
+            ensure!(
+                !conf.servers.is_empty(),
+                "DNS loop: a name server on this machine forwards the query back to kuma-dp"
+            );
         }
         Ok(conf)
     }

@@ -49,7 +49,7 @@ pub(crate) fn find(configured: &str) -> Result<PathBuf> {
         Some(path) => Ok(path.clone()),
         None => {
             let looked_at: Vec<_> = std::iter::once(PathBuf::from(configured)).chain(beside).collect();
-            bail!("could not find executable binary in any of the following paths: {looked_at:?}")
+            bail!("could not find the Envoy executable at {looked_at:?}: install Envoy, or set --binary-path")
         }
     }
 }
@@ -107,7 +107,7 @@ fn parse(text: &str) -> Result<Version> {
     let build = text.split_once("version:").map_or("", |(_, build)| build.trim());
     let parts: Vec<_> = build.split('/').collect();
     let [_, version, _, _, _] = parts.as_slice() else {
-        bail!("wrong Envoy build format: {build}");
+        bail!("could not parse the output of `envoy --version`: {build}");
     };
     let (version, build) = ((*version).to_owned(), build.to_owned());
     let kuma_dp_compatible = is_compatible(&version);
@@ -140,15 +140,13 @@ mod tests {
     #[test]
     fn another_format_is_named() {
         let error = parse("envoy version: 1.2.3").unwrap_err().to_string();
-        assert_eq!(error, "wrong Envoy build format: 1.2.3");
+        assert_eq!(error, "could not parse the output of `envoy --version`: 1.2.3");
     }
 
     #[test]
     fn a_missing_binary_lists_the_places() {
         let error = find("/nowhere/envoy-x").unwrap_err().to_string();
-        assert!(
-            error.contains("could not find executable binary in any of the following paths: [\"/nowhere/envoy-x\"")
-        );
+        assert!(error.contains("could not find the Envoy executable at [\"/nowhere/envoy-x\""));
     }
 
     #[test]

@@ -153,7 +153,7 @@ impl EnvoyProcess {
     async fn stop(&mut self) -> Result<()> {
         let Some(pid) = self.child.id().and_then(|id| i32::try_from(id).ok()) else { return Ok(()) };
         if let Err(error) = kill(Pid::from_raw(pid), Signal::SIGTERM) {
-            tracing::debug!(%error, "Envoy is gone already");
+            tracing::debug!(%error, "Envoy has already exited");
         }
         if tokio::time::timeout(STOP_GRACE, self.child.wait()).await.is_err() {
             tracing::warn!(grace = ?STOP_GRACE, "Envoy did not stop, killing it");
@@ -184,11 +184,11 @@ pub(crate) fn exec_tied_to_parent(parent: i32, has_net_raw: bool, command: &[OsS
         return anyhow::anyhow!("could not set the parent-death signal: {error}");
     }
     if nix::unistd::getppid().as_raw() != parent {
-        return anyhow::anyhow!("kuma-dp is gone");
+        return anyhow::anyhow!("kuma-dp exited before Envoy started");
     }
     // Policies can run code in Envoy, and a process can type into its controlling terminal, which may be that of root.
     if let Err(error) = nix::unistd::setsid() {
-        return anyhow::anyhow!("could not leave the terminal: {error}");
+        return anyhow::anyhow!("could not detach Envoy from the terminal: {error}");
     }
     let own = umask(Mode::empty());
     umask(own | Mode::S_IWGRP | Mode::S_IWOTH);

@@ -96,9 +96,11 @@ impl LocalReplica {
     /// Keeps a refused ingress from starting with its last configuration. The next stream writes a new log.
     pub(crate) fn delete_log(&self) {
         match std::fs::remove_file(self.directory.join("log")) {
-            Ok(()) => tracing::warn!("deleted the log of the replica, so a restart needs the control plane"),
+            Ok(()) => tracing::warn!(
+                "deleted the stored resources of the local replica, so a restart needs the control plane"
+            ),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => tracing::error!(%error, "could not delete the log of the replica"),
+            Err(error) => tracing::error!(%error, "could not delete the stored resources of the local replica"),
         }
     }
 
@@ -133,12 +135,14 @@ impl LocalReplica {
                 .kill_on_drop(true);
             let mut child = command.spawn().with_context(|| format!("could not start {}", self.program.display()))?;
             // It exits when this pipe closes, so also when kuma-dp is killed.
-            let input = child.stdin.take().context("the replica has no input")?;
+            let input = child.stdin.take().context("could not open the standard input of the local replica")?;
             let _input = AbortOnDropHandle::new(tokio::spawn(background::named(
                 "replica-addresses",
                 send_addresses(input, self.learned_url.clone()),
             )));
-            let mut states = BufReader::new(child.stdout.take().context("the replica has no output")?).lines();
+            let mut states =
+                BufReader::new(child.stdout.take().context("could not open the standard output of the local replica")?)
+                    .lines();
             while let Ok(Some(line)) = states.next_line().await {
                 let (code, message) = line.split_once(' ').unwrap_or_default();
                 match tonic::Code::from_bytes(code.as_bytes()) {
@@ -146,12 +150,12 @@ impl LocalReplica {
                     code => stream.report_closed(code, message),
                 }
             }
-            stream.report_closed(tonic::Code::Unavailable, "the replica has ended");
+            stream.report_closed(tonic::Code::Unavailable, "the local replica has exited");
             let status = child.wait().await.context("could not wait for the replica")?;
             if status.code().is_some_and(|code| CANNOT_RUN.contains(&code)) {
                 bail!("{} cannot run the replica: see its error above", self.program.display());
             }
-            tracing::error!(%status, "the replica has ended, and is restarted");
+            tracing::error!(%status, "the local replica has exited, restarting it");
             tokio::time::sleep(RESTART_PAUSE).await;
         }
     }

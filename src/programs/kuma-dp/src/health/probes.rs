@@ -58,7 +58,7 @@ struct ProbeProxy {
 pub(crate) fn start(settings: &Settings, address: Option<&str>) -> Result<Option<AbortOnDropHandle<Result<()>>>> {
     let port = u16::try_from(settings.application_probe_proxy_port).context("KUMA_APPLICATION_PROBE_PROXY_PORT")?;
     let Some(address) = address.filter(|_| port != 0) else { return Ok(None) };
-    let dialer = Dialer::new(address.parse().context("the address of the dataplane")?);
+    let dialer = Dialer::new(address.parse().context("the address of the Dataplane is not an IP address")?);
     // This also binds IPv6.
     let server = super::server::bind("probes", (Ipv4Addr::UNSPECIFIED, port).into()).with_context(|| {
         format!("could not listen on port {port} for probes (KUMA_APPLICATION_PROBE_PROXY_PORT); is it taken?")

@@ -98,7 +98,7 @@ async fn run_generation(state: &StateDir, mut proxy: JoinedProxy, flags: RunFlag
     };
     let renew = async |stop: CancellationToken| {
         let ended = stop.run_until_cancelled(Box::pin(join::keep_renewed(load, save, &outdated))).await;
-        ensure!(ended.is_none(), "the renewal of the token has ended");
+        ensure!(ended.is_none(), "the task that renews the token has stopped unexpectedly");
         Ok(())
     };
     tokio::select! {
@@ -137,7 +137,7 @@ fn complete(mut flags: RunFlags, state: &StateDir, proxy: &JoinedProxy, membersh
 pub(crate) fn find_process(directory: Option<&Path>) -> Result<i32> {
     let state = StateDir::open(directory).map_err(|error| anyhow!("{error:#}. For another proxy, use --pid"))?;
     let process =
-        state.running_proxy()?.with_context(|| format!("the proxy of {} does not run", state.path().display()))?;
+        state.running_proxy()?.with_context(|| format!("the proxy of {} is not running", state.path().display()))?;
     Ok(process.as_raw())
 }
 

@@ -129,7 +129,7 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy) -> Result<EnvoyFacts> {
     let readiness = bind_address(admin.as_ref(), false, &proxy.address.to_string(), proxy.readiness_port);
     let client = crate::http::local_client_builder().timeout(REQUEST_TIMEOUT).build()?;
     let answer = client.get(format!("http://{readiness}/ready")).send().await.ok();
-    let answer = answer.context("it has not started, or waits for the control plane")?;
+    let answer = answer.context("kuma-dp has not started, or is waiting for the control plane")?;
     let (status, body) = (answer.status(), answer.text().await?);
     let outage = body.lines().nth(1).map(printable);
     ensure!(status.is_success() && (outage.is_none() || proxy.has_replica()), outage.unwrap_or(printable(&body)));

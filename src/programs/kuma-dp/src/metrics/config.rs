@@ -97,7 +97,7 @@ impl Config {
     }
 
     pub(super) fn parse(body: &[u8]) -> Result<Self> {
-        let document: Document = serde_json::from_slice(body).context("the configuration of metrics")?;
+        let document: Document = serde_json::from_slice(body).context("the metrics configuration is invalid")?;
         Ok(Self::from_metrics(document.observability.metrics))
     }
 }
@@ -115,7 +115,7 @@ impl Handler for MetricsHandler {
 
     fn changed(&self, body: Option<&[u8]>) -> Result<()> {
         let config = body.map(Config::parse).transpose()?.unwrap_or_default();
-        tracing::info!(applications = config.applications.len(), "configuration of metrics changed");
+        tracing::info!(applications = config.applications.len(), "the metrics configuration has changed");
         self.0.send_replace(Arc::new(config));
         Ok(())
     }

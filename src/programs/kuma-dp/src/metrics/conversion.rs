@@ -22,7 +22,10 @@ pub(super) fn convert(scraped: Vec<Family>, extra_labels: &BTreeMap<String, Stri
             }
             // A name with two types cannot be told; the first counts.
             Some(place) if told[*place].kind == family.kind => told[*place].samples.append(&mut family.samples),
-            Some(_) => tracing::debug!(metric = family.name, "left out: the name has another type already"),
+            Some(_) => tracing::debug!(
+                metric = family.name,
+                "skipping a metric: another metric has the same name and a different type"
+            ),
         }
     }
     told

@@ -26,7 +26,7 @@ const MESH_METRIC: &str = "/meshmetric";
 pub(crate) async fn serve(scraper: Arc<Scraper>, socket: &Path, stop: CancellationToken) -> Result<()> {
     let listener = private_files::listen(socket)?;
     let app = Router::new().fallback(answer).with_state((scraper, SharedScrapes::default()));
-    axum::serve(listener, app).with_graceful_shutdown(stop.cancelled_owned()).await.context("metrics hijacker")
+    axum::serve(listener, app).with_graceful_shutdown(stop.cancelled_owned()).await.context("the metrics server failed")
 }
 
 async fn answer(State((scraper, scrapes)): State<(Arc<Scraper>, SharedScrapes)>, uri: Uri) -> (HeaderMap, Body) {

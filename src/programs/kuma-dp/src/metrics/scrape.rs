@@ -160,10 +160,10 @@ impl Limits {
     fn check(&self, body: &[u8]) -> Result<()> {
         let exceeds = |separator: u8, max: usize| body.iter().filter(|byte| **byte == separator).nth(max).is_some();
         if exceeds(b'\n', self.lines) {
-            bail!("more than {} lines", self.lines);
+            bail!("the response has more than {} lines", self.lines);
         }
         if exceeds(b'=', self.labels) {
-            bail!("more than {} labels", self.labels);
+            bail!("the response has more than {} labels", self.labels);
         }
         Ok(())
     }
@@ -178,14 +178,14 @@ async fn families(mut answer: reqwest::Response, limits: Limits) -> Result<Vec<F
     let mut body = Vec::new();
     while let Some(piece) = answer.chunk().await? {
         if piece.len() > limits.bytes - body.len() {
-            bail!("more than {} bytes", limits.bytes);
+            bail!("the response has more than {} bytes", limits.bytes);
         }
         body.extend_from_slice(&piece);
     }
     limits.check(&body)?;
     // The replacement of an invalid byte has three bytes.
     if body.len() > limits.bytes / 3 && str::from_utf8(&body).is_err() {
-        bail!("a long answer that is not UTF-8");
+        bail!("the response is large and not valid UTF-8");
     }
     let text = String::from_utf8_lossy(&body);
     let text = if is_openmetrics { openmetrics::to_prometheus(&text).into() } else { text };
@@ -195,7 +195,11 @@ async fn families(mut answer: reqwest::Response, limits: Limits) -> Result<Vec<F
 /// What a target told; nothing, with a word in the log, when it failed.
 fn told(target: &str, outcome: Result<Vec<Family>>) -> Vec<Family> {
     outcome.unwrap_or_else(|error| {
-        tracing::info!(target = target, error = format!("{error:#}"), "could not read metrics, they are left out");
+        tracing::info!(
+            target = target,
+            error = format!("{error:#}"),
+            "could not scrape a target, so its metrics are left out"
+        );
         Vec::new()
     })
 }

@@ -142,10 +142,10 @@ impl Handler for OtelHandler {
 
     fn changed(&self, body: Option<&[u8]>) -> Result<()> {
         let plan: Plan = match body {
-            Some(body) => serde_json::from_slice(body).context("the plan of telemetry")?,
+            Some(body) => serde_json::from_slice(body).context("the OpenTelemetry configuration is invalid")?,
             None => Plan::default(),
         };
-        tracing::info!(backends = plan.backends.len(), "collectors of telemetry changed");
+        tracing::info!(backends = plan.backends.len(), "the OpenTelemetry backends have changed");
         self.0.send_replace(Arc::new(plan));
         Ok(())
     }

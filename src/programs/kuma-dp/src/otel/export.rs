@@ -44,7 +44,7 @@ async fn send(scraper: &Scraper, channel: &Channel) {
     let request = request(scraper.families().await, now());
     let outcome = channel.send(Signal::Metrics, grpc::frame(&request.encode_to_vec())).await;
     if let Err(failure) = outcome {
-        tracing::warn!(%failure, "metrics were not sent");
+        tracing::warn!(%failure, "could not send metrics to the OpenTelemetry collector");
     }
 }
 

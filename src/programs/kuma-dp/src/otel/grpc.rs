@@ -52,7 +52,7 @@ pub(crate) fn unframe(body: &Bytes) -> Result<Bytes, Failure> {
     let malformed = || Failure::new(Code::InvalidArgument, "expected one frame with one message");
     let head = body.get(..HEAD_LEN).ok_or_else(malformed)?;
     if head[0] != 0 {
-        return Err(Failure::new(Code::Unimplemented, "compressed messages are not taken"));
+        return Err(Failure::new(Code::Unimplemented, "compressed messages are not supported"));
     }
     let len = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
     if body.len() != HEAD_LEN + len {

@@ -62,8 +62,8 @@ pub(crate) async fn run(plan: SharedPlan, scraper: Arc<Scraper>, stop: Cancellat
             });
         }
         tokio::select! {
-            changed = news.changed() => changed.context("the plan of telemetry")?,
-            changed = metrics.changed() => changed.context("the configuration of metrics")?,
+            changed = news.changed() => changed.context("updates of the OpenTelemetry configuration have stopped")?,
+            changed = metrics.changed() => changed.context("updates of the metrics configuration have stopped")?,
             () = stop.cancelled() => break,
         }
     }
@@ -84,7 +84,9 @@ fn keep_if(wanted: bool, stop: &CancellationToken) -> bool {
 async fn serve_backend(backend: Backend, scraper: Arc<Scraper>, stop: CancellationToken) {
     let channel = match Channel::to(&backend) {
         Ok(channel) => Arc::new(channel),
-        Err(error) => return tracing::error!(backend = backend.name, %error, "no way to the collector"),
+        Err(error) => {
+            return tracing::error!(backend = backend.name, %error, "could not create an OpenTelemetry client");
+        }
     };
     let metrics = async {
         if let Some(interval) = backend.metrics_interval() {
@@ -93,7 +95,11 @@ async fn serve_backend(backend: Backend, scraper: Arc<Scraper>, stop: Cancellati
     };
     let served = async {
         if let Err(error) = serve(&backend, &channel, &stop).await {
-            tracing::error!(backend = backend.name, error = format!("{error:#}"), "telemetry is not forwarded");
+            tracing::error!(
+                backend = backend.name,
+                error = format!("{error:#}"),
+                "stopped forwarding telemetry to the OpenTelemetry collector"
+            );
         }
     };
     tokio::join!(metrics, served);
@@ -124,7 +130,7 @@ async fn serve_connection(stream: UnixStream, backend: Arc<Backend>, channel: Ar
     });
     let connection = http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service);
     if let Some(Err(error)) = stop.run_until_cancelled(connection).await {
-        tracing::debug!(%error, "a connection of Envoy ended");
+        tracing::debug!(%error, "a telemetry connection from Envoy has ended");
     }
 }
 
@@ -132,7 +138,7 @@ async fn answer(request: Request<Incoming>, backend: &Backend, channel: &Channel
     match pass_on(request, backend, channel).await {
         Ok(response) => response,
         Err(failure) => {
-            tracing::debug!(backend = backend.name, %failure, "telemetry was not passed on");
+            tracing::debug!(backend = backend.name, %failure, "could not forward telemetry to the collector");
             grpc::failed(&failure)
         }
     }

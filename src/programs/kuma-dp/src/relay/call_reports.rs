@@ -57,7 +57,8 @@ impl CallReporter {
     /// Returns the log for Envoy too. A thread reads it until Envoy exits: while the pipe is full, Envoy keeps all its
     /// logs in memory.
     pub(crate) fn start(stopping: CancellationToken) -> Result<(Self, CallLog)> {
-        let (reader, writer) = std::io::pipe().context("could not create the pipe for the calls of Envoy")?;
+        let (reader, writer) =
+            std::io::pipe().context("could not create the pipe through which Envoy reports calls")?;
         let unreported = Arc::new(watch::Sender::default());
         let (started, key) = (Instant::now(), format!("{:016x}", RandomState::new().hash_one(())));
         let (shared, log) = (Arc::clone(&unreported), CallLog { pipe: writer, key: key.clone() });

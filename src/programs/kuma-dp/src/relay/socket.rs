@@ -85,7 +85,7 @@ impl RelaySocket {
     pub(super) async fn serve(self, ads: UnboundedSender<AdsCall>, connection: watch::Receiver<Option<XdsConnection>>) {
         let routes = Arc::new(Routes { password: self.password.clone(), ads, connection });
         loop {
-            let log = |error: &std::io::Error| tracing::warn!(%error, "could not accept a connection of Envoy");
+            let log = |error: &std::io::Error| tracing::warn!(%error, "could not accept an xDS connection from Envoy");
             let Ok((stream, _)) = self.listener.accept().await.inspect_err(log) else {
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;

@@ -61,7 +61,7 @@ impl Handover {
     }
 
     async fn create(work_dir: &Path, envoy: &Path, admin: Option<&AdminAddress>) -> Result<Self> {
-        ensure!(!machine::is_pod(), "it runs in a Pod");
+        ensure!(!machine::is_pod(), "kuma-dp runs in a Pod");
         let Some(AdminAddress::Socket(published_admin)) = admin else {
             bail!("Envoy has no admin socket: enable bootstrapServer.params.envoyAdminUnixSocket in the control plane");
         };

@@ -176,7 +176,9 @@ impl Supervisor {
                 *status = format!(" ({text})")
             }
             (_, GenerationReport::Ready { outage: Some(why) }) if is_connected => {
-                self.abort(format!("only the previous process is connected to the control plane: {why}"));
+                self.abort(format!(
+                    "the new process cannot connect to the control plane, while the previous one is connected: {why}"
+                ));
             }
             (Some(Step::Starting { .. }), GenerationReport::Ready { .. }) => {
                 self.order(number, Order::Serve);

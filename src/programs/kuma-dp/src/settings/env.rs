@@ -125,15 +125,17 @@ pub(crate) fn unknown_variables() -> Vec<String> {
 pub(crate) fn apply(settings: &mut Settings, lookup: impl Fn(&str) -> Option<String>) -> Result<()> {
     for (name, target, _) in VARIABLES {
         let Some(value) = lookup(name) else { continue };
-        let wrong = |kind: &str| {
-            anyhow!("envconfig.Process: assigning {name} to its field: converting '{value}' to type {kind}")
-        };
+        let wrong = |kind: &str| anyhow!("environment variable {name}: '{value}' is not {kind}");
         match target {
             Text(field) => *field(settings) = value,
-            Switch(field) => *field(settings) = boolean::parse(&value).ok_or_else(|| wrong("bool"))?,
-            Number(field) => *field(settings) = value.parse().map_err(|_| wrong("uint32"))?,
-            Size(field) => *field(settings) = value.parse().map_err(|_| wrong("uint64"))?,
-            Span(field) => *field(settings) = go_duration::parse(&value).map_err(|_| wrong("time.Duration"))?,
+            Switch(field) => *field(settings) = boolean::parse(&value).ok_or_else(|| wrong("true or false"))?,
+            Number(field) => {
+                *field(settings) = value.parse().map_err(|_| wrong("a whole number from 0 to 4294967295"))?
+            }
+            Size(field) => *field(settings) = value.parse().map_err(|_| wrong("a whole number of 0 or more"))?,
+            Span(field) => {
+                *field(settings) = go_duration::parse(&value).map_err(|_| wrong("a duration such as 30s"))?
+            }
         }
     }
     Ok(())
@@ -178,7 +180,7 @@ mod tests {
     #[test]
     fn a_value_of_the_wrong_type_names_the_variable() {
         let error = with(&[("KUMA_READINESS_PORT", "")]).unwrap_err().to_string();
-        assert!(error.starts_with("envconfig.Process: assigning KUMA_READINESS_PORT"), "{error}");
+        assert!(error.starts_with("environment variable KUMA_READINESS_PORT"), "{error}");
     }
 
     #[test]

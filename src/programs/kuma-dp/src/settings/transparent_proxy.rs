@@ -76,12 +76,8 @@ impl TransparentProxy {
             let text = if file == "-" {
                 crate::generation::Generation::current().read_input()?
             } else {
-                std::fs::read_to_string(file).with_context(|| {
-                    format!(
-                        "unable to access configuration file '{file}', please check if the file exists and has the \
-                         correct permissions"
-                    )
-                })?
+                std::fs::read_to_string(file)
+                    .with_context(|| format!("could not read the transparent proxy configuration file '{file}'"))?
             };
             let layer: Value = serde_saphyr::from_str(&text)
                 .with_context(|| format!("transparent proxy configuration {file} is not valid YAML"))?;
@@ -130,6 +126,6 @@ mod tests {
     #[test]
     fn a_missing_file_is_named() {
         let error = TransparentProxy::load(&["/nowhere/x.yaml".to_owned()]).unwrap_err().to_string();
-        assert!(error.contains("unable to access configuration file '/nowhere/x.yaml'"), "{error}");
+        assert!(error.contains("transparent proxy configuration file '/nowhere/x.yaml'"), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! What settings must satisfy; all violations of one start in one message, in Kuma's words.
+//! Validation of the settings. One message lists all violations, each with the flag or variable to fix.
 
 use anyhow::{Result, bail};
 
@@ -15,18 +15,18 @@ impl Settings {
         }
         let mut violations = Vec::new();
         let mut group = |name: &str, found: Vec<String>| {
-            violations.extend(found.into_iter().map(|violation| format!(".{name} is not valid: {violation}")));
+            violations.extend(found.into_iter().map(|violation| format!("{name}: {violation}")));
         };
-        group("ControlPlane", self.validate_control_plane());
-        group("Dataplane", self.validate_dataplane());
+        group("control plane", self.validate_control_plane());
+        group("dataplane", self.validate_dataplane());
         let mut runtime = Vec::new();
         if self.dataplane_runtime.binary_path.is_empty() {
-            runtime.push(".BinaryPath must be non-empty".to_owned());
+            runtime.push("--binary-path must not be empty".to_owned());
         }
-        group("DataplaneRuntime", runtime);
+        group("Envoy", runtime);
         let mut dns = Vec::new();
         if !is_port(self.dns.proxy_port) {
-            dns.push(".ProxyPort has to be in (0, 65535] range".to_owned());
+            dns.push("--dns-proxy-port must be from 1 to 65535".to_owned());
         }
         group("DNS", dns);
         if !violations.is_empty() {
@@ -34,7 +34,7 @@ impl Settings {
         }
         let proxy_type = &self.dataplane.proxy_type;
         if proxy_type != "dataplane" {
-            bail!("invalid proxy type {proxy_type:?}");
+            bail!("invalid proxy type {proxy_type:?}: --proxy-type must be dataplane");
         }
         Ok(())
     }
@@ -43,12 +43,12 @@ impl Settings {
         let mut violations = Vec::new();
         if self.control_plane.url.split(',').any(|url| reqwest::Url::parse(url).is_err()) {
             violations.push(format!(
-                ".Url is not valid: expected an absolute URL as https://localhost:5678, got {:?}",
+                "--cp-address: expected an absolute URL such as https://localhost:5678, got {:?}",
                 self.control_plane.url
             ));
         }
         if self.control_plane.retry_backoff.is_zero() {
-            violations.push(".Retry is not valid: .Backoff must be a positive duration".to_owned());
+            violations.push("KUMA_CONTROL_PLANE_RETRY_BACKOFF must be positive".to_owned());
         }
         violations
     }
@@ -58,23 +58,23 @@ impl Settings {
         let mut violations = Vec::new();
         if !self.has_resource() {
             if dataplane.proxy_type != "dataplane" {
-                violations.push(format!(".ProxyType {:?} is not supported", dataplane.proxy_type));
+                violations.push(format!("--proxy-type {:?} is not supported, use dataplane", dataplane.proxy_type));
             }
             if dataplane.mesh.is_empty() {
-                violations.push(".Mesh must be non-empty".to_owned());
+                violations.push("--mesh is required without --dataplane-file".to_owned());
             }
             if dataplane.name.is_empty() {
-                violations.push(".Name must be non-empty".to_owned());
+                violations.push("--name is required without --dataplane-file".to_owned());
             }
         }
         if dataplane.reload_drain_time.is_zero() {
             violations.push("--reload-drain-time must be positive".to_owned());
         }
         if dataplane.drain_time.is_zero() {
-            violations.push(".DrainTime must be positive".to_owned());
+            violations.push("--drain-time must be positive".to_owned());
         }
         if !is_port(dataplane.readiness_port) {
-            violations.push(".ReadinessPort has to be in (0, 65535] range".to_owned());
+            violations.push("--readiness-port must be from 1 to 65535".to_owned());
         }
         violations
     }
@@ -93,8 +93,8 @@ mod tests {
         let error = Settings::default().validate().unwrap_err().to_string();
         assert_eq!(
             error,
-            "configuration validation failed: .Dataplane is not valid: .Mesh must be non-empty; .Dataplane is not \
-             valid: .Name must be non-empty"
+            "configuration validation failed: dataplane: --mesh is required without --dataplane-file; dataplane: \
+             --name is required without --dataplane-file"
         );
         let mut settings = Settings::default();
         settings.dataplane_runtime.resource = "type: Dataplane".to_owned();

@@ -109,7 +109,8 @@ pub(super) fn render(namespace: &str, values: &Value) -> Result<Vec<Value>> {
             Err(TemplateError::Exec(message)) => bail!("{message}"),
             Err(error) => return Err(error).with_context(|| format!("could not render {name}")),
         };
-        let read = model::yaml::read_all(&text).with_context(|| format!("{name} is no YAML with these values"))?;
+        let read = model::yaml::read_all(&text)
+            .with_context(|| format!("{name} does not render to valid YAML with these values"))?;
         manifests.extend(read.into_iter().flat_map(items));
     }
     manifests.iter_mut().for_each(forget_helm);

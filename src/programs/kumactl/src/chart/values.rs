@@ -15,7 +15,7 @@ pub(super) fn read(files: &[PathBuf], flags: &Value, settings: &[String]) -> Res
     let mut given = Value::Object(serde_json::Map::new());
     for file in files {
         let text = fs::read_to_string(file).with_context(|| format!("could not read {}", file.display()))?;
-        let over = model::yaml::read_strict(&text).with_context(|| format!("{} is no YAML", file.display()))?;
+        let over = model::yaml::read_strict(&text).with_context(|| format!("{} is not valid YAML", file.display()))?;
         if !(over.is_object() || over.is_null()) {
             bail!("{}: expected a map of values", file.display());
         }
@@ -29,7 +29,7 @@ pub(super) fn read(files: &[PathBuf], flags: &Value, settings: &[String]) -> Res
             set(&mut given, part)?;
         }
     }
-    Ok(merged(model::yaml::read(VALUES).context("the values of the chart")?, &given))
+    Ok(merged(model::yaml::read(VALUES).context("the default values of the chart are invalid")?, &given))
 }
 
 /// Sets `a.b[0]=value`. A text that YAML reads as a number, a boolean or a list is one.

@@ -83,8 +83,8 @@ fn find_local_port(server: &ApiServer) -> Option<u16> {
 
 fn format_bearer(token: &str) -> Result<HeaderValue> {
     ensure!(!token.trim().is_empty(), "the token is empty");
-    let mut header =
-        HeaderValue::try_from(format!("Bearer {}", token.trim())).context("the token is not a valid header")?;
+    let mut header = HeaderValue::try_from(format!("Bearer {}", token.trim()))
+        .context("the token has characters that are not allowed in an HTTP header")?;
     header.set_sensitive(true);
     Ok(header)
 }

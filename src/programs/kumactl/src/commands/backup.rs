@@ -50,8 +50,9 @@ pub(crate) async fn restore(path: &Path, with_secrets: bool, client: &Client) ->
     }
     for mesh in changed_authorities {
         eprintln!(
-            "Warning: the certificate authorities of mesh {mesh:?}, or their MeshIdentities, were changed since the backup. Check \
-             its MeshTrusts and MeshIdentities now. If one has an authority that is stolen or not yours, see docs/operate/incidents.md."
+            "Warning: the certificate authorities of mesh {mesh:?}, or their MeshIdentities, were changed \
+             since the backup. Check its MeshTrusts and MeshIdentities now. If one has a CA that is stolen \
+             or not yours, see docs/operate/incidents.md."
         );
     }
     Ok(())

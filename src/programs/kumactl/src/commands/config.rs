@@ -112,7 +112,7 @@ fn described(flags: &AddFlags) -> Result<ControlPlane> {
         crate::client::addresses(&flags.address)?;
     }
     if flags.client_cert_file.is_empty() != flags.client_key_file.is_empty() {
-        bail!("Both --client-cert-file and --client-key-file needs to be specified");
+        bail!("pass both --client-cert-file and --client-key-file, or neither");
     }
     let auth_conf: BTreeMap<_, _> = key_values::parse(&flags.auth_conf)?;
     match flags.auth_type.as_str() {
@@ -121,7 +121,7 @@ fn described(flags: &AddFlags) -> Result<ControlPlane> {
             bail!("--auth-conf is not valid: provide token=YOUR_TOKEN")
         }
         "tokens" => {}
-        other => bail!("authentication plugin of type {other:?} is not found"),
+        other => bail!("--auth-type: unknown type {other:?}; use tokens"),
     }
     let headers = key_values::parse(&flags.headers)?.into_iter().map(|(key, value)| Header { key, value }).collect();
     Ok(ControlPlane {

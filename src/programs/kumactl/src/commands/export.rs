@@ -43,7 +43,10 @@ impl Profile {
             "from-global" => Self::FromGlobal,
             "all" => Self::All,
             "no-dataplanes" => Self::NoDataplanes,
-            other => bail!("invalid profile: {other:?}"),
+            other => bail!(
+                "invalid --profile {other:?}: use federation, federation-with-policies, from-global, all or \
+                 no-dataplanes"
+            ),
         })
     }
 
@@ -77,7 +80,7 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
     }
     let profile = Profile::parse(&flags.profile)?;
     if !matches!(flags.format.as_str(), "universal" | "kubernetes") {
-        bail!("invalid format: {:?}", flags.format);
+        bail!("invalid --format {:?}: use universal or kubernetes", flags.format);
     }
     let mut types: ResourceTypes = client.fetch("/_resources").await?;
     // An import would run them again, also those that were reverted.
@@ -236,7 +239,11 @@ async fn kubernetes(
     let path = format!("{}?format=k8s", item_path(kind, mesh, resource_name(document)));
     let answer = client.send(Method::GET, &path, None).await?;
     if answer.status.as_u16() != 200 {
-        bail!("unexpected status code: {} {}", answer.status.as_u16(), answer.body);
+        bail!(
+            "could not export a resource in the Kubernetes format: HTTP status {}: {}",
+            answer.status.as_u16(),
+            answer.body
+        );
     }
     let mut object: Value = serde_json::from_str(&answer.body).context("the response is not JSON")?;
     let namespace = object.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or_default();

@@ -93,7 +93,7 @@ async fn dataplane_token(
     client: Result<Client>,
 ) -> Result<String> {
     if valid_for.is_zero() && offline.signing_key_path.is_empty() {
-        bail!("You must set a token validFor value");
+        bail!("--valid-for must be positive, such as 24h");
     }
     let body = json!({
         "name": claims.name, "mesh": claims.mesh, "tags": claims.tags, "type": claims.proxy_type,
@@ -113,7 +113,7 @@ async fn token<C: Claims>(
 ) -> Result<String> {
     match (offline.signing_key_path.as_str(), offline.kid.as_str()) {
         ("", "") => client?.send(Method::POST, path, Some(body.to_string())).await?.success(),
-        ("", _) => bail!("--kid cannot be used when --signing-key-path is used"),
+        ("", _) => bail!("--kid needs --signing-key-path: pass both, or neither"),
         (_, "") => bail!("--kid is required when --signing-key-path is used"),
         (key_path, kid) => {
             let key = SigningKey { id: kid.to_owned(), key: read_signing_key(Path::new(key_path))? };
@@ -128,29 +128,29 @@ fn signing_key(format: &str) -> Result<String> {
     match format {
         "pem" => Ok(pem),
         "pem-base64" => Ok(STANDARD.encode(pem)),
-        _ => bail!("invalid format"),
+        _ => bail!("invalid --format: use pem or pem-base64"),
     }
 }
 
 fn read_signing_key(path: &Path) -> Result<RsaPrivateKey> {
     let bytes =
         std::fs::read(path).with_context(|| format!("could not read a signing key file: {}", path.display()))?;
-    RsaPrivateKey::parse(&bytes).context("provided file is not a PEM-encoded signing key")
+    RsaPrivateKey::parse(&bytes).context("--signing-key-path: the file is not a PEM-encoded signing key")
 }
 
 fn certificate(kind: &str, hosts: &[String], key_type: &str, key_file: &str, cert_file: &str) -> Result<()> {
     let usage = match kind {
         "server" => Purpose::Server,
         "client" => Purpose::Client,
-        other => bail!("invalid certificate type {other:?}"),
+        other => bail!("invalid --type {other:?}: use server or client"),
     };
     if hosts.is_empty() {
-        bail!("at least one hostname must be given");
+        bail!("at least one --hostname is required");
     }
     let key_type = match key_type {
         "rsa" => KeyAlgorithm::Rsa,
         "ecdsa" => KeyAlgorithm::P256,
-        other => bail!("invalid key type {other:?}"),
+        other => bail!("invalid --key-type {other:?}: use rsa or ecdsa"),
     };
     let pair = generate_for_hosts(hosts, usage, key_type, Timestamp::now())?;
     write(key_file, 0o400, &pair.key_pem)?;

@@ -8,7 +8,7 @@ mod policy;
 mod proxy;
 mod service;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use jiff::Timestamp;
 use model::kinds::mesh_insight::MeshInsight;
 use model::registry::{DATAPLANE, MESH, ZONE};
@@ -42,7 +42,7 @@ pub(crate) async fn run(flags: &InspectFlags, client: &Client, now: Timestamp) -
         (Subject::Report(which), name) => report(which, name, &query, client).await,
         (_, Some(name)) if has_inspection || !type_name.is_plural => item(type_name, name, flags, &query, client).await,
         _ => {
-            ensure!(!has_inspection, "accepts 1 arg(s), received 0");
+            ensure!(!has_inspection, "missing argument NAME, which --type needs (see `kumactl inspect --help`)");
             list(type_name, &query, client).await
         }
     };
@@ -57,7 +57,9 @@ pub(super) async fn report(
     query: &ListQuery<'_>,
     client: &Client,
 ) -> Result<String> {
-    ensure!(name.is_none(), "accepts 0 arg(s), received 1");
+    if let Some(name) = name {
+        bail!("unexpected argument {name:?}: this type takes no NAME (see `kumactl inspect --help`)");
+    }
     query.allow_only(&[])?;
     let format = query.format;
     match which {
@@ -92,7 +94,10 @@ async fn item(
         return policy::faults(&resources::require(subject, query.mesh, name, client).await?, query.format, client)
             .await;
     }
-    ensure!(flags.inspection == "policies", "invalid inspection type");
+    ensure!(
+        flags.inspection == "policies",
+        "invalid --type: only dataplanes support values other than policies and faults"
+    );
     if subject.is_policy() {
         return policy::inspect(&resources::require(subject, query.mesh, name, client).await?, query, client).await;
     }
@@ -147,7 +152,12 @@ async fn list_data(type_name: TypeName, query: &ListQuery<'_>, client: &Client) 
         subject if subject.is_policy() => policies::fetch(subject, query, client).await?,
         subject => {
             query.allow_only(&[])?;
-            ensure!(query.name.text().is_none(), "accepts 0 arg(s), received 1");
+            if let Some(name) = query.name.text() {
+                bail!(
+                    "unexpected argument {name:?}: JSON and YAML lists of this type cannot be filtered by name. For one \
+                     resource, use the singular of the type (see `kumactl inspect --help`)"
+                );
+            }
             return get::list_documents(subject, query, client).await;
         }
     };

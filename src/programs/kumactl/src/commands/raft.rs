@@ -37,7 +37,8 @@ pub(crate) async fn run(command: &RaftCommand, client: &Client) -> Result<()> {
             change(client, "rotate-join-token", None).await?;
             println!("new join token: see `kumactl raft join-token`");
             println!(
-                "whoever has used the former token still has the keys of the group, see docs/operate/incidents.md."
+                "anybody who has used the previous token still has the keys of the group, see \
+                 docs/operate/incidents.md."
             );
         }
         RaftCommand::RotateAuthority => {

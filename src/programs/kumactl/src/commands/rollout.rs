@@ -181,6 +181,8 @@ fn to_result(rollout @ Rollout { name, status, .. }: &Rollout) -> Result<(), Not
         _ if rollout.needs_operator() => NotEverywhere::Paused(format!(
             "the rollout is paused: run `kumactl rollout promote {name}` or `kumactl rollout abort {name}`"
         )),
-        _ => NotEverywhere::Late(format!("the rollout goes on: follow it with `kumactl rollout status {name}`")),
+        _ => NotEverywhere::Late(format!(
+            "the rollout is still in progress: follow it with `kumactl rollout status {name}`"
+        )),
     })
 }

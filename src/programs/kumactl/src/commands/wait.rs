@@ -193,7 +193,7 @@ fn judge_delivery(
             format!("\n  zone {}: {} {}: {reason}", it.zone, resource.kind, resource.name)
         });
         return Verdict::Refused(format!(
-            "revision {revision} was not taken by all zones:{}",
+            "revision {revision} was rejected by some zones:{}",
             lines.collect::<String>()
         ));
     }
@@ -220,8 +220,9 @@ fn judge_delivery(
             pending.iter().map(|it| format!("{} for {} ms", proxy_line(&it.mesh, &it.name, &it.zone), it.for_ms));
         format!("revision {revision} has not reached {} of {concerned} proxies:\n{}", pending.len(), first_lines(lines))
     });
-    let unreachable = (!unknown.is_empty())
-        .then(|| format!("these did not report on revision {revision}:\n{}", format_unreachable(unknown)));
+    let unreachable = (!unknown.is_empty()).then(|| {
+        format!("these replicas or zones did not report on revision {revision}:\n{}", format_unreachable(unknown))
+    });
     let reasons: Vec<_> = missing.into_iter().chain(unreachable).collect();
     if !reasons.is_empty() {
         return Verdict::NotYet(reasons.join("\n"));

@@ -36,10 +36,10 @@ pub(crate) fn parse_all(files: &[SourceFile], variables: &BTreeMap<String, Strin
         }
     }
     if failed {
-        bail!("failed to validate some resources");
+        bail!("some resources are invalid: see the errors above");
     }
     if manifests.is_empty() {
-        bail!("no resource(s) passed to apply");
+        bail!("the input has no resources: check --file");
     }
     Ok(manifests)
 }
@@ -112,7 +112,7 @@ fn parse(mut document: Value) -> Result<Manifest, String> {
     let ty = document["type"].as_str().unwrap_or_default();
     let Some(kind) = by_name(ty) else {
         return Err(unparsable(format!(
-            "invalid meta type: {ty:?}, expected the type of a Kuma resource{}",
+            "type: unknown type {ty:?}, expected the type of a Kuma resource{}",
             kind_hint(ty)
         )));
     };
@@ -133,7 +133,7 @@ fn check(kind: Kind, submission: &Submission) -> Result<(), String> {
     }
     faults.append(model::labels::check_syntax(&submission.labels));
     if !faults.is_empty() {
-        return Err(format!("failed to read meta: {faults}"));
+        return Err(format!("invalid name, mesh or labels: {faults}"));
     }
     let faults = (kind.codec.validate)(&Document {
         mesh: &submission.mesh,

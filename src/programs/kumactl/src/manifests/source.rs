@@ -29,7 +29,7 @@ impl<T: Into<String>> From<T> for SourceFile {
 pub(crate) async fn read(source: &str) -> Result<String> {
     if source == "-" {
         let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text).context("error while reading standard input")?;
+        std::io::stdin().read_to_string(&mut text).context("could not read standard input")?;
         return Ok(text);
     }
     if source.starts_with("http://") || source.starts_with("https://") {
@@ -52,17 +52,17 @@ fn read_file(path: &Path) -> Result<String> {
 }
 
 fn describe_failure(path: &Path) -> String {
-    format!("error while reading provided file: {}", path.display())
+    format!("could not read {}", path.display())
 }
 
 async fn fetch(url: &str) -> Result<String> {
     let tls = client_config(&Trust::System, None)?;
     let client = reqwest::Client::builder().tls_backend_preconfigured(tls).timeout(URL_TIMEOUT).build()?;
-    let response = client.get(url).send().await.with_context(|| format!("error while retrieving URL {url}"))?;
+    let response = client.get(url).send().await.with_context(|| format!("could not download {url}"))?;
     if response.status().as_u16() != 200 {
-        bail!("error while retrieving URL {url}: it answered {}", response.status());
+        bail!("could not download {url}: HTTP status {}", response.status());
     }
-    response.text().await.with_context(|| format!("error while retrieving URL {url}"))
+    response.text().await.with_context(|| format!("could not download {url}"))
 }
 
 /// The YAML and JSON files in a directory, sorted by path. A broken link is one of them, so that reading it fails.

@@ -214,12 +214,8 @@ impl InstallFlags {
 /// Merges the settings in files over others; later files take precedence.
 fn merge_files(settings: &mut Value, files: &[String], read: impl Fn(&str) -> std::io::Result<String>) -> Result<()> {
     for file in files.iter().filter(|file| !file.is_empty()) {
-        let text = read(file).with_context(|| {
-            format!(
-                "unable to access configuration file '{file}', please check if the file exists and has the correct permissions"
-            )
-        })?;
-        let document = model::yaml::read_strict(&text).context("failed to load configuration from provided input")?;
+        let text = read(file).with_context(|| format!("could not read the configuration file '{file}'"))?;
+        let document = model::yaml::read_strict(&text).context("invalid transparent proxy configuration")?;
         config::unknown_keys(&document).into_result().with_context(|| format!("invalid configuration in {file}"))?;
         config::merge(settings, document);
     }

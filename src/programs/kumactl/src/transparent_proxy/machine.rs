@@ -15,13 +15,13 @@ pub(super) fn uid(given: &str) -> Result<String> {
     if given.is_empty() {
         return find_user(&users, DEFAULT_UID).or_else(|| find_user(&users, DEFAULT_USER)).with_context(|| {
             format!(
-                "no UID or username provided, and user with the default UID ('{DEFAULT_UID}') or username ('{DEFAULT_USER}') could not be found"
+                "no user has the default UID {DEFAULT_UID} or the name '{DEFAULT_USER}': create one for the \
+                 proxy, or pass --kuma-dp-user"
             )
         });
     }
-    find_user(&users, given).with_context(|| {
-        format!("the specified UID or username ('{given}') does not refer to a valid user on the host")
-    })
+    find_user(&users, given)
+        .with_context(|| format!("--kuma-dp-user: no user on this host has the UID or name '{given}'"))
 }
 
 /// The UID of a user in the text of `/etc/passwd`, by name or UID.

@@ -106,7 +106,7 @@ async fn refusals_are_those_that_kuma_dp_understands() {
     for (host, body, status, text) in [
         ("localhost", with("name", "nobody"), 404, ""),
         ("localhost", with("mesh", "nowhere"), 404, ""),
-        ("localhost", with("dataplaneToken", ""), 422, "Dataplane Token is required. Generate token using"),
+        ("localhost", with("dataplaneToken", ""), 422, "Dataplane Token is required. Create one with"),
         (
             "evil.example",
             request(),
@@ -134,7 +134,7 @@ async fn a_certificate_that_is_no_authority_cannot_be_trusted() {
     let leaf = identity::x509::issue_for_hosts(&authority, &["cp".to_owned()], purpose, Timestamp::now()).unwrap();
     let (status, text) = ask("localhost", "*/*", &with("caCert", leaf.certificate_pem)).await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
-    assert!(text.starts_with("A data plane proxy is trying to verify the control plane using"), "{text}");
+    assert!(text.starts_with("the certificate with which the proxy verifies the control plane"), "{text}");
 }
 
 #[tokio::test]

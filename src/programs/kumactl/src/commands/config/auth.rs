@@ -13,7 +13,7 @@ use crate::output::table::{Fit, table};
 
 /// The answer of `can-i` is no. It was already printed.
 #[derive(Debug, thiserror::Error)]
-#[error("the right is missing")]
+#[error("the user lacks this permission")]
 pub(crate) struct NotAllowed;
 
 /// Prints the roles of a user, or one decision.

@@ -40,7 +40,9 @@ pub(super) async fn leave_out(resources: &mut Vec<(Kind, Value)>, with_keys: boo
         eprintln!("WARNING: The export has these keys. Whoever has them here can then use them in all zones: {names}");
     } else {
         eprintln!(
-            "WARNING: These keys, trusts and lists of revoked tokens are not exported, because they would count in all zones (--include-admin exports them). If a resource refers to one of these Secrets, copy that one yourself: {names}"
+            "WARNING: These keys, trusts and lists of revoked tokens are not exported, because they would \
+             take effect in all zones (--include-admin exports them). If a resource refers to one of these \
+             Secrets, copy that one yourself: {names}"
         );
         resources.retain(|(kind, document)| !keys.contains(&resource_key(*kind, document)));
     }

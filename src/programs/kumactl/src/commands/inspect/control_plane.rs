@@ -33,7 +33,11 @@ pub(super) fn replicas(report: &RedundancyReport, format: Format) -> String {
 
 pub(super) fn identity(report: &IdentityReport, format: Format) -> String {
     if !report.unknown.is_empty() {
-        eprintln!("Warning: the credentials of these are missing:\n{}", format_unreachable(&report.unknown));
+        eprintln!(
+            "Warning: these replicas or zones did not answer, so the credentials of their proxies are not \
+             shown:\n{}",
+            format_unreachable(&report.unknown)
+        );
     }
     let headers =
         [("CREDENTIAL", Always), ("ZONE", Optional(1)), ("STATE", Always), ("FIRST EXPIRY", Always), ("OF", Below)];

@@ -99,7 +99,7 @@ pub(super) async fn inspect(
             let include: String = flags.include.iter().map(|part| format!("include={part}&")).collect();
             format!("_config?{include}shadow={}", flags.shadow)
         }
-        _ => bail!("invalid inspection type"),
+        _ => bail!("invalid --type: use policies, config-dump, stats, clusters, config or faults"),
     };
     let path = format!("{}/{page}", item_path(DATAPLANE, mesh, &resolve(mesh, name, client).await?.name));
     if inspection == "policies" {

@@ -39,7 +39,10 @@ fn decode(body: &Json, query: &ListQuery<'_>) -> Result<Vec<PolicyStateItem>> {
     let PolicyStateList { items: mut policies, unknown, .. } = body.decode()?;
     policies.retain(|it| query.name.matches(&it.resource.name));
     if !unknown.is_empty() {
-        eprintln!("Warning: the faults of these are missing:\n{}", format_unreachable(&unknown));
+        eprintln!(
+            "Warning: these replicas or zones did not answer, so their faults are not shown:\n{}",
+            format_unreachable(&unknown)
+        );
     }
     Ok(policies)
 }

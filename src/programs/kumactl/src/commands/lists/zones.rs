@@ -170,11 +170,9 @@ fn summarize(Overview { header, zone, insight }: &Overview) -> ZoneSummary {
 fn notes(zones: &ZoneSummaries) -> String {
     let mut lines = Vec::new();
     for (name, vitals) in zones.items.iter().filter_map(|zone| Some((&zone.name, zone.vitals.as_ref()?))) {
-        lines.extend(vitals.refused_by_zone.iter().map(|it| format!("zone {name} did not take {}", describe(it))));
+        lines.extend(vitals.refused_by_zone.iter().map(|it| format!("zone {name} rejected {}", describe(it))));
         let by_global = vitals.refused_by_global.iter();
-        lines.extend(
-            by_global.map(|it| format!("the global control plane did not take {} of zone {name}", describe(it))),
-        );
+        lines.extend(by_global.map(|it| format!("the global control plane rejected {} of zone {name}", describe(it))));
     }
     for peer in &zones.unknown {
         let (api_types::UnreachablePeer::Replica { address: name, why, .. }

@@ -84,7 +84,8 @@ impl Rotation<'_> {
             it.error.as_ref().map_or_else(|| it.name.clone(), |why| format!("{}: {why}", it.name))
         };
         let is_blocked = !self.skips && waiting_for.iter().any(|it| it.error.is_some());
-        let hint = is_blocked.then(|| "repair these, or go on without them with --skip-unreachable:".to_owned());
+        let hint =
+            is_blocked.then(|| "fix these clients, or continue without them with --skip-unreachable:".to_owned());
         let waiting_for = hint.into_iter().chain(waiting_for.iter().map(line)).collect();
         Ok(Progress::Waiting { stage: stage.to_owned(), waiting_for })
     }

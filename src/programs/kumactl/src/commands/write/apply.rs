@@ -31,7 +31,7 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
         (key_values::parse(&flags.vars)?, flags.directory.to_set(), flags.staging.to_strategy()?);
     ensure!(
         set.is_none() || flags.dry_run != DryRun::Client,
-        "only the control plane knows a set: use --dry-run=server"
+        "--set needs the control plane, which knows the resources of the set: use --dry-run=server"
     );
     if let Some(strategy) = rollout.clone().filter(|_| flags.dry_run == DryRun::Client) {
         return print_rollout(&manifests::parse_all(&files, &variables)?, strategy);

@@ -28,7 +28,7 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
         _ => resources::require(subject, &flags.mesh, &flags.name, client).await?.kind,
     };
     if kind.read_only {
-        bail!("TYPE: {} is readOnly, can't use it for write action", flags.kind);
+        bail!("resources of type {} are read-only and cannot be deleted", flags.kind);
     }
     let mut request = diff::request_delete(&model::Key::new(kind, &flags.mesh, &flags.name))?;
     request.rollout = flags.staging.to_strategy()?;

@@ -204,7 +204,7 @@ fn describe(change: &HistoryChange) -> String {
             .iter()
             .map(|it| format!("The same write {} {} of type {}.", it.action.name(), it.count, clean(&it.kind))),
     );
-    lines.extend(change.withheld.as_ref().map(|why| format!("Not all is shown: {}.", clean(why))));
+    lines.extend(change.withheld.as_ref().map(|why| format!("Some details are not shown: {}.", clean(why))));
     lines.extend((!change.current).then(|| "The resource has changed since.".to_owned()));
     lines.join("\n")
 }

@@ -190,7 +190,7 @@ fn describe_plaintext_clients(
     counts.retain(|_, count| *count >= ANONYMOUS_CALLERS_MAX);
     if !counts.is_empty() {
         let ports = Vec::from_iter(counts.into_keys()).join(", ");
-        lines.push(format!("Only the last {ANONYMOUS_CALLERS_MAX} callers are known of {ports}."));
+        lines.push(format!("For {ports}, only the last {ANONYMOUS_CALLERS_MAX} callers are known."));
     }
     lines.iter().chain(&observed.gaps).map(|line| model::printable(line)).collect()
 }
@@ -208,7 +208,7 @@ mod tests {
             ("a b c d", oldest + RECENT, None, ""),
             ("a b c d x", oldest, None, ""),
             ("a x", oldest + RECENT, None, "x last called db:5432 at 1970-01-01T02:00:00Z"),
-            ("a b c d e", oldest + RECENT, None, "Only the last 5 callers are known of db:5432."),
+            ("a b c d e", oldest + RECENT, None, "For db:5432, only the last 5 callers are known."),
             ("a", oldest, Some("Proxies are offline."), "Proxies are offline."),
         ] {
             let build_call = |caller: &str| SeenCall {

@@ -75,7 +75,9 @@ pub(crate) async fn run(flags: &RollbackFlags, client: &Client) -> Result<()> {
         _ => {}
     }
     let subject = format_resource(&write.resource);
-    let is_refused = preview.resources.first().context("the preview lacks the write")?.action == WriteAction::Refused;
+    let is_refused =
+        preview.resources.first().context("the control plane's preview does not include the rollback")?.action
+            == WriteAction::Refused;
     let (outcome, revision) = match &write.kubectl {
         _ if is_refused => ("Nothing was written.".to_owned(), None),
         _ if flags.dry_run.is_some() => ("Nothing was written (dry run).".to_owned(), None),

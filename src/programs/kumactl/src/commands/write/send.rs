@@ -131,12 +131,12 @@ async fn put(resource: &Resource, client: &Client) -> Result<WriteOutcome> {
 fn explain_failure(error: &anyhow::Error) -> anyhow::Error {
     match error.downcast_ref::<ApiError>() {
         Some(api) => anyhow!(format_refusal(&api.title, api.explanation(), api.violations().into_iter())),
-        None => anyhow!("failed server side: {error:#}"),
+        None => anyhow!("the write failed: {error:#}"),
     }
 }
 
-/// The error of the control plane on one line, as Kuma's kumactl prints it.
+/// The error of the control plane, followed by a line for each invalid field.
 fn format_refusal<'a>(title: &str, detail: &str, errors: impl Iterator<Item = (&'a str, &'a str)>) -> String {
-    let violations: String = errors.map(|(field, reason)| format!(";{field}={reason} ")).collect();
-    format!("failed server side: {title} ({detail}){violations}")
+    let violations: String = errors.map(|(field, reason)| format!("\n* {field}: {reason}")).collect();
+    format!("{title} ({detail}){violations}")
 }
