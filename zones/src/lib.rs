@@ -14,9 +14,9 @@
 //! | questions from global to a zone | Envoy's admin pages, the configuration of a proxy, propagation, faults and other queries |
 //!
 //! The receiver stores a *copy* of each resource. Most copies get a hash of their origin in their name, so that resources from
-//! different zones do not collide. The sender owns (*governs*) its copies: only it may replace or delete them. The receiver validates
-//! each copy. If it rejects one, it keeps the previous version, stores the others, and reports a [`link::RefusedResource`].
-//! [`flow`] has these rules as pure functions.
+//! different zones do not collide. The sender owns (*governs*) its copies: only it may replace or delete them. The receiver
+//! validates each copy. If it rejects one, it keeps the previous version, stores the others, and reports a
+//! [`link::RefusedResource`]. [`flow`] has these rules as pure functions.
 //!
 //! # The two protocols
 //!
@@ -37,9 +37,10 @@
 //!
 //! # The zone actor
 //!
-//! The global control plane starts one `ZoneActor` (`global/zone_actor.rs`) for each link, after it has authenticated the zone and
-//! both sides have exchanged hello messages. The actor runs on the same threads as the actors of meshes and proxies. Zones that
-//! run Kuma have no actor: each of their streams is a task (see `global/kds_zone.rs`). The zone's own side is a task as well.
+//! The global control plane starts one `ZoneActor` (`global/zone_actor.rs`) for each link, after it has authenticated the zone
+//! and both sides have exchanged hello messages. The actor runs on the same threads as the actors of meshes and proxies. Zones
+//! that run Kuma have no actor: each of their streams is a task (see `global/kds_zone.rs`). The zone's own side is a task as
+//! well.
 //!
 //! ## State
 //!
@@ -52,8 +53,8 @@
 //! | `questions` | the questions that the zone has not answered yet |
 //! | `subscription` | the record of this connection, which is written to the ZoneInsight |
 //!
-//! A companion task reads the store's changes through a [`link::Outbox`] and sends them to the zone. It also watches for reasons to
-//! close the link. Both therefore continue while the actor waits for a commit.
+//! A companion task reads the store's changes through a [`link::Outbox`] and sends them to the zone. It also watches for
+//! reasons to close the link. Because it is a separate task, both jobs continue while the actor waits for a commit.
 //!
 //! ## Messages
 //!
@@ -71,13 +72,14 @@
 //!
 //! ## Supervision
 //!
-//! The actor lives as long as its connection, and is never restarted. It stops when the stream ends or a commit fails, when the zone's
-//! token expires or is revoked, when another connection of the zone takes over, and when the control plane shuts down. It also stops
-//! to make the zone send rejected resources again, once they fit into the zone's quota.
+//! The actor lives as long as its connection, and is never restarted. It stops when the stream ends or a commit fails, when the
+//! zone's token expires or is revoked, when another connection of the zone takes over, and when the control plane shuts down.
+//! It also stops to make the zone send rejected resources again, once they fit into the zone's quota.
 //!
-//! Recovery is the zone's job: [`zone::run`] reconnects with exponential backoff, and a new actor resumes from the store. No change
-//! is lost, because the position is committed together with the changes that lead to it. Open questions fail, and the zone's proxies
-//! keep being served from its own store. If a whole instance crashes, [`global::GoneInstances`] marks its zones as disconnected.
+//! Recovery is the zone's job: [`zone::run`] reconnects with exponential backoff, and a new actor resumes from the store. No
+//! change is lost, because the position is committed together with the changes that lead to it. Open questions fail, and the
+//! zone's proxies keep being served from its own store. If a whole instance crashes, [`global::GoneInstances`] marks its zones
+//! as disconnected.
 //!
 //! # Directories
 //!
@@ -93,7 +95,8 @@
 //! | `sim` | a test that runs a global control plane and three zones under random edits and faults, and compares them with a model |
 //! | `tests` | tests that connect both sides over gRPC |
 //!
-//! `global` and `zone` do not import each other. Both build on `kds` and `link`; `kds` builds on `link`, and all of them on `flow`.
+//! `global` and `zone` do not import each other. Both build on `kds` and `link`; `kds` builds on `link`, and all of them on
+//! `flow`.
 
 pub mod flow;
 pub mod global;

@@ -1,9 +1,9 @@
 //! A global control plane and three zones under random edits and faults, compared with a model at the end.
 //!
-//! Everything is drawn from one seed: edits on all sides, connections that are cut or overlap, slow links, stores
-//! that restart and forget their history, a store that is lost, zones that are disabled, deleted and come back, or are
-//! alone for a while, backups that are restored and disks that are rolled back. At the end the links heal, and every store must hold
-//! exactly what the model says. Resyncs would hide the bugs of positions, so they are allowed only after that, when copies are damaged.
+//! Everything is drawn from one seed: edits on all sides, connections that are cut or overlap, slow links, stores that restart
+//! and forget their history, a store that is lost, zones that are disabled, deleted and come back, or are alone for a while,
+//! backups that are restored and disks that are rolled back. At the end the links heal, and every store must hold exactly what
+//! the model says. Resyncs would hide the bugs of positions, so they are allowed only after that, when copies are damaged.
 //! `ZONE_SIM_SEEDS=n` runs n seeds, `ZONE_SIM_SEED=m` starts with seed m.
 
 mod link;

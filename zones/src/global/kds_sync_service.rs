@@ -18,11 +18,10 @@ use tracing::Instrument;
 use wire::kds::kds_sync_service_server::{KdsSyncService, KdsSyncServiceServer};
 use wire::kds::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 
-use super::admission::{ZoneAuthentication, ZoneCredential, ZoneRefused};
+use super::admission::{ZoneAuthentication, ZoneCredential, ZoneRefused, caller};
 use super::context::GlobalContext;
 use super::insight::{self, OpenEntry};
 use super::kds_zone::{KdsZone, replace_refused};
-use super::services::caller;
 use super::subscription::{build_stream_entry, check_introduction};
 use crate::flow::{Direction, SigningKeys, ZonePeer};
 use crate::kds::{

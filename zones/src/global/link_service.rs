@@ -12,11 +12,10 @@ use tonic::{Request, Response, Status, Streaming};
 use wire::zone_link::zone_link_server::{ZoneLink, ZoneLinkServer};
 use wire::zone_link::{GlobalHello, GlobalMessage, ZoneHello, ZoneMessage, global_message, zone_message};
 
-use super::admission::ZoneCredential;
+use super::admission::{ZoneCredential, caller};
 use super::context::GlobalContext;
 use super::insight::{self, InsightError};
 use super::outgoing::Outgoing;
-use super::services::caller;
 use super::subscription::{Protocol, Subscription, ZoneIntroduction, check_introduction};
 use super::zone_actor::{OpenedLink, ZoneActor};
 use crate::flow::ZonePeer;

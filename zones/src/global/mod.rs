@@ -19,6 +19,7 @@ mod services;
 mod settings;
 mod subscription;
 mod unanswered;
+mod until_revoked;
 mod zone_actor;
 
 pub use admission::{ZoneAuthentication, ZoneRefused, ZoneTokenKeys};

@@ -7,13 +7,12 @@ use store::Store;
 use tokio_util::sync::CancellationToken;
 use tonic::service::interceptor::InterceptedService;
 use tonic::service::{Interceptor, Routes};
-use tonic::{Request, Status};
 
-use super::admission::{UntilRevoked, ZoneCredential};
 use super::connected_zones::ConnectedZones;
 use super::context::GlobalContext;
 use super::insight::GlobalInstances;
 use super::settings::GlobalSettings;
+use super::until_revoked::UntilRevoked;
 use super::{kds_admin_service, kds_sync_service, link_service};
 
 /// Builds the gRPC services for zones: the link for zones of this project, and KDS for zones that run Kuma.
@@ -48,12 +47,4 @@ fn admitted<S>(
 ) -> InterceptedService<UntilRevoked<S>, impl Interceptor + Clone + use<S>> {
     let context = Arc::clone(context);
     InterceptedService::new(UntilRevoked(service, Arc::clone(&context)), move |call| context.admit(call))
-}
-
-/// Returns the credential that authentication has attached to a call.
-pub(crate) fn caller<T>(call: &Request<T>) -> Result<ZoneCredential, Status> {
-    call.extensions()
-        .get::<ZoneCredential>()
-        .cloned()
-        .ok_or_else(|| Status::internal("the call has no authenticated zone"))
 }

@@ -133,8 +133,8 @@ impl Publisher {
         if bytes > self.message_len_max || !rest.is_empty() {
             tracing::warn!(
                 %kind, bytes, sent_later = rest.len(), "the resources of this kind do not fit into one message. The receiver \
-                will reject the message, or briefly lack the resources that are sent later: raise multizone.zone.kds.maxMsgSize in zones and \
-                multizone.global.kds.maxMsgSize on the global control plane"
+                will reject the message, or briefly lack the resources that are sent later: raise \
+                multizone.zone.kds.maxMsgSize in zones and multizone.global.kds.maxMsgSize on the global control plane"
             );
         }
         let exchange = Exchange { sent: self.view.as_sent(), rest, removed: BTreeSet::new(), unanswered: None };

@@ -9,9 +9,12 @@ use serde::{Deserialize, Serialize};
 use store::{State, Txn};
 use wire::zone_link as proto;
 
+use super::message;
 use super::outbox::{Step, has_secret};
+use super::receiver::Receiver;
+use super::refused_resource::RefusedResource;
+use super::sender::Sender;
 use super::stored_name::stored_key;
-use super::{Receiver, RefusedResource, Sender, message};
 use crate::flow::ZonePeer;
 
 /// The changes of the copies in one zone.

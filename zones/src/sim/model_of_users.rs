@@ -33,7 +33,7 @@ impl Model {
         }
     }
 
-    /// What the store of the global control plane must hold.
+    /// The resources that the store of the global control plane must hold.
     pub(super) fn expected_in_global(&self) -> BTreeMap<Written, String> {
         self.written.clone()
     }
@@ -46,7 +46,7 @@ impl Model {
         })
     }
 
-    /// What the store of a zone must hold.
+    /// The resources that the store of a zone must hold.
     pub(super) fn expected_in_zone(&self, zone: usize) -> BTreeMap<Written, String> {
         let is_there = |(author, kind, name): &Written| match author {
             None => *kind != SECRET || self.refers(name),

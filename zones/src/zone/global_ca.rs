@@ -2,22 +2,22 @@
 //!
 //! The update arrives as a resource, so every replica of the zone gets it, even if its CA file is read-only.
 
+use credential_files::CredentialFile;
 use identity::x509::CaUpdate;
 use model::Key;
 use model::kinds::config::{CA_UPDATE_FOR_ZONES, Config};
 use model::registry::CONFIG;
 use store::{KindFilter, State, Store};
 
-use super::settings::GlobalTrust;
-
 /// Applies the stored CA update to the configured CAs. An update from a previous global control plane has no effect.
 pub(super) fn updated(state: &State, configured: String) -> String {
     stored(state).map(|update| update.applied_to(&configured)).unwrap_or(configured)
 }
 
-/// Writes CA updates to the CA file too, so that a replica that starts with an empty store has them. Never returns.
-pub(super) async fn update_file(store: &dyn Store, trust: &GlobalTrust) {
-    if let GlobalTrust::File(file) = trust {
+/// Writes CA updates to the CA file too, if there is one, so that a replica that starts with an empty store has them.
+/// Never returns.
+pub(super) async fn update_file(store: &dyn Store, ca_file: Option<&CredentialFile>) {
+    if let Some(file) = ca_file {
         let mut events = store.watch(Some(store.snapshot().revision()), KindFilter::Only(vec![CONFIG]));
         let mut last = None;
         loop {

@@ -4,49 +4,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use background::Backoff;
-use model::{Expiry, Timestamp};
 use store::{Leadership, Store, while_leading};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::answers::ZoneAnswers;
+use super::error::LinkError;
 use super::kds_session;
-use super::link_session::{self, LinkError};
+use super::link_session;
 use super::settings::{GlobalTrust, ZoneSettings, ZoneToken};
+use super::status::GlobalStatus;
 use crate::token_expiry::token_expiry;
 
 /// The first pause after a connection ended; it doubles with each failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
 /// After a connection that lasted longer than this, the backoff starts again at its minimum.
 const STABLE_CONNECTION: Duration = Duration::from_secs(10);
-
-/// The state of the connection to the global control plane.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct GlobalStatus {
-    /// Whether this instance is connected.
-    pub connected: bool,
-    /// Why the latest attempt failed, or the latest connection ended.
-    pub error: Option<String>,
-    /// Resources of this zone that the global control plane refused.
-    pub refused: Vec<crate::link::RefusedResource>,
-    /// Since when this leader has been disconnected, and a cause that is safe to show to anonymous clients.
-    pub outage: Option<(Timestamp, String)>,
-    /// The expiry of the token with which this replica will connect next.
-    pub token: Option<Expiry>,
-}
-
-impl GlobalStatus {
-    pub(super) fn connect(&mut self) {
-        (self.connected, self.error, self.outage) = (true, None, None);
-    }
-
-    fn disconnect(&mut self, error: &LinkError) {
-        let since = self.outage.take().map_or_else(Timestamp::now, |(since, _)| since);
-        (self.connected, self.error, self.outage) =
-            (false, Some(error.to_string()), Some((since, error.public_cause())));
-        self.refused.clear();
-    }
-}
 
 /// Stays connected to the global control plane whenever this replica is the leader, and reloads the token and CA files on
 /// every replica. Returns when the store is closed.
@@ -64,10 +37,11 @@ pub async fn run(
         let _reset = ResetOnDrop(status);
         tokio::join!(keep_connected(store, settings, answers, status, now.term), renew(settings));
     };
+    let ca_file = if let GlobalTrust::File(file) = &settings.trust { Some(file) } else { None };
     tokio::select! {
         () = while_leading(store.leadership(), connect) => {}
         () = follow_files(settings, status) => {}
-        () = super::global_ca::update_file(&**store, &settings.trust) => {}
+        () = super::global_ca::update_file(&**store, ca_file) => {}
     }
 }
 

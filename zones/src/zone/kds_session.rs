@@ -21,10 +21,11 @@ use wire::zone_link::AdminQuestion;
 
 use super::answers::{LinkQuestion, ZoneAnswers};
 use super::dial::dial;
-use super::global_connection::GlobalStatus;
-use super::link_session::{LinkError, add_zone_headers, check_version};
+use super::error::LinkError;
+use super::link_session::{add_zone_headers, check_version};
 use super::replies::{ReplyError, acquire_page_permit};
 use super::settings::ZoneSettings;
+use super::status::GlobalStatus;
 use crate::flow::{Direction, ZoneIdentity};
 use crate::kds::{
     self, AdminAnswer, AdminRequest, AdminResponse, Answered, Exchanged, HASH_SUFFIX, NodeMetadata, Publisher,

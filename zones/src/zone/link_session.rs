@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use failover::ConnectFailure;
 use futures::stream::{self, StreamExt};
 use model::Key;
 use store::{Event, KindFilter, Store, Watch};
@@ -11,7 +10,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_stream::wrappers::{ReceiverStream, WatchStream};
 use tonic::metadata::MetadataValue;
-use tonic::{Code, Request, Status, Streaming};
+use tonic::{Request, Status, Streaming};
 use wire::zone_link::zone_link_client::ZoneLinkClient;
 use wire::zone_link::{
     GlobalHello, GlobalMessage, Received, ZoneHello, ZoneMessage, ZoneReport, global_message, zone_message,
@@ -21,14 +20,14 @@ use xds::bootstrap::is_compatible;
 
 use super::answers::ZoneAnswers;
 use super::dial::{DialError, dial};
-use super::global_connection::GlobalStatus;
+use super::error::LinkError;
 use super::replies;
 use super::reports::{self, ReceivedRevisions};
 use super::settings::{ZoneSettings, ZoneToken};
+use super::status::GlobalStatus;
 use crate::flow::{ZoneIdentity, is_governed_by_global};
 use crate::link::{
-    Inbox, InboxError, Outbox, Position, PositionError, Receiver, RefusedResource, ResyncRequests, Sender, sent_id,
-    store_id,
+    Inbox, InboxError, Outbox, Position, Receiver, RefusedResource, ResyncRequests, Sender, sent_id, store_id,
 };
 
 /// The maximum size of a received message in bytes, as in `global::link_service`.
@@ -37,57 +36,6 @@ const MESSAGE_LEN_MAX: usize = 16 * 1024 * 1024;
 const CHANGES_LEN_MAX: usize = 8;
 /// The interval between HTTP/2 pings on an idle connection.
 const PING: Duration = Duration::from_secs(5);
-
-/// Why a connection to the global control plane failed or ended.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum LinkError {
-    /// The global control plane was not reached.
-    #[error(transparent)]
-    Dial(#[from] DialError),
-    /// The zone token cannot be read.
-    #[error("multizone.zone.kds.auth: {0}")]
-    Token(String),
-    /// The global control plane rejected the call, or does not speak this protocol.
-    #[error("the global control plane refused the connection: {}", .0.message())]
-    Refused(Status),
-    /// The server speaks neither the link nor KDS.
-    #[error(
-        "there is no service for zones: multizone.zone.globalAddress must have the port for zones \
-         (multizone.global.kds.grpcPort) of a global control plane from Kuma 2.6 on"
-    )]
-    NotForZones,
-    /// An established connection has ended.
-    #[error("{0}")]
-    Ended(String),
-    /// The received changes could not be stored.
-    #[error(transparent)]
-    Inbox(#[from] InboxError),
-    /// The store has no identifier.
-    #[error("could not write the identifier of the store: {0}")]
-    StoreId(#[from] PositionError),
-}
-
-impl LinkError {
-    /// The cause for anonymous clients of the API: without addresses, paths and names of resources.
-    pub(super) fn public_cause(&self) -> String {
-        match self {
-            Self::Dial(DialError::Connect(all)) => match all.cause() {
-                ConnectFailure::WrongName(_) => "its certificate is for other names".to_owned(),
-                cause => cause.to_string(),
-            },
-            Self::Refused(_) | Self::NotForZones | Self::Dial(DialError::ExpectsTls) => self.to_string(),
-            Self::Ended(_) | Self::Dial(DialError::Http2(_)) => "the connection was lost".to_owned(),
-            Self::Dial(_) => "its address or CA file is unusable".to_owned(),
-            Self::Token(_) => "the zone token is unusable".to_owned(),
-            Self::Inbox(_) | Self::StoreId(_) => "the zone cannot store what it receives".to_owned(),
-        }
-    }
-
-    /// Whether the server does not implement the protocol. Kuma's control planes do not implement the link.
-    pub(super) fn is_unknown_protocol(&self) -> bool {
-        matches!(self, Self::Refused(status) if status.code() == Code::Unimplemented)
-    }
-}
 
 /// Connects and exchanges changes until the connection ends. Returns the reason.
 pub(super) async fn run(
@@ -218,7 +166,10 @@ pub(super) fn check_version(global: &str, own: &str) {
 }
 
 /// Adds the headers that identify the zone.
-pub(super) async fn introduced<T>(mut request: Request<T>, settings: &ZoneSettings) -> Result<Request<T>, LinkError> {
+pub(super) async fn add_zone_headers<T>(
+    mut request: Request<T>,
+    settings: &ZoneSettings,
+) -> Result<Request<T>, LinkError> {
     let value = |text: &str| MetadataValue::try_from(text).map_err(|error| LinkError::Token(error.to_string()));
     request.metadata_mut().insert("client-id", value(&settings.name)?);
     let Some(token) = current_token(settings).await? else { return Ok(request) };

@@ -5,21 +5,24 @@
 
 mod answers;
 mod dial;
-mod former_global;
+mod error;
 mod global_ca;
 mod global_connection;
 mod kds_session;
 mod link_session;
 mod membership;
+mod previous_global;
 mod replies;
 mod reports;
 mod settings;
+mod status;
 mod unencrypted;
 
 pub use answers::{LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
 pub use credential_files::CredentialFile;
 pub use dial::grpc_channel;
-pub use former_global::forget_global;
-pub use global_connection::{GlobalStatus, run};
+pub use global_connection::run;
 pub use membership::{JoinedZone, ZoneMembership};
+pub use previous_global::forget_global;
 pub use settings::{GlobalTrust, ZoneSettings, ZoneToken};
+pub use status::GlobalStatus;

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use actors::Lockout;
-use identity::token::{KeyRing, TokenError};
+use identity::token::KeyRing;
 use jiff::Timestamp;
 use model::names;
 use server::limits::OpenCalls;
 use store::State;
-use tonic::Status;
 use tonic::metadata::MetadataMap;
 
 use super::credential::{ZoneCredential, ZoneTokenKeys, check};
+use super::error::ZoneRefused;
 
 /// The gRPC header that holds the name of the zone.
 const CLIENT_ID: &str = "client-id";
@@ -23,73 +23,6 @@ pub enum ZoneAuthentication {
     ZoneToken,
     /// No authentication: any client that reaches the port can claim to be any zone. Zones that run Kuma 2 need this.
     None,
-}
-
-/// Why the connection of a zone is rejected.
-#[derive(Debug, thiserror::Error)]
-pub enum ZoneRefused {
-    /// The call does not name its zone.
-    #[error("\"client-id\" is not present in metadata")]
-    Nameless,
-    /// The name is not a valid zone name.
-    #[error("multizone.zone.name: {0}")]
-    BadName(String),
-    /// The zone sent no token.
-    #[error(
-        "zone {zone:?} sent no zone token: create one on the global control plane with `kumactl generate zone-token \
-         --zone {zone} --valid-for 720h` and name its file in multizone.zone.kds.auth.tokenPath of the zone. Zones of \
-         Kuma 2 cannot send one: for them set multizone.global.kds.auth.type to none"
-    )]
-    WithoutToken {
-        /// Name of the zone.
-        zone: String,
-    },
-    /// The token is not valid.
-    #[error("the zone token of zone {zone:?} is not valid: {cause}")]
-    BadToken {
-        /// Name of the zone.
-        zone: String,
-        cause: TokenError,
-    },
-    /// The token was issued for another zone.
-    #[error("the zone token is that of zone {of:?}, not of zone {zone:?}")]
-    TokenOfOther {
-        /// Name of the zone.
-        zone: String,
-        /// The zone in the token.
-        of: String,
-    },
-    /// The scopes of the token do not include the control plane.
-    #[error(
-        "the zone token of zone {zone:?} is for {scopes}, and not for its control plane: create one with --scope cp"
-    )]
-    OtherScope {
-        /// Name of the zone.
-        zone: String,
-        /// The scopes in the token.
-        scopes: String,
-    },
-    /// The zone has more open calls than a control plane needs.
-    #[error("zone {zone:?} has too many open calls")]
-    TooManyCalls {
-        /// Name of the zone.
-        zone: String,
-    },
-    /// The zone runs a release of Kuma before 2.6, whose copies have no hash in their names and could collide.
-    #[error("zone {zone:?} runs a release of Kuma that is too old: upgrade it to 2.6 or newer")]
-    TooOld {
-        /// Name of the zone.
-        zone: String,
-    },
-    /// A zone with the same name but a different store is already connected.
-    #[error(
-        "there is another zone {zone:?}, which is connected: give this one another name (multizone.zone.name), or \
-         stop the other one first"
-    )]
-    NameTaken {
-        /// Name of the zone.
-        zone: String,
-    },
 }
 
 impl ZoneRefused {
@@ -108,20 +41,6 @@ impl ZoneRefused {
             | Self::TooManyCalls { .. }
             | Self::TooOld { .. }
             | Self::NameTaken { .. } => None,
-        }
-    }
-}
-
-impl From<ZoneRefused> for Status {
-    fn from(refused: ZoneRefused) -> Self {
-        let reason = server::limits::short_reason(&refused);
-        match refused {
-            ZoneRefused::Nameless | ZoneRefused::BadName(_) => Self::invalid_argument(reason),
-            ZoneRefused::WithoutToken { .. } | ZoneRefused::BadToken { .. } => Self::unauthenticated(reason),
-            ZoneRefused::TokenOfOther { .. } | ZoneRefused::OtherScope { .. } => Self::permission_denied(reason),
-            ZoneRefused::TooManyCalls { .. } => Self::resource_exhausted(reason),
-            ZoneRefused::TooOld { .. } => Self::failed_precondition(reason),
-            ZoneRefused::NameTaken { .. } => Self::already_exists(reason),
         }
     }
 }

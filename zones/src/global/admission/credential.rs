@@ -9,9 +9,9 @@ use jiff::Timestamp;
 use model::registry::{CONFIG, GLOBAL_SECRET};
 use server::limits::{AuthenticatedStream, OpenCall};
 use store::{Event, KindFilter, State, Store, Watch};
-use tonic::Status;
+use tonic::{Request, Status};
 
-use super::authentication::ZoneRefused;
+use super::error::ZoneRefused;
 
 /// The token is checked again at least this often, because a timer does not notice when the system clock is set.
 const TIMER_MAX: Duration = Duration::from_secs(3600);
@@ -77,6 +77,14 @@ impl ZoneCredential {
             }
         }
     }
+}
+
+/// Returns the credential that authentication has attached to a call.
+pub(crate) fn caller<T>(call: &Request<T>) -> Result<ZoneCredential, Status> {
+    call.extensions()
+        .get::<ZoneCredential>()
+        .cloned()
+        .ok_or_else(|| Status::internal("the call has no authenticated zone"))
 }
 
 /// Waits for a change that may invalidate tokens. Most Configs are ignored, because one changes with every message of a zone.

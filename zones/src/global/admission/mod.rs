@@ -2,11 +2,11 @@
 
 mod authentication;
 mod credential;
+mod error;
 mod refusals;
-mod until_revoked;
 
-pub use authentication::{ZoneAuthentication, ZoneRefused};
-pub(crate) use credential::ZoneCredential;
+pub use authentication::ZoneAuthentication;
 pub use credential::ZoneTokenKeys;
+pub(crate) use credential::{ZoneCredential, caller};
+pub use error::ZoneRefused;
 pub(crate) use refusals::Refusals;
-pub(crate) use until_revoked::UntilRevoked;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use server::limits::LogLimit;
 
-use super::authentication::ZoneRefused;
+use super::error::ZoneRefused;
 
 /// The maximum number of remembered reasons, which anonymous clients can cause. Further reasons are logged every time, within
 /// the rate limit [`LINES`].

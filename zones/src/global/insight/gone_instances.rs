@@ -9,7 +9,7 @@ use model::kinds::zone_insight::{KdsSubscription, ZoneInsight};
 use model::registry::ZONE_INSIGHT;
 use store::Store;
 
-use super::{Missing, edit};
+use super::writes::{Missing, edit};
 
 /// The instances of this control plane.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

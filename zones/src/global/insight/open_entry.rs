@@ -7,7 +7,7 @@ use model::kinds::zone_insight::ZoneInsight;
 use store::Store;
 use tokio::runtime::Handle;
 
-use super::{InsightError, Missing, edit};
+use super::writes::{self, InsightError, Missing, edit};
 
 type Close = Box<dyn Fn(&mut ZoneInsight) + Send + Sync>;
 
@@ -48,7 +48,7 @@ impl Drop for OpenEntry {
         let Some(close) = self.close.take() else { return };
         let store = Arc::clone(&self.store);
         let zone = std::mem::take(&mut self.zone);
-        self.runtime.spawn(async move { super::close(&*store, &zone, close).await });
+        self.runtime.spawn(async move { writes::close(&*store, &zone, close).await });
     }
 }
 

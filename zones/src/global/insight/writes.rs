@@ -1,22 +1,12 @@
-//! Records the connections of a zone in its ZoneInsight.
+//! Writes changes to a ZoneInsight, and retries when they conflict with other writes.
 
-mod gone_instances;
-mod holder;
-mod open_entry;
-
-use std::sync::Arc;
 use std::time::Duration;
 
 use model::kinds::zone::Zone;
-use model::kinds::zone_insight::{KdsSubscription, ZoneInsight};
-use model::registry::{ZONE, ZONE_INSIGHT};
-use model::{Key, Labels, Spec, Timestamp};
-use store::{CommitError, KindFilter, State, Store, Txn};
-
-use super::subscription::Subscription;
-pub use gone_instances::{GlobalInstances, GoneInstances, LiveInstances};
-pub(super) use holder::{Holder, connection_holder, has_link, is_held_elsewhere, resource_holder};
-pub(super) use open_entry::OpenEntry;
+use model::kinds::zone_insight::ZoneInsight;
+use model::registry::ZONE;
+use model::{Key, Labels, Spec};
+use store::{CommitError, State, Store, Txn};
 
 /// How many times a write is attempted while it conflicts with other writes of the same ZoneInsight.
 const TRIES_MAX: usize = 10;
@@ -35,57 +25,8 @@ pub(crate) enum InsightError {
     Ended(#[from] tokio::task::JoinError),
 }
 
-/// Records a new connection, and creates the Zone if it does not exist. The caller must call [`OpenEntry::keep`] as soon as
-/// the setup of the connection can no longer be cancelled.
-pub(super) async fn record_connect(
-    store: &Arc<dyn Store>,
-    zone: &str,
-    subscription: &mut Subscription,
-    kept: usize,
-) -> Result<OpenEntry, InsightError> {
-    let opened = subscription.clone();
-    let id = subscription.id().to_owned();
-    let close = move |insight: &mut ZoneInsight| {
-        for own in insight.subscriptions.iter_mut().filter(|own| own.id == id && own.is_online()) {
-            own.disconnect_time = Some(Timestamp::now().into());
-        }
-    };
-    let entry = OpenEntry::write(store, zone, move |insight| opened.apply_to(insight, kept), close).await?;
-    subscription.mark_written();
-    Ok(entry)
-}
-
-/// Writes the current state of a connection. Does nothing if the Zone was deleted.
-pub(super) async fn update(
-    store: &dyn Store,
-    zone: &str,
-    subscription: &mut Subscription,
-    kept: usize,
-) -> Result<(), InsightError> {
-    const ROUNDS_MAX: usize = 10;
-    edit_with_retries(store, zone, ROUNDS_MAX, |insight| subscription.apply_to(insight, kept)).await?;
-    subscription.mark_written();
-    Ok(())
-}
-
-/// Records that a connection has ended, if the ZoneInsight still lists it.
-pub(super) async fn record_disconnect(
-    store: Arc<dyn Store>,
-    zone: Arc<str>,
-    mut subscription: Subscription,
-    kept: usize,
-) {
-    subscription.close(Timestamp::now());
-    let change = |insight: &mut ZoneInsight| {
-        if insight.subscriptions.iter().any(|shown| shown.id == subscription.id()) {
-            subscription.apply_to(insight, kept);
-        }
-    };
-    close(&*store, &zone, change).await;
-}
-
 /// Records the end of a call, and retries for about ten minutes. Until the write succeeds, other instances reject the zone.
-async fn close(store: &dyn Store, zone: &str, change: impl Fn(&mut ZoneInsight)) {
+pub(super) async fn close(store: &dyn Store, zone: &str, change: impl Fn(&mut ZoneInsight)) {
     const ROUNDS_MAX: usize = 1200;
     if let Err(error) = edit_with_retries(store, zone, ROUNDS_MAX, change).await {
         tracing::warn!(zone, %error, "could not record the end of a zone's stream in its ZoneInsight");
@@ -94,7 +35,7 @@ async fn close(store: &dyn Store, zone: &str, change: impl Fn(&mut ZoneInsight))
 
 /// Changes an existing ZoneInsight, and retries after a pause. Other calls with the zone's token can make a write conflict,
 /// but their rate limit allows that only in bursts.
-async fn edit_with_retries(
+pub(super) async fn edit_with_retries(
     store: &dyn Store,
     zone: &str,
     rounds: usize,
@@ -110,24 +51,9 @@ async fn edit_with_retries(
     edit(store, zone, Missing::Skip, change).await
 }
 
-/// Waits until another connection of the zone has taken over, at this instance or another one.
-pub(super) async fn until_replaced(store: &dyn Store, zone: &str, subscription: &str) {
-    let mut changes = store.watch(None, KindFilter::Only(vec![ZONE_INSIGHT]));
-    let is_replaced = |last: &KdsSubscription| last.id != subscription && last.is_online();
-    while changes.next().await.is_some() {
-        let state = store.snapshot();
-        let insight: Option<&ZoneInsight> = state.spec(&ZoneInsight::key(zone));
-        if insight.and_then(ZoneInsight::last_subscription).is_some_and(is_replaced) {
-            return;
-        }
-    }
-    // The store has stopped, so the control plane is shutting down.
-    std::future::pending().await
-}
-
-/// What [`edit`] does if the Zone does not exist.
+/// Tells [`edit`] what to do if the Zone does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Missing {
+pub(crate) enum Missing {
     /// Create the Zone.
     Create,
     /// Write nothing, because the Zone was deleted.
@@ -135,7 +61,7 @@ pub(super) enum Missing {
 }
 
 /// Changes the insight of a zone.
-pub(super) async fn edit(
+pub(crate) async fn edit(
     store: &dyn Store,
     zone: &str,
     missing: Missing,
@@ -181,6 +107,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use futures::FutureExt;
+    use model::kinds::zone_insight::KdsSubscription;
     use store::MemoryStore;
 
     use super::*;

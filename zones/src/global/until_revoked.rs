@@ -9,8 +9,8 @@ use tonic::codegen::http::{Request, Response};
 use tonic::server::NamedService;
 use tower::Service;
 
-use super::ZoneCredential;
-use crate::global::context::GlobalContext;
+use super::admission::ZoneCredential;
+use super::context::GlobalContext;
 
 /// Wraps a gRPC service, and cancels its pending calls when their token stops being valid.
 #[derive(Clone)]
