@@ -73,8 +73,7 @@ pub(crate) async fn admit(
     token: &HeaderToken,
     closed: impl Future<Output = ()>,
 ) -> Result<Admitted, AdmissionError> {
-    let node = first.node.as_ref();
-    let node_id = ProxyId::parse(node.map_or("", |node| &node.id));
+    let node_id = ProxyId::parse(first.node.as_ref().map_or("", |node| &node.id));
     if let HeaderToken::Invalid = token {
         // Metadata of a client without a valid token is not parsed.
         require_token_of_mesh(shared, &credential, &node_id.as_ref().map_err(|e| AdmissionError::Node(*e))?.mesh)?;
@@ -105,8 +104,7 @@ pub(crate) async fn admit(
     let raw_metadata = raw_metadata.ok_or(AdmissionError::NoMetadata)?;
     if let Some(key_hash) = &credential.standby_key_hash {
         let dataplane = check_standby(shared, &state, &id, inline.as_ref(), &grants, key_hash)?;
-        let slot = ConnectionSlot::standby(shared, id.clone());
-        let token = StreamToken { id, token: credential };
+        let (slot, token) = (ConnectionSlot::standby(shared, id.clone()), StreamToken { id, token: credential });
         return Ok(Admitted { slot, metadata, raw_metadata, grants, dataplane, deferred: None, token });
     }
     // Release the snapshot: while the stream waits, it would keep old versions of all resources in memory.
@@ -122,9 +120,8 @@ pub(crate) async fn admit(
     };
     // Check the token again: its permissions may have changed while the proxy waited for the slot.
     let Registered { grants, dataplane, deferred } = if let Some(inline) = &inline {
-        let agent_id = metadata.agent_id();
         let is_resumed = first.has_initial_versions();
-        let registered = register::register(shared, inline, &credential, agent_id, is_resumed).await?;
+        let registered = register::register(shared, inline, &credential, metadata.agent_id(), is_resumed).await?;
         slot.deregister_on_drop(registered.grants.clone(), Arc::clone(&credential));
         registered
     } else {
@@ -137,8 +134,7 @@ pub(crate) async fn admit(
         Registered { grants, dataplane, deferred: None }
     };
     let token = StreamToken { id: slot.id.clone(), token: credential };
-    let deferred = deferred.map(Arc::new);
-    Ok(Admitted { slot, metadata, raw_metadata, grants, dataplane, deferred, token })
+    Ok(Admitted { slot, metadata, raw_metadata, grants, dataplane, deferred: deferred.map(Arc::new), token })
 }
 
 /// Checks a standby stream, which writes nothing. The check uses the store, because the main stream may be at another replica.

@@ -47,14 +47,13 @@ pub(super) async fn register(
     let key = inline.id.dataplane();
     let mesh = Key::global(MESH, &inline.id.mesh);
     let labels = inline.stored_labels(settings);
-    let presented = Credential { token: credential, account: None };
     for _ in 0..ATTEMPTS_MAX {
         let state = shared.store.snapshot();
         if state.get(&mesh).is_none() {
             return Err(RegistrationError::NoMesh(inline.id.mesh.to_string()).into());
         }
         let claimant = Claimant { id: &inline.id, labels: &labels, spec: &inline.spec, created: None };
-        let grants = check_claimant(settings, &state, &presented, claimant)?;
+        let grants = check_claimant(settings, &state, &Credential { token: credential, account: None }, claimant)?;
         let stored = state.get(&key);
         let spec = choose_spec(shared, &state, inline, is_resumed)?;
         let registered = |since, deferred: Option<DeferredRegistration>| {

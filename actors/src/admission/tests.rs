@@ -212,7 +212,7 @@ async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected
             let (world, id) = (World::new().await, ProxyId::parse(WEB).unwrap());
             world.put_dataplane(&document(&json!([]))).await;
             let (store, token, grants) = (&world.shared.store, world.token(), Grants::everything());
-            let deregistration =
+            let build_deregistration =
                 || register::build_deregistration(&world.shared, &store.snapshot(), &id, &grants, &token);
             let forwarded = build_deregistration().unwrap();
             world

@@ -198,8 +198,7 @@ async fn exchange(
         }
         // A proxy without health checks is not asked to report.
         if (has_probes(dataplane) || sent.is_some()) && reporter.may_probe(&stored) {
-            // Prefer the Dataplane in the view, which has an IP address in place of a host name. Until the name is
-            // resolved, the view is checked again after each report.
+            // Prefer the view, which has an IP address in place of a host name. Until it has one, each report checks it again.
             let view = shared.existing_publisher(&id.mesh).and_then(|publisher| publisher.newest());
             let entry = view.as_ref().and_then(|published| {
                 let entry = published.view.dataplane(&id.name)?;
