@@ -19,6 +19,7 @@ pub(super) fn is_for_gateway(resource: &Resource) -> bool {
 #[cfg(test)]
 mod tests {
     use model::labels::{ORIGIN, ORIGIN_GLOBAL};
+    use model::registry::features::FeatureSet;
     use model::registry::{MESH_TIMEOUT, SECRET};
     use model::{Key, Kind, Meta, Timestamp};
     use serde_json::json;
@@ -46,8 +47,10 @@ mod tests {
                 resource(SECRET, json!({"data": "YQ=="})),
             ];
             all.iter_mut().for_each(|it| it.meta.labels.extend([(ORIGIN.to_owned(), ORIGIN_GLOBAL.to_owned())]));
-            let mut peer = ZonePeer { checks_requests: is_current, ..ZonePeer::new("east") };
-            peer.secrets = SecretReferences::from_resources(all.iter().filter(|it| peer.knows_kind(it.key.kind)));
+            let features = if is_current { FeatureSet::current() } else { FeatureSet::default() };
+            let mut peer = ZonePeer { features, ..ZonePeer::new("east") };
+            peer.secrets =
+                SecretReferences::from_resources(all.iter().filter(|it| peer.features.knows_kind(it.key.kind)));
             assert_eq!(all.map(|it| to_zone(&it, &peer).is_some()), [is_current; 3]);
         }
     }

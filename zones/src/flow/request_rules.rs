@@ -2,39 +2,42 @@
 //! drop unknown fields, which would turn a rule that allows one path into a rule that allows the whole port.
 
 use model::kinds::matches::{Match, SpiffeIdMatch, SpiffeMatchType};
-use model::kinds::mesh_external_authorization::MeshExternalAuthorization;
-use model::kinds::mesh_request_authentication::MeshRequestAuthentication;
 use model::kinds::mesh_rollout::find_active;
 use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::labels::ZONE;
+use model::registry::features::FeatureSet;
 use model::registry::{MESH_TRAFFIC_PERMISSION, by_name};
-use model::{Resource, Spec};
+use model::{Kind, Resource, Spec};
+use serde::Deserialize;
 
-/// Lists the targets of the request rules in a policy or rollout. The list is empty if there are no such rules.
-fn list_targets(resource: &Resource) -> Vec<TargetRef> {
-    let staged = find_active(resource).into_iter().flat_map(|(rollout, _)| &rollout.policies);
-    let staged =
-        staged.filter_map(|policy| by_name(&policy.kind)?.codec.admit(serde_json::json!(policy.spec.as_ref()?)).ok());
-    staged.filter_map(|spec| find_target(&spec)).chain(find_target(&resource.spec)).collect()
+/// The proxies that a policy or rollout selects with rules that a zone with these features would drop.
+fn list_targets(resource: &Resource, features: &FeatureSet) -> Vec<TargetRef> {
+    let policies = find_active(resource).into_iter().flat_map(|(rollout, _)| &rollout.policies);
+    let staged = policies.filter_map(|policy| {
+        let kind = by_name(&policy.kind).filter(|kind| kind.fails_closed)?;
+        find_target(kind, &kind.codec.admit(serde_json::json!(policy.spec.as_ref()?)).ok()?, features)
+    });
+    staged.chain(find_target(resource.key.kind, &resource.spec, features)).collect()
 }
 
-fn find_target(spec: &Spec) -> Option<TargetRef> {
-    let permission = spec.get::<MeshTrafficPermission>().filter(|it| it.entries().any(PermissionEntry::is_conditional));
-    let target = permission
-        .map(|it| &it.target_ref)
-        .or(spec.get::<MeshRequestAuthentication>().map(|it| &it.target_ref))
-        .or(spec.get::<MeshExternalAuthorization>().map(|it| &it.target_ref))?;
-    Some(target.clone().unwrap_or_else(TargetRef::mesh))
+fn find_target(kind: Kind, spec: &Spec, features: &FeatureSet) -> Option<TargetRef> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Targeted {
+        target_ref: TargetRef,
+    }
+    let read = || serde_json::from_str(spec.json()).map_or_else(|_| TargetRef::mesh(), |it: Targeted| it.target_ref);
+    (kind.fails_closed && !features.supports(kind, spec)).then(read)
 }
 
-pub(super) fn has_request_rules(resource: &Resource) -> bool {
-    !list_targets(resource).is_empty()
+pub(super) fn has_unsupported_rules(resource: &Resource, features: &FeatureSet) -> bool {
+    !list_targets(resource, features).is_empty()
 }
 
 /// Explains what a zone that cannot check requests does with this resource, and how to fix that. Returns `None` if the
 /// resource has no request rules for this zone.
-pub(crate) fn explain_unsupported(resource: &Resource, zone: &str) -> Option<String> {
+pub(crate) fn explain_unsupported(resource: &Resource, zone: &str, features: &FeatureSet) -> Option<String> {
     let may_select =
         |target: &TargetRef| target.kind != RefKind::MeshGateway && target.label(ZONE).is_none_or(|it| it == zone);
     let effect = if resource.key.kind == MESH_TRAFFIC_PERMISSION {
@@ -42,7 +45,7 @@ pub(crate) fn explain_unsupported(resource: &Resource, zone: &str) -> Option<Str
     } else {
         "this has no effect there"
     };
-    list_targets(resource).iter().any(may_select).then(|| {
+    list_targets(resource, features).iter().any(may_select).then(|| {
         format!("it cannot check requests, so {effect}; upgrade it, or select another zone with the label {ZONE}")
     })
 }
@@ -83,8 +86,8 @@ mod tests {
         let policy =
             Resource { key: Key::new(kind, "m", "p"), meta: Meta::new(Timestamp::UNIX_EPOCH), spec, status: None };
         assert!(to_zone(&policy, &ZonePeer::new("east")).is_some());
-        assert!(to_zone(&policy, &ZonePeer { checks_requests: false, ..ZonePeer::new("east") }).is_none());
-        assert!(explain_unsupported(&policy, "east").is_some());
+        assert!(to_zone(&policy, &ZonePeer { features: FeatureSet::default(), ..ZonePeer::new("east") }).is_none());
+        assert!(explain_unsupported(&policy, "east", &FeatureSet::default()).is_some());
     }
 
     #[test]
@@ -101,10 +104,10 @@ mod tests {
             let (key, meta) = (Key::new(MESH_TRAFFIC_PERMISSION, "m", "p"), Meta::new(Timestamp::UNIX_EPOCH));
             let policy = Resource { key, meta, spec: spec(conf), status: None };
             assert_eq!(to_zone(&policy, &ZonePeer::new("east")).unwrap().spec, policy.spec);
-            let copy = to_zone(&policy, &ZonePeer { checks_requests: false, ..ZonePeer::new("east") });
+            let copy = to_zone(&policy, &ZonePeer { features: FeatureSet::default(), ..ZonePeer::new("east") });
             copy.iter().for_each(|copy| from_global(copy, None).unwrap());
             assert_eq!(copy.map(|copy| copy.spec), expected.map(spec));
-            assert!(explain_unsupported(&policy, "east").is_some());
+            assert!(explain_unsupported(&policy, "east", &FeatureSet::default()).is_some());
         }
     }
 }

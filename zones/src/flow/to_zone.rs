@@ -10,6 +10,7 @@ use model::kinds::mesh_gateway::MeshGatewayStatus;
 use model::kinds::mesh_rollout::{RolloutPhase, RolloutStatus, StagedPolicy, find_active};
 use model::kinds::secret::Secret;
 use model::labels::{DISPLAY_NAME, GENERATED_AUTHORITY_ONLY, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, ZONE};
+use model::registry::features::FeatureSet;
 use model::{KdsFlags, Key, Kind, Labels, Resource, Spec, registry};
 
 use super::copy_name::{PUBLIC_KEY_RENAME, copy_name};
@@ -17,7 +18,7 @@ use super::gateways::is_for_gateway;
 use super::origin::{is_of_global, is_sync_disabled, zone_of};
 use super::private::is_private;
 use super::producer_policy::for_other_zones;
-use super::request_rules::{has_request_rules, remove_conditions};
+use super::request_rules::{has_unsupported_rules, remove_conditions};
 use super::resource_copy::ResourceCopy;
 use super::secrets::{SecretReferences, is_secret};
 
@@ -46,9 +47,8 @@ pub struct ZonePeer {
     pub takes_producer_policies: bool,
     /// Whether the zone understands HostnameGenerators for MeshMultiZoneServices.
     pub takes_multi_zone_generators: bool,
-    /// Whether the zone understands MeshRequestAuthentication, MeshExternalAuthorization, conditions in permissions, and
-    /// gateways.
-    pub checks_requests: bool,
+    /// The kinds and fields of recent releases that the zone understands.
+    pub features: FeatureSet,
     /// Which part of the signing keys for dataplane tokens the zone gets.
     pub signing_keys: SigningKeys,
     /// The Secrets to which resources of the global control plane refer.
@@ -70,7 +70,7 @@ impl ZonePeer {
             disabled: BTreeSet::new(),
             takes_producer_policies: true,
             takes_multi_zone_generators: true,
-            checks_requests: true,
+            features: FeatureSet::current(),
             signing_keys: SigningKeys::Public,
             secrets: SecretReferences::default(),
             gets_all_secrets: false,
@@ -94,11 +94,6 @@ impl ZonePeer {
         let is_skipped = |label: &str| self.skipped_labels.iter().any(|prefix| label.starts_with(prefix.as_str()));
         labels.retain(|label, _| label == GENERATED_AUTHORITY_ONLY || !is_skipped(label));
         labels
-    }
-
-    /// Whether the zone can use resources of this kind, and therefore needs the Secrets that they refer to.
-    pub(crate) fn knows_kind(&self, kind: Kind) -> bool {
-        self.checks_requests || kind != registry::MESH_GATEWAY
     }
 
     /// Whether the zone may get a copy of the resource.
@@ -144,7 +139,7 @@ pub(crate) fn name_in_zone(resource: &Resource, zone: &ZonePeer) -> Option<(Stri
 /// The copy of a resource that a zone gets; `None` when it gets none.
 pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     let (name, mut labels) = name_in_zone(resource, zone)?;
-    if !zone.checks_requests && is_for_gateway(resource) {
+    if !zone.features.knows_kind(registry::MESH_GATEWAY) && is_for_gateway(resource) {
         return None;
     }
     let key = &resource.key;
@@ -154,7 +149,7 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     if is_signing_key(key, zone.signing_keys) {
         spec = to_public_key(&spec)?;
     }
-    if !zone.checks_requests && has_request_rules(resource) {
+    if has_unsupported_rules(resource, &zone.features) {
         spec = remove_conditions(&spec)?;
     }
     labels.insert(ORIGIN.to_owned(), ORIGIN_GLOBAL.to_owned());

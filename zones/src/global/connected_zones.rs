@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use actors::Lockouts;
 use model::kinds::zone_insight::ZoneInsight;
+use model::registry::features::FeatureSet;
 use model::{Expiry, Unapplied};
 use serde::{Deserialize, Serialize};
 use store::State;
@@ -43,9 +44,9 @@ pub struct ZoneStatus {
     pub refused_by_zone: Vec<RefusedResource>,
     /// The resources of the zone that this control plane has rejected.
     pub refused_by_global: Vec<RefusedResource>,
-    /// See [`crate::flow::ZonePeer::checks_requests`].
+    /// See [`crate::flow::ZonePeer::features`].
     #[serde(skip)]
-    pub checks_requests: bool,
+    pub features: FeatureSet,
     /// When the token expires, for a zone that runs Kuma. Other zones report the expiry themselves, because they know whether
     /// the token was renewed.
     #[serde(skip)]

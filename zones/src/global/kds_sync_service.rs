@@ -7,6 +7,7 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use jiff::Timestamp;
 use model::kinds::zone_insight::{KdsStream, KdsStreams, ZoneInsight};
+use model::registry::features::FeatureSet;
 use prost::Message;
 use server::limits::Client;
 use tokio::sync::mpsc;
@@ -150,7 +151,7 @@ impl SyncService {
         ZonePeer {
             takes_producer_policies: features.contains(PRODUCER_POLICIES),
             takes_multi_zone_generators: features.contains(MULTI_ZONE_GENERATORS),
-            checks_requests: false,
+            features: FeatureSet::default(),
             signing_keys: self.signing_keys(zone),
             ..self.context.settings.peer(zone)
         }

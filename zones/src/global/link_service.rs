@@ -5,7 +5,9 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use jiff::Timestamp;
+use model::Since;
 use model::kinds::zone_insight::KumaCpVersion;
+use model::registry::features::FeatureSet;
 use prost::Message;
 use server::limits::Client;
 use tonic::{Request, Response, Status, Streaming};
@@ -61,7 +63,7 @@ impl ZoneLink for LinkService {
             context.connected.register(&zone, Some(&hello.store)).ok_or_else(|| context.refuse_name(&zone))?;
         slot.status.send_modify(|status| {
             status.version = server::limits::short_reason(&hello.version);
-            status.checks_requests = hello.checks_requests;
+            status.features = read_features(&hello);
         });
         let opened = self.open(&credential, hello).await.map_err(|error| {
             tracing::warn!(zone, %error, "could not open the link of a zone");
@@ -117,7 +119,7 @@ impl LinkService {
         let mut subscription = Subscription::open(settings, zone, introduction, Timestamp::now());
         let kept = settings.subscriptions_max;
         let entry = insight::record_connect(store, zone, &mut subscription, kept).await?;
-        let peer = ZonePeer { checks_requests: zone_hello.checks_requests, ..settings.peer(zone) };
+        let peer = ZonePeer { features: read_features(&zone_hello), ..settings.peer(zone) };
         let own_id = settings.feed_id(&store_id(&**store).await?, &peer);
         let mut inbox = Inbox::for_zone(Arc::clone(store), zone, settings.zone_quota);
         let caller = Caller::new(&zone_hello.store, credential.token.as_deref());
@@ -134,4 +136,12 @@ impl LinkService {
         entry.keep();
         Ok(Opened { hello, inbox, outbox, subscription })
     }
+}
+
+/// The features of a zone that this release knows too. Release 0.2.0 sends one flag instead of their names.
+fn read_features(hello: &ZoneHello) -> FeatureSet {
+    if hello.features.is_empty() && hello.checks_requests {
+        return FeatureSet::for_release(Since::Release0_2);
+    }
+    FeatureSet::current().names().into_iter().filter(|name| hello.features.contains(name)).collect()
 }

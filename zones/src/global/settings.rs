@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::Since;
+use model::registry::features::FeatureSet;
+
 use super::admission::{ZoneAuthentication, ZoneTokenKeys};
 use crate::flow::ZonePeer;
 
@@ -43,7 +46,12 @@ impl GlobalSettings {
     /// The store identifier that a zone sees. It includes the settings and capabilities that decide what the zone gets. When
     /// one of them changes, the zone's position no longer matches, and it gets all resources again.
     pub(super) fn feed_id(&self, store_id: &str, zone: &ZonePeer) -> String {
-        let requests = if zone.checks_requests { " requests" } else { "" };
-        format!("{store_id} {} {}{requests}", self.sends_all_secrets, self.skipped_labels.join(","))
+        // Zones store this text, so it keeps the form that release 0.2.0 has given it.
+        let features = if zone.features == FeatureSet::for_release(Since::Release0_2) {
+            " requests".to_owned()
+        } else {
+            zone.features.names().iter().flat_map(|name| [" ", name]).collect()
+        };
+        format!("{store_id} {} {}{features}", self.sends_all_secrets, self.skipped_labels.join(","))
     }
 }

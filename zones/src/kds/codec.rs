@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use envoy_types::pb::google::protobuf::Any;
 use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH, SECRET};
-use model::{Form, Key, Kind, Spec};
+use model::{Form, Key, Kind, Since, Spec};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor};
 use serde_json::Value;
@@ -59,17 +59,9 @@ fn malformed(error: impl std::fmt::Display) -> CodecError {
     CodecError::Malformed(error.to_string())
 }
 
-/// Whether KDS can carry resources of this kind. The kinds in the list are unknown to Kuma.
+/// Whether KDS can carry resources of this kind. Kuma must know the kind.
 pub(super) fn is_exchanged(kind: Kind) -> bool {
-    ![
-        model::registry::MESH_EXTERNAL_AUTHORIZATION,
-        model::registry::MESH_GATEWAY,
-        model::registry::MESH_REQUEST_AUTHENTICATION,
-        model::registry::MESH_ROLLOUT,
-        model::registry::MESH_SCOPE,
-    ]
-    .contains(&kind)
-        && (kind.form == Form::Spec || message(kind).is_some())
+    kind.since == Since::Kuma && (kind.form == Form::Spec || message(kind).is_some())
 }
 
 /// The descriptor of the protobuf message for this kind's spec; `None` if the kind has none.

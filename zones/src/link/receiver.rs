@@ -48,8 +48,10 @@ impl Receiver {
         let Self::Zone(peer) = self else { return };
         let disabled = state.list_kind(ZONE).filter(|zone| !is_enabled(Some(zone)));
         peer.disabled = disabled.map(|zone| Arc::clone(&zone.key.name)).collect();
-        let referring =
-            REFERRING_KINDS.into_iter().filter(|kind| peer.knows_kind(*kind)).flat_map(|kind| state.list_kind(kind));
+        let referring = REFERRING_KINDS
+            .into_iter()
+            .filter(|kind| peer.features.knows_kind(*kind))
+            .flat_map(|kind| state.list_kind(kind));
         peer.secrets = SecretReferences::from_resources(referring.map(Arc::as_ref));
         let kinds = registry::KINDS.iter().copied().filter(|kind| kind.kds.has(KdsFlags::SYNCED_ACROSS_ZONES));
         let resources = kinds.flat_map(|kind| state.list_kind(kind));
@@ -60,7 +62,7 @@ impl Receiver {
     pub(crate) fn follow(&mut self, batch: &ChangeBatch) {
         let Self::Zone(peer) = self else { return };
         for change in &batch.changes {
-            if peer.knows_kind(change.key.kind) {
+            if peer.features.knows_kind(change.key.kind) {
                 peer.secrets.follow(change);
             }
             let [before, after] =
@@ -81,7 +83,7 @@ impl Receiver {
     pub(super) fn rewind<'a>(&mut self, batches: impl Iterator<Item = &'a Arc<ChangeBatch>>) {
         let Self::Zone(peer) = self else { return };
         for change in batches.flat_map(|batch| &batch.changes) {
-            if peer.knows_kind(change.key.kind) {
+            if peer.features.knows_kind(change.key.kind) {
                 peer.secrets.undo(change);
             }
         }

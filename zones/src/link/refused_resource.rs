@@ -1,7 +1,9 @@
 //! The record of a resource that one control plane has rejected from the other.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
+use model::registry::features::FeatureSet;
 use model::{Key, Kind, registry};
 use serde::{Deserialize, Serialize};
 use server::limits::LogLimit;
@@ -58,15 +60,11 @@ impl RefusedResource {
     }
 
     /// The resources of the global control plane that a zone gets in part or not at all, because it cannot check requests.
-    pub fn list_unsupported(state: &State, zone: &str) -> Vec<Self> {
-        let kinds = [
-            registry::MESH_EXTERNAL_AUTHORIZATION,
-            registry::MESH_REQUEST_AUTHENTICATION,
-            registry::MESH_ROLLOUT,
-            registry::MESH_TRAFFIC_PERMISSION,
-        ];
+    pub fn list_unsupported(state: &State, zone: &str, features: &FeatureSet) -> Vec<Self> {
+        let kinds = BTreeSet::from_iter(features.list_missing().map(|feature| feature.kind));
         let own = kinds.into_iter().flat_map(|kind| state.list_kind(kind)).filter(|it| is_of_global(it));
-        own.filter_map(|it| Some(Self::new(&super::message::id(&it.key), &explain_unsupported(it, zone)?))).collect()
+        own.filter_map(|it| Some(Self::new(&super::message::id(&it.key), &explain_unsupported(it, zone, features)?)))
+            .collect()
     }
 
     /// Adds this rejection to a list, unless the list is full.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::stream::{self, StreamExt};
 use model::Key;
+use model::registry::features::FeatureSet;
 use store::{Event, KindFilter, Store, Watch};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
@@ -122,6 +123,7 @@ async fn open(
         instance: settings.instance_id.clone(),
         config: settings.config.clone(),
         checks_requests: true,
+        features: FeatureSet::current().names(),
         received: inbox.resumes_at().map(Into::into),
     };
     let dialed = dial(&**store, settings, attempt, PING).await?;

@@ -25,6 +25,29 @@ pub enum Form {
     Spec,
 }
 
+/// The first software that has a kind. Peers that run older software drop or refuse its resources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Since {
+    /// Kuma 3.0, and all releases of this project.
+    Kuma,
+    /// Release 0.1.0 of this project.
+    Release0_1,
+    /// Release 0.2.0 of this project.
+    Release0_2,
+}
+
+/// Whether the `rules` of a policy apply to the listeners of a gateway.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GatewayRules {
+    /// The rules do not apply there.
+    Never,
+    /// The rules apply if the policy selects the gateway by its name or by labels. Rules for a whole mesh are meant for its services:
+    /// a gateway would remove their tokens, or have the rate limit of one of them.
+    IfSelected,
+    /// The rules apply as they do to an inbound.
+    Always,
+}
+
 /// Who provides and who consumes a kind in Kuma's zone synchronisation (bit values are Kuma's).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KdsFlags(pub u16);
@@ -61,6 +84,8 @@ impl KdsFlags {
 pub struct Descriptor {
     /// Type name, as in `type:` of a document.
     pub name: &'static str,
+    /// The first software that has this kind.
+    pub since: Since,
     /// Scope of its names.
     pub scope: Scope,
     /// JSON form.
@@ -95,6 +120,13 @@ pub struct Descriptor {
     pub has_rules: bool,
     /// A policy that can deny a call. A proxy never runs without one that it has rejected, and `answers` must evaluate it.
     pub may_deny: bool,
+    /// A policy that decides which calls an inbound accepts. If it is unreadable, the inbounds that it selects deny all calls.
+    /// Unreadable policies of other kinds are ignored.
+    pub fails_closed: bool,
+    /// A policy that accepts or denies each HTTP request, and so cannot work on a TCP port.
+    pub checks_requests: bool,
+    /// Whether the `rules` of the policy apply to gateways.
+    pub at_gateway: GatewayRules,
     /// A policy that can affect a zone ingress. Ingress replicas, which run on exposed machines, get only such policies.
     pub reaches_ingress: bool,
     /// A destination of traffic (MeshService and its kin).

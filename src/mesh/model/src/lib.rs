@@ -18,6 +18,7 @@
 //! | `kinds` | one file for each kind, with its spec, schema and validation |
 //! | `labels` | labels that Kuma reads, and who may set them |
 //! | `meta` | the metadata of a resource, and its map of labels |
+//! | `registry` | the features that control planes of different releases tell each other |
 //! | `schema` | schemas, derived from the structs of specs, for validation and CRDs |
 //! | `templates` | the template languages that users write: Go's and Mustache |
 //! | `unapplied` | the reasons why an accepted resource is not in effect |
@@ -46,7 +47,7 @@ pub mod violation;
 pub mod yaml;
 
 pub use codec::{Codec, DecodeError, Document};
-pub use descriptor::{Descriptor, Form, KdsFlags, Kind, Scope};
+pub use descriptor::{Descriptor, Form, GatewayRules, KdsFlags, Kind, Scope, Since};
 pub use document::json_size::{parsed_json_len, to_bounded_json};
 pub use identifiers::kri::Kri;
 pub use identifiers::{address, kri, names, sni, spiffe, version};

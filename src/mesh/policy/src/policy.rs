@@ -111,13 +111,7 @@ impl Policy {
     /// Replaces an invalid policy that protects traffic. It still selects the same dataplanes, but its
     /// configuration is invalid, so that the policy fails closed. `None` for other kinds.
     pub(crate) fn unreadable(resource: &Arc<Resource>) -> Option<Self> {
-        let protects = [
-            registry::MESH_TRAFFIC_PERMISSION,
-            registry::MESH_REQUEST_AUTHENTICATION,
-            registry::MESH_EXTERNAL_AUTHORIZATION,
-        ]
-        .contains(&resource.key.kind);
-        protects.then(|| Self::with_spec(resource, PolicySpec::unreadable(resource.spec.json())))
+        resource.key.kind.fails_closed.then(|| Self::with_spec(resource, PolicySpec::unreadable(resource.spec.json())))
     }
 
     fn with_spec(resource: &Arc<Resource>, mut spec: PolicySpec) -> Self {

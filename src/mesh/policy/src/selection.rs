@@ -14,10 +14,7 @@ use std::sync::Arc;
 use model::kinds::mesh_gateway::GatewayListener;
 use model::kinds::target_ref::RefKind;
 use model::labels::NAMESPACE;
-use model::registry::{
-    MESH_ACCESS_LOG, MESH_EXTERNAL_AUTHORIZATION, MESH_FAULT_INJECTION, MESH_RATE_LIMIT, MESH_REQUEST_AUTHENTICATION,
-};
-use model::{Labels, Resource};
+use model::{GatewayRules, Labels, Resource};
 use serde::Deserialize;
 
 use self::index::{LabelHash, label_hash};
@@ -233,14 +230,12 @@ pub(crate) fn rules_apply(policy: &Policy, subject: &ProxySubject) -> bool {
         && (!subject.is_gateway || applies_to_gateway_listeners(policy))
 }
 
-/// Rules for a whole mesh are meant for its services. A gateway would remove their tokens, or have the rate limit of one of them.
 fn applies_to_gateway_listeners(policy: &Policy) -> bool {
-    let kind = policy.resource.key.kind;
-    let has_labels = policy.spec.target_ref.labels.as_ref().is_some_and(|labels| !labels.is_empty());
-    let checks_requests =
-        [MESH_REQUEST_AUTHENTICATION, MESH_EXTERNAL_AUTHORIZATION, MESH_RATE_LIMIT, MESH_FAULT_INJECTION]
-            .contains(&kind);
-    kind == MESH_ACCESS_LOG || checks_requests && has_labels
+    match policy.resource.key.kind.at_gateway {
+        GatewayRules::Never => false,
+        GatewayRules::IfSelected => policy.spec.target_ref.labels.as_ref().is_some_and(|labels| !labels.is_empty()),
+        GatewayRules::Always => true,
+    }
 }
 
 fn is_in_namespace(policy: &Policy, subject: &ProxySubject) -> bool {

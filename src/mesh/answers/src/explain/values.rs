@@ -4,10 +4,7 @@ use std::collections::BTreeMap;
 
 use api_types::{EffectiveValue, OverriddenValue, PolicyField, ValueSource};
 use model::Kind;
-use model::registry::{
-    MESH_EXTERNAL_AUTHORIZATION, MESH_FAULT_INJECTION, MESH_HTTP_ROUTE, MESH_REQUEST_AUTHENTICATION,
-    MESH_TRAFFIC_PERMISSION,
-};
+use model::registry::{MESH_FAULT_INJECTION, MESH_HTTP_ROUTE};
 use policy::merge::{Strategy, merge, strategy};
 use policy::{InboundRule, Policy, ProxyConf, ResourceRule};
 use serde_json::{Value, json};
@@ -65,8 +62,8 @@ fn leaves(conf: &Value) -> BTreeMap<String, &Value> {
 
 /// Whether the lists of all items are in effect.
 fn adds_up(kind: Kind, field: &str) -> bool {
-    [MESH_TRAFFIC_PERMISSION, MESH_FAULT_INJECTION, MESH_REQUEST_AUTHENTICATION, MESH_EXTERNAL_AUTHORIZATION]
-        .contains(&kind)
+    kind.fails_closed
+        || kind == MESH_FAULT_INJECTION
         || matches!(strategy(kind), Strategy::Append(path) if field.split('.').eq(path.iter().copied()))
 }
 

@@ -9,10 +9,7 @@ use api_types::{AccessDecision, AccessReason, CallChange, Excerpt};
 use model::kinds::dataplane::ListenerType;
 use model::kinds::matches::SpiffeMatchType;
 use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
-use model::registry::{
-    DATAPLANE, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION,
-    MESH_TLS, MESH_TRAFFIC_PERMISSION,
-};
+use model::registry::{DATAPLANE, KINDS, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TLS};
 use model::{Change, Kri, sni};
 use xds::generators::dataplane::zone_listeners;
 use xds::generators::transparent_proxy::NO_SERVICE_PORT;
@@ -94,11 +91,7 @@ fn candidates(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> (
     };
     let may_change_ids =
         has(MESH_IDENTITY) || changes.iter().any(|it| it.key.kind == DATAPLANE && !keeps_access(&it.key.name));
-    if !may_change_ids
-        && ![MESH_TLS, MESH_TRAFFIC_PERMISSION, MESH_REQUEST_AUTHENTICATION, MESH_EXTERNAL_AUTHORIZATION]
-            .into_iter()
-            .any(has)
-    {
+    if !may_change_ids && !KINDS.iter().copied().filter(|kind| kind.fails_closed).chain([MESH_TLS]).any(has) {
         return Default::default();
     }
     let callers = callers(views, changes);

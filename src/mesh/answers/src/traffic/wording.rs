@@ -10,8 +10,8 @@ use checks::{CheckCode, codes};
 use model::Kind;
 use model::defaults::NO_LIMIT;
 use model::registry::{
-    MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_AUTHORIZATION, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_PASSTHROUGH,
-    MESH_RATE_LIMIT, MESH_REQUEST_AUTHENTICATION, MESH_SCOPE, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION, ROUTES,
+    KINDS, MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_AUTHORIZATION, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK,
+    MESH_PASSTHROUGH, MESH_RATE_LIMIT, MESH_SCOPE, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION, ROUTES,
 };
 use traffic::FailureCause::{self, *};
 use traffic::{FailureSample, PASSTHROUGH, SeriesSubject, Symptom};
@@ -287,9 +287,7 @@ impl TrafficFacts<'_> {
 /// The policies that decide whether a call has the symptom, also by their absence.
 fn list_deciding_kinds(symptom: Symptom) -> Vec<Kind> {
     match symptom {
-        Symptom::Failing(Denied) => {
-            vec![MESH_TRAFFIC_PERMISSION, MESH_REQUEST_AUTHENTICATION, MESH_EXTERNAL_AUTHORIZATION]
-        }
+        Symptom::Failing(Denied) => KINDS.iter().copied().filter(|kind| kind.fails_closed).collect(),
         Symptom::Failing(AuthorizationUnavailable | AuthorizationSkipped) => vec![MESH_EXTERNAL_AUTHORIZATION],
         Symptom::Failing(Blocked) => vec![MESH_SCOPE, MESH_PASSTHROUGH],
         Symptom::Failing(NoRoute) => ROUTES.to_vec(),

@@ -11,10 +11,7 @@ use model::kinds::mesh_http_route::MeshHttpRoute;
 use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
 use model::kri::display_name;
 use model::labels::{GATEWAY, HTTP_ROUTE_OWNER};
-use model::registry::{
-    DATAPLANE, MESH_EXTERNAL_AUTHORIZATION, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_REQUEST_AUTHENTICATION,
-    MESH_TRAFFIC_PERMISSION,
-};
+use model::registry::{DATAPLANE, KINDS, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_TRAFFIC_PERMISSION};
 use model::{Kind, Resource, Violations};
 
 use super::gateway_routes::attach_routes;
@@ -23,13 +20,6 @@ use crate::policy::Policy;
 
 /// The kinds of the resources that have ports.
 pub const KINDS_WITH_PORTS: [Kind; 2] = [DATAPLANE, MESH_GATEWAY];
-const PROTECTING_KINDS: [Kind; 4] =
-    [MESH_REQUEST_AUTHENTICATION, MESH_EXTERNAL_AUTHORIZATION, MESH_TRAFFIC_PERMISSION, MESH_HTTP_ROUTE];
-
-/// Whether policies of this kind check each request, which they cannot do on a TCP port.
-pub fn checks_requests(kind: Kind) -> bool {
-    [MESH_REQUEST_AUTHENTICATION, MESH_EXTERNAL_AUTHORIZATION].contains(&kind)
-}
 
 /// Whether ports that lose this policy accept more calls. Other permissions are meant to follow the labels of workloads.
 pub fn is_protecting(policy: &Policy) -> bool {
@@ -43,7 +33,7 @@ pub fn is_protecting(policy: &Policy) -> bool {
         let has_authorization = spec.get::<MeshHttpRoute>().is_some_and(|it| it.list_authorizations().next().is_some());
         has_authorization && policy.spec.is_gateway_route && policy.resource.label(HTTP_ROUTE_OWNER).is_none()
     };
-    !policy.shadow && (checks_requests(key.kind) || denies_at_port() || authorizes_at_gateway())
+    !policy.shadow && (key.kind.checks_requests || denies_at_port() || authorizes_at_gateway())
 }
 
 /// Whether the `rules` of a policy are meant for the inbound or listener with this section name.
@@ -64,7 +54,8 @@ where
             .spec::<MeshTrafficPermission>()
             .is_none_or(|spec| spec.target_ref.as_ref().is_some_and(|target| target.section().is_some())),
     };
-    let candidates = PROTECTING_KINDS.into_iter().flat_map(&unchanged).filter(is_candidate);
+    let kinds = KINDS.iter().copied().filter(|kind| kind.fails_closed || *kind == MESH_HTTP_ROUTE);
+    let candidates = kinds.flat_map(&unchanged).filter(is_candidate);
     let policies = candidates.filter_map(|resource| Policy::read(resource).ok()).filter(is_protecting).map(Arc::new);
     let mut violations = Violations::new();
     for policy in policies {
@@ -95,7 +86,7 @@ fn find_detached_inbound(policy: &Policy, versions: [&Resource; 2]) -> Option<De
     let [old_spec, new_spec] = versions.map(|version| version.spec::<Dataplane>());
     let (old_inbounds, new_inbounds) = (old_spec?.inbounds(), new_spec?.inbounds());
     let is_protected = |subject, inbound: &Inbound| {
-        let works = inbound.parsed_protocol().is_http() || !checks_requests(policy.resource.key.kind);
+        let works = inbound.parsed_protocol().is_http() || !policy.resource.key.kind.checks_requests;
         works && !policy.spec.is_gateway_route && selects_section(policy, subject, &inbound.section_name())
     };
     let lost = old_inbounds.iter().filter(|old| is_protected(&old_subject, old)).find(|old| {

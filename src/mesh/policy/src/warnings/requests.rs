@@ -14,7 +14,6 @@ use model::{Kind, Resource, input, shortened, sni};
 
 use super::selects;
 use crate::policy::Policy;
-use crate::selection::protection::checks_requests;
 use crate::selection::{ProxySubject, select};
 
 /// A warning about the first TCP port that a policy for requests selects. `in_mesh` lists the resources of a kind.
@@ -23,7 +22,7 @@ where
     I: Iterator<Item = &'a Arc<Resource>>,
 {
     let kind = policy.resource.key.kind;
-    let effect = if checks_requests(kind) && policy.spec.target_ref.section().is_some() {
+    let effect = if kind.checks_requests && policy.spec.target_ref.section().is_some() {
         "all connections are closed"
     } else if kind == MESH_REQUEST_AUTHENTICATION {
         "no token is checked"

@@ -4,56 +4,22 @@
 use std::time::Duration;
 
 use api_types::ReplicaHealth;
-use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
-use model::{Key, Kind, Spec, Unapplied, UnappliedReason, registry};
+use model::registry::features::{Feature, FeatureSet, list_features};
+use model::{Key, Spec, Unapplied, UnappliedReason, registry};
 use serde::{Deserialize, Serialize};
 use store::State;
 
 use crate::questions::question::Question;
 use crate::service::StatusService;
 
-/// What release 0.1.0 lacks. Add a line for each new kind, and for each new field that must not be ignored.
-fn list_features() -> Vec<Feature> {
-    vec![
-        Feature::for_kind(registry::ACCESS_ROLE),
-        Feature::for_kind(registry::ACCESS_ROLE_BINDING),
-        Feature::for_kind(registry::MESH_EXTERNAL_AUTHORIZATION),
-        Feature::for_kind(registry::MESH_GATEWAY),
-        Feature::for_kind(registry::MESH_REQUEST_AUTHENTICATION),
-        Feature::for_kind(registry::MESH_ROLLOUT),
-        Feature {
-            name: "conditions of permissions",
-            kind: registry::MESH_TRAFFIC_PERMISSION,
-            is_used_by: has_conditions,
-        },
-    ]
+fn report(feature: &Feature, key: &Key, replica: &str) -> Unapplied {
+    let message =
+        format!("replica {replica} runs an earlier release that ignores {}: upgrade all replicas first", feature.name);
+    Unapplied::new(key, UnappliedReason::OutdatedReplica, message)
 }
 
-struct Feature {
-    /// Replicas exchange it, so it never changes.
-    name: &'static str,
-    kind: Kind,
-    is_used_by: fn(&Spec) -> bool,
-}
-
-impl Feature {
-    fn for_kind(kind: Kind) -> Self {
-        Self { name: kind.name, kind, is_used_by: |_| true }
-    }
-
-    fn is_in(&self, names: &[String]) -> bool {
-        names.iter().any(|name| name == self.name)
-    }
-
-    fn report(&self, key: &Key, replica: &str) -> Unapplied {
-        let message =
-            format!("replica {replica} runs an earlier release that ignores {}: upgrade all replicas first", self.name);
-        Unapplied::new(key, UnappliedReason::OutdatedReplica, message)
-    }
-}
-
-fn has_conditions(spec: &Spec) -> bool {
-    spec.get::<MeshTrafficPermission>().is_some_and(|spec| spec.entries().any(PermissionEntry::is_conditional))
+fn is_in(feature: &Feature, names: &[String]) -> bool {
+    names.iter().any(|name| name == feature.name)
 }
 
 /// Asks a replica for [`name_features`]. One that does not know the question answers `null`.
@@ -68,16 +34,16 @@ impl Question for FeaturesQuestion {
 
 /// The features of this replica.
 pub(crate) fn name_features() -> Vec<String> {
-    list_features().iter().map(|feature| feature.name.to_owned()).collect()
+    FeatureSet::current().names()
 }
 
 /// The stored resources that a replica ignores. It was unreachable when they were written, or they came from a global control plane.
 pub(super) fn list_ignored(state: &State, replicas: &[ReplicaHealth]) -> Vec<Unapplied> {
     let mut ignored = Vec::new();
     for feature in list_features() {
-        let Some(replica) = replicas.iter().find(|it| !feature.is_in(&it.features)) else { continue };
+        let Some(replica) = replicas.iter().find(|it| !is_in(&feature, &it.features)) else { continue };
         let users = state.list_kind(feature.kind).filter(|it| (feature.is_used_by)(&it.spec));
-        ignored.extend(users.map(|it| feature.report(&it.key, &replica.instance)));
+        ignored.extend(users.map(|it| report(&feature, &it.key, &replica.instance)));
     }
     ignored
 }
@@ -88,7 +54,7 @@ impl StatusService {
     pub async fn find_unsupported(&self, writes: &[(&Key, &Spec)]) -> Option<Unapplied> {
         // An existing rollout can always be aborted.
         let is_exempt = |key: &Key| key.kind == registry::MESH_ROLLOUT && self.store.snapshot().get(key).is_some();
-        let used = Vec::from_iter(list_features().into_iter().filter_map(|it| {
+        let used = Vec::from_iter(list_features().filter_map(|it| {
             let (key, _) =
                 writes.iter().find(|(key, spec)| key.kind == it.kind && (it.is_used_by)(spec) && !is_exempt(key))?;
             Some((it, *key))
@@ -97,8 +63,8 @@ impl StatusService {
             return None;
         }
         self.ask_replicas(&FeaturesQuestion).await.answers.into_iter().find_map(|((id, address), names)| {
-            let (feature, key) = used.iter().find(|(it, _)| !it.is_in(names.as_deref().unwrap_or_default()))?;
-            Some(feature.report(key, &format!("{id} at {address}")))
+            let (feature, key) = used.iter().find(|(it, _)| !is_in(it, names.as_deref().unwrap_or_default()))?;
+            Some(report(feature, key, &format!("{id} at {address}")))
         })
     }
 }

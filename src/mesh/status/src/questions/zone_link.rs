@@ -61,9 +61,9 @@ impl ZoneConnections for ZoneLinks {
     fn vitals(&self) -> BTreeMap<String, ZoneVitals> {
         let state = self.store.snapshot();
         let vitals = |(zone, status): (String, ZoneStatus)| {
-            let unsupported = (!status.checks_requests).then(|| RefusedResource::list_unsupported(&state, &zone));
+            let unsupported = RefusedResource::list_unsupported(&state, &zone, &status.features);
             let mut vitals = to_vitals(status, |refused| refused.at_global(&state, &zone));
-            vitals.refused_by_zone.extend(unsupported.into_iter().flatten().map(to_refusal));
+            vitals.refused_by_zone.extend(unsupported.into_iter().map(to_refusal));
             (zone, vitals)
         };
         self.zones.status().into_iter().map(vitals).collect()
@@ -141,7 +141,7 @@ fn to_vitals(status: ZoneStatus, at_global: impl Fn(RefusedResource) -> RefusedR
         behind,
         refused_by_zone,
         refused_by_global,
-        checks_requests: _,
+        features: _,
         token: _,
     } = status;
     // A zone of Kuma does not report them.

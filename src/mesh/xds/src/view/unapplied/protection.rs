@@ -9,7 +9,7 @@ use model::UnappliedReason::{NotEnforced, UnresolvedReference};
 use model::kinds::target_ref::RefKind;
 use model::labels::{GATEWAY, WORKLOAD};
 use policy::Policy;
-use policy::selection::protection::{checks_requests, is_protecting, selects_section};
+use policy::selection::protection::{is_protecting, selects_section};
 use policy::selection::{matches_labels, required_labels};
 
 use crate::view::{DataplaneEntry, MeshView};
@@ -66,7 +66,7 @@ fn explain_tcp_ports(policy: &Policy, proxies: &[&Arc<DataplaneEntry>]) -> Optio
     let target = &policy.spec.target_ref;
     // A policy for all zones also reaches those that have only databases.
     let is_for_all_zones = target.kind == RefKind::Mesh && !policy.resource.is_local();
-    if !checks_requests(policy.resource.key.kind) || is_for_all_zones {
+    if !policy.resource.key.kind.checks_requests || is_for_all_zones {
         return None;
     }
     let mut ports = proxies.iter().flat_map(|entry| {

@@ -1,0 +1,97 @@
+//! The kinds and fields that release 0.1.0 lacks. Replicas and zones tell each other which of them they have, because a control
+//! plane ignores what it does not know, and that can widen a permission.
+
+use std::collections::BTreeSet;
+
+use super::{KINDS, MESH_TRAFFIC_PERMISSION};
+use crate::descriptor::{Kind, Since};
+use crate::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
+use crate::resource::Spec;
+
+/// The fields that must not be ignored. Add a line for each new one; new kinds need none.
+const FIELDS: [Feature; 1] = [Feature {
+    name: "conditions of permissions",
+    since: Since::Release0_2,
+    kind: MESH_TRAFFIC_PERMISSION,
+    is_used_by: has_conditions,
+}];
+
+/// A kind, or some fields of one.
+#[derive(Clone, Copy, Debug)]
+pub struct Feature {
+    /// Control planes exchange this name, so it never changes.
+    pub name: &'static str,
+    since: Since,
+    /// The kind whose resources can use the feature.
+    pub kind: Kind,
+    /// Whether a spec of that kind uses the feature.
+    pub is_used_by: fn(&Spec) -> bool,
+}
+
+/// All features of this release.
+pub fn list_features() -> impl Iterator<Item = Feature> {
+    let new_kinds = KINDS.iter().filter(|kind| kind.since > Since::Release0_1);
+    new_kinds.map(|&kind| Feature { name: kind.name, since: kind.since, kind, is_used_by: |_| true }).chain(FIELDS)
+}
+
+fn has_conditions(spec: &Spec) -> bool {
+    spec.get::<MeshTrafficPermission>().is_some_and(|spec| spec.entries().any(PermissionEntry::is_conditional))
+}
+
+/// The names of the features that a control plane has. The default is that of Kuma and of release 0.1.0.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FeatureSet(BTreeSet<String>);
+
+impl FeatureSet {
+    /// The features of this release.
+    pub fn current() -> Self {
+        list_features().map(|feature| feature.name.to_owned()).collect()
+    }
+
+    /// The features of an earlier release.
+    pub fn for_release(release: Since) -> Self {
+        list_features().filter(|feature| feature.since <= release).map(|feature| feature.name.to_owned()).collect()
+    }
+
+    /// The names, in alphabetical order.
+    pub fn names(&self) -> Vec<String> {
+        self.0.iter().cloned().collect()
+    }
+
+    /// The features of this release that the set lacks.
+    pub fn list_missing(&self) -> impl Iterator<Item = Feature> {
+        list_features().filter(|feature| !self.0.contains(feature.name))
+    }
+
+    /// Whether the control plane knows a kind. It is not meant for the kinds that only Kuma lacks.
+    pub fn knows_kind(&self, kind: Kind) -> bool {
+        kind.since <= Since::Release0_1 || self.0.contains(kind.name)
+    }
+
+    /// Whether the control plane knows a kind, and all fields that this spec of it uses.
+    pub fn supports(&self, kind: Kind, spec: &Spec) -> bool {
+        let mut missing_fields = FIELDS.iter().filter(|field| field.kind == kind && !self.0.contains(field.name));
+        self.knows_kind(kind) && !missing_fields.any(|field| (field.is_used_by)(spec))
+    }
+}
+
+impl FromIterator<String> for FeatureSet {
+    fn from_iter<T: IntoIterator<Item = String>>(names: T) -> Self {
+        Self(names.into_iter().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_names_of_a_release_never_change() {
+        assert_eq!(FeatureSet::for_release(Since::Release0_1), FeatureSet::default());
+        assert_eq!(
+            FeatureSet::for_release(Since::Release0_2).names().join(", "),
+            "AccessRole, AccessRoleBinding, MeshExternalAuthorization, MeshGateway, MeshRequestAuthentication, MeshRollout, \
+             conditions of permissions"
+        );
+    }
+}
