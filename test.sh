@@ -1,23 +1,27 @@
 #!/usr/bin/env bash
-# Installs the tools that tests need, builds everything and tests it. See docs/develop/testing.md.
+# Builds the project and tests it. See docs/develop/testing.md.
 set -uo pipefail
 cd "$(dirname "$0")" || exit
 
 usage() {
     cat <<'EOF'
-usage: ./test.sh            the gate: format, lints and tests, with real Envoys, a Kubernetes API server and Chromium
+usage: ./test.sh            the unit tests, and the main scenarios with real Envoys, replicas and zones; installs no system package
+       ./test.sh --gate     what must pass before a merge: also lints, browsers, a Kubernetes API server and failing machines
        ./test.sh --all      the gate, and what takes long: real Pods, packages, fleets, simulation, fuzzing
        ./test.sh NAME...    only the tests whose names contain one of these words, long ones included
 EOF
 }
 case "$*" in
-    "") mode=gate ;;
+    "") mode=short ;;
+    --gate) mode=gate ;;
     --all) mode=all ;;
     -h | --help) usage; exit ;;
     -*) usage >&2; exit 2 ;;
     *) mode=named ;;
 esac
 
+source deploy/sandbox/prerequisites.sh
+check_prerequisites || exit
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 log=$target/test.log
 steps=$target/test-steps.txt
@@ -30,7 +34,11 @@ export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$((3 * $(nproc)))}
 # Incremental compilation slows down a first build by a third. It is used once you build by hand or run single tests.
 [ $mode = named ] || compgen -G "$target/debug/incremental/*" >/dev/null || export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
 first_targets=(--all-targets)
-if [ -n "${CI:-}" ]; then
+# The short run compiles only the tests that it runs.
+short_targets=(--lib --bins --test scenarios)
+if [ $mode = short ]; then
+    first_targets=(--bins)
+elif [ -n "${CI:-}" ]; then
     # Clippy compiles our crates, because `cargo clippy` would analyze them and all dependencies a second time.
     export RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/compiler
     # The step `lints` builds the tests. With the examples, dependencies already get the features that tests need.
@@ -41,6 +49,9 @@ mkdir -p "$target"
 : >"$steps"
 : >"$SKIPPED_TESTS"
 skipped_steps=()
+nextest_version=0.9.132
+conda_packages=()
+[ $mode != short ] || conda_packages=("cargo-nextest=$nextest_version")
 
 # step NAME COMMAND...: runs the command, and records its time and result.
 step() {
@@ -85,12 +96,18 @@ unpack_promtool() (
         rm prometheus_*.deb
 )
 
-install_tools() {
+# install_conda_tools [PACKAGE...]: all tools, or only these. Without conda, only the test runner can be had.
+install_conda_tools() {
     if has_conda; then
-        tests/tools.sh >/dev/null || return
+        tests/tools.sh "$@" >/dev/null
     elif ! command -v cargo-nextest >/dev/null; then
-        cargo install --quiet --locked --debug --root "$target/tools" cargo-nextest@0.9.132 || return
+        cargo install --quiet --locked --debug --root "$target/tools" "cargo-nextest@$nextest_version"
     fi
+}
+
+install_tools() {
+    deploy/sandbox/fetch-envoy.sh "$target/debug" && install_conda_tools "${conda_packages[@]}" || return
+    [ $mode != short ] || return 0
     install_packages chromium curl faketime firefox-esr fonts-inter iproute2 iptables libnss3-tools openssl pebble procps \
         python3-aiohttp python3-grpcio python3-websockets strace &&
         unpack_promtool
@@ -121,7 +138,7 @@ lint_crates() {
 }
 
 lint_scripts() {
-    shellcheck --severity warning --external-sources ./*.sh .ci/* tests/{,packages/}*.sh deploy/packages/{*.sh,deb/p*} &&
+    shellcheck --severity warning --external-sources ./*.sh .ci/* tests/{,packages/}*.sh deploy/sandbox/*.sh deploy/packages/{*.sh,deb/p*} &&
         actionlint .github/workflows/*
 }
 
@@ -158,7 +175,11 @@ finish() {
     printf '%5d s  total\n' $SECONDS
     sort -u "$SKIPPED_TESTS" | sed 's/^/skipped: /; s/\t/: /'
     [ ${#skipped_steps[@]} = 0 ] || printf 'skipped: %s\n' "${skipped_steps[@]}"
-    has_conda || echo "Most test tools come from conda-forge. To get them, put micromamba, mamba or conda on the PATH."
+    if [ $mode = short ]; then
+        echo "This run left out the lints, the web interface, Kubernetes, PostgreSQL, Vault, failing machines, and most tests that span crates."
+        echo "'./test.sh --gate' runs them. It needs conda and root, and installs some Debian packages: see docs/develop/testing.md."
+    fi
+    [ $mode = short ] || has_conda || echo "Most test tools come from conda-forge. To get them, put micromamba, mamba or conda on the PATH."
     # The test runner counts a test that skipped itself as passed.
     echo "$(($(count passed) - skipped)) passed, $((failed > 0 ? failed : failed_steps)) failed," \
         "$((skipped + ${#skipped_steps[@]})) skipped"
@@ -169,8 +190,11 @@ PATH=$target/tools/bin:$PATH
 start_step tools install_tools
 step build cargo build --workspace "${first_targets[@]}" --quiet || { finish_step; finish; }
 finish_step
-has_conda && tools=$(tests/tools.sh) && PATH=$tools:$PATH
-if [ $mode = named ]; then
+has_conda && tools=$(tests/tools.sh "${conda_packages[@]}") && PATH=$tools:$PATH
+if [ $mode = short ]; then
+    step tests run_tests --profile short "${short_targets[@]}"
+    finish
+elif [ $mode = named ]; then
     step tests run_tests --profile long "$@"
     finish
 fi

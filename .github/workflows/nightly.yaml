@@ -24,13 +24,20 @@ jobs:
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
-        with: {persist-credentials: false}
+        with: {persist-credentials: false, fetch-depth: 0}
       - uses: mamba-org/setup-micromamba@v2
         with: {micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none}
       - uses: actions/setup-go@v6
         with: {go-version-file: tests/kubernetes/conformance/go.mod, cache: false}
       - run: apt-get update && apt-get install --yes --no-install-recommends python3-pip psmisc containerd nginx
       - run: git config --global --add safe.directory "$PWD"
+      - name: Build release 0.1.0 for the upgrade tests
+        run: |
+          git worktree add /opt/previous-source 23464f32
+          cargo build --manifest-path /opt/previous-source/Cargo.toml --workspace --bins
+          install -D --target-directory /opt/previous /opt/previous-source/target/debug/{kuma-cp,kuma-dp,kumactl}
+          "$(tests/tools.sh)/helm" package --destination /opt/previous /opt/previous-source/deploy/charts/kuma
+          echo PREVIOUS_BIN=/opt/previous >>"$GITHUB_ENV"
       - run: .ci/run --all
 
   advisories:

@@ -4,6 +4,5 @@ mod access;
 mod differences;
 mod fixtures;
 mod gateways;
-mod published;
 mod refusals;
 mod resources;

@@ -4,7 +4,7 @@ use expect_test::{ExpectFile, expect_file};
 use kuma_2::{Conversion, convert_resources, convert_values};
 use serde_json::{Value, json};
 
-use crate::fixtures::{convert, yaml};
+use crate::fixtures::{convert, dataplanes, yaml};
 
 const UNIVERSAL: &str = include_str!("golden/universal.in.yaml");
 const KUBERNETES: &str = include_str!("golden/kubernetes.in.yaml");
@@ -18,6 +18,12 @@ fn check(conversion: &Conversion, expected: ExpectFile) {
 #[test]
 fn every_old_kind_is_converted() {
     check(&convert(&yaml(UNIVERSAL)), expect_file!["golden/universal.out.yaml"]);
+}
+
+#[test]
+fn a_common_mesh_keeps_its_telemetry_its_canary_and_its_filter() {
+    let input = [yaml(include_str!("golden/common.in.yaml")), dataplanes()].concat();
+    check(&convert(&input), expect_file!["golden/common.out.yaml"]);
 }
 
 #[test]

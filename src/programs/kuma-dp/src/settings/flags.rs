@@ -161,7 +161,7 @@ run_flags! {
     #[arg(long)] state_dir: Option<std::path::PathBuf>,
     /// Local port of /ready
     #[arg(long)] readiness_port: Option<u32>,
-    /// Serve this zone ingress from a non-voting replica on this machine; needs kuma-cp
+    /// Serve this zone ingress from an ingress replica on this machine; needs kuma-cp
     #[arg(long)] replica: bool,
     /// Number of Envoy worker threads
     #[arg(long)] concurrency: Option<u32>,

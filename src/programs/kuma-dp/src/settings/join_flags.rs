@@ -88,7 +88,7 @@ pub(crate) struct ProxyFlags {
     /// Let the application see the addresses of its callers instead of 127.0.0.6. Gives the proxy `CAP_NET_RAW`
     #[arg(long, requires = "transparent_proxy")]
     pub(crate) preserve_source_address: bool,
-    /// Serve this zone ingress from a non-voting replica on this machine
+    /// Serve this zone ingress from an ingress replica on this machine
     #[arg(long)]
     pub(crate) replica: bool,
 }

@@ -298,13 +298,12 @@ fn single_settings_are_read_as_helm_reads_them() {
     assert!(set("a[9999999999]=1").unwrap_err().contains("expected an index"));
 }
 
-/// Helm renders the same objects. The variable `HELM` says where it is; without it this is skipped.
+/// Helm renders the same objects as `kumactl install`.
 #[test]
 fn helm_makes_the_same_of_the_chart() {
-    let Some(helm) = std::env::var_os("HELM") else {
-        eprintln!("the chart: not compared with Helm, HELM is not set");
+    if !test_support::has_program("helm") {
         return;
-    };
+    }
     let chart = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/charts/kuma");
     for settings in [
         "",
@@ -318,7 +317,7 @@ fn helm_makes_the_same_of_the_chart() {
         "controlPlane.environment=universal,controlPlane.envVars.KUMA_STORE_POSTGRES_HOST=db,postgres.tls.mode=verifyFull,postgres.tls.caSecretName=ca,postgres.tls.secretName=client",
         "controlPlane.tls.kdsZoneClient.create=true,controlPlane.tls.kdsZoneClient.cert=x,controlPlane.hostNetwork=true,global.image.registry=a/b",
     ] {
-        let output = std::process::Command::new(&helm)
+        let output = std::process::Command::new("helm")
             .args(["template", "kuma", "--namespace=kuma-system", "--no-hooks", "--set", settings])
             .arg(&chart)
             .output()

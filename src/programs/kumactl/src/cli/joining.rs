@@ -28,7 +28,7 @@ pub(crate) struct JoinTokenFlags {
     /// for a zone egress
     #[arg(long, group = "grant")]
     pub(crate) zone_egress: bool,
-    /// run the zone ingress with a non-voting replica on its own machine
+    /// run the zone ingress with an ingress replica on its own machine
     #[arg(long, conflicts_with_all = ["zone", "workload", "gateway", "zone_egress"])]
     pub(crate) replica: bool,
     /// mesh of the proxy
