@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use call_stats::TrafficTable;
 use server::limits::{BlockingPool, OpenCalls, RequestQueue};
 use store::Store;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
-use traffic::TrafficTable;
 
 use crate::arbiters::Arbiters;
 use crate::identities::CertificateIssuer;

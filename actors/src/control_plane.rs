@@ -122,7 +122,7 @@ impl ControlPlane {
     }
 
     /// The proxies that this process rejects, with the reasons.
-    pub fn lockouts(&self) -> Vec<model::Unapplied> {
+    pub fn lockouts(&self) -> Vec<model::Fault> {
         let state = self.shared.store.snapshot();
         self.shared.lockouts.report(|key| state.is_proxy_online(key))
     }
@@ -133,7 +133,7 @@ impl ControlPlane {
     }
 
     /// The calls that the proxies of this process have reported. Times in the table come from [`crate::read_traffic_clock`].
-    pub fn traffic(&self) -> Arc<traffic::TrafficTable> {
+    pub fn traffic(&self) -> Arc<call_stats::TrafficTable> {
         Arc::clone(&self.shared.traffic)
     }
 
@@ -148,14 +148,14 @@ impl ControlPlane {
     }
 
     /// The resources of all meshes that are not in effect, whichever proxies are connected.
-    pub fn unapplied(&self) -> Vec<model::Unapplied> {
+    pub fn unapplied(&self) -> Vec<model::Fault> {
         let state = self.shared.store.snapshot();
         let publishers = state.list_kind(MESH).filter_map(|mesh| self.shared.existing_publisher(&mesh.key.name));
         publishers.flat_map(|publisher| publisher.list_unapplied()).collect()
     }
 
     /// The items of [`Self::unapplied`] that concern these resources of a mesh. The result may contain further items.
-    pub fn list_unapplied_for(&self, mesh: &str, keys: &[model::Key]) -> Vec<model::Unapplied> {
+    pub fn list_unapplied_for(&self, mesh: &str, keys: &[model::Key]) -> Vec<model::Fault> {
         let published = self.shared.existing_publisher(mesh).and_then(|publisher| publisher.newest());
         published.map(|it| it.list_unapplied_for(keys)).unwrap_or_default()
     }

@@ -141,7 +141,7 @@ impl DataplaneActor {
             return self.receive_report(&request.replica_report, ctx);
         }
         if let Some(report) = request.call_report {
-            return match wire::decode_bounded(traffic::CallReport::default(), &report) {
+            return match wire::decode_bounded(call_stats::CallReport::default(), &report) {
                 Ok(report) => self.receive_calls(report),
                 Err(error) => self.end(error.into(), ctx),
             };
@@ -168,7 +168,7 @@ impl DataplaneActor {
         self.retry_excluded(ctx);
     }
 
-    fn receive_calls(&mut self, report: traffic::CallReport) {
+    fn receive_calls(&mut self, report: call_stats::CallReport) {
         let (Some(reports), Some(newest)) = (&mut self.call_reports, self.slot.publisher().newest()) else { return };
         if let Some(own) = self.authorization.checked_dataplane() {
             reports.record(&newest.view, own, report);

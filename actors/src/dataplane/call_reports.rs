@@ -4,16 +4,16 @@ use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
+use call_stats::{
+    CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, GATEWAY_PORT_PREFIX, OTHER_PORTS, PASSTHROUGH,
+    PortSection, ReportEnvelope, ReportRequest, ReportedCaller, ReportedPort, ReportingProxy, TargetCalls, TrafficGap,
+    TrafficTable, has_identity,
+};
 use model::kinds::dataplane::ListenerType;
 use model::labels::WORKLOAD;
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE};
 use model::spiffe::SpiffeId;
 use model::{Key, Kri, Timestamp};
-use traffic::{
-    CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, GATEWAY_PORT_PREFIX, OTHER_PORTS, PASSTHROUGH,
-    PortSection, ReportEnvelope, ReportRequest, ReportedCaller, ReportedPort, ReportingProxy, TargetCalls, TrafficGap,
-    TrafficTable, has_identity,
-};
 use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Port, name_workload};
 
@@ -232,10 +232,10 @@ impl Drop for CallReports {
 
 #[cfg(test)]
 mod tests {
+    use call_stats::{CallTally, SeriesFilter, TargetCalls, TrafficQuery, TrafficSnapshot};
     use model::registry::MESH_SERVICE;
     use model::{Kind, Meta, Resource};
     use serde_json::{Value, json};
-    use traffic::{CallTally, SeriesFilter, TargetCalls, TrafficQuery, TrafficSnapshot};
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::SpawnHandle;
-use model::{Kri, Timestamp, UnappliedReason};
+use model::{FaultReason, Kri, Timestamp};
 use xds::{IdentitySource, WorkloadIdentity};
 
 use super::IssuedCertificate;
@@ -52,16 +52,16 @@ impl CertificateState {
     }
 
     /// The problem to show to the operator, if the proxy gets no certificate.
-    pub(crate) fn problem(&self) -> Option<(UnappliedReason, String)> {
+    pub(crate) fn problem(&self) -> Option<(FaultReason, String)> {
         let failure = (self.has_failed && !self.complete).then_some("signing failed, see the log of the control plane");
         let why = self.obstacle.as_deref().or(failure)?;
         Some(match self.workload() {
             Some(_) => (
-                UnappliedReason::CertificateNotRenewed,
+                FaultReason::CertificateNotRenewed,
                 format!("the proxy keeps its previous certificate, which is not renewed and may have expired: {why}"),
             ),
             None => (
-                UnappliedReason::NoCertificate,
+                FaultReason::NoCertificate,
                 format!("the proxy gets no configuration and no changed permissions until it has a certificate: {why}"),
             ),
         })

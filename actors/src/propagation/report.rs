@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Timestamp, Unapplied};
+use model::{Fault, Timestamp};
 use store::Revision;
 
 use super::RejectedResource;
@@ -22,7 +22,7 @@ pub struct ConnectedProxy {
     /// When the proxy first rejected each resource on this connection, by resource name.
     pub rejected_at: BTreeMap<Arc<str>, Timestamp>,
     /// Policies and other resources that could not be applied to the proxy. The rest is in force.
-    pub unapplied: Arc<[Unapplied]>,
+    pub unapplied: Arc<[Fault]>,
 }
 
 /// The propagation of a revision to the proxies connected to this process.

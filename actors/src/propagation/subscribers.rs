@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use model::{Key, Timestamp, Unapplied};
+use model::{Fault, Key, Timestamp};
 use store::Revision;
 use xds::Touched;
 use xds::session::RevisionRange;
@@ -34,7 +34,7 @@ pub(crate) struct Subscriber<T> {
     rejections: Arc<[RejectedResource]>,
     /// When the proxy first rejected each resource, by resource name.
     pub(crate) rejected_at: BTreeMap<Arc<str>, Timestamp>,
-    unapplied: Arc<[Unapplied]>,
+    unapplied: Arc<[Fault]>,
     unaltered: UnalteredRevisions,
 }
 
@@ -48,7 +48,7 @@ enum AckState {
 
 impl<T> Subscriber<T> {
     /// What could not be applied to the proxy.
-    pub(crate) fn unapplied(&self) -> &Arc<[Unapplied]> {
+    pub(crate) fn unapplied(&self) -> &Arc<[Fault]> {
         &self.unapplied
     }
 
@@ -251,7 +251,7 @@ impl<T> Subscribers<T> {
     }
 
     /// Records what could not be applied to the proxy.
-    pub(crate) fn unapplied(&mut self, name: &str, stream: u64, unapplied: &[Unapplied]) {
+    pub(crate) fn unapplied(&mut self, name: &str, stream: u64, unapplied: &[Fault]) {
         let subscriber = self.by_name.get_mut(name).filter(|subscriber| subscriber.stream == stream);
         if let Some(subscriber) = subscriber.filter(|subscriber| *subscriber.unapplied != *unapplied) {
             subscriber.unapplied = unapplied.into();

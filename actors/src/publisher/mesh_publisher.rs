@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use model::{Key, Unapplied};
+use model::{Fault, Key};
 use store::Revision;
 use tokio::sync::{Notify, watch};
 use xds::session::{Rejection, RevisionRange};
@@ -29,7 +29,7 @@ pub(crate) struct MeshPublisher {
     /// Notified when a stream ends, and its connection slot becomes free.
     pub(crate) slot_freed: Notify,
     /// A cache for [`Self::list_unapplied`]: the last view that was checked, and its result.
-    checked: Mutex<Option<(Arc<MeshView>, Vec<Unapplied>)>>,
+    checked: Mutex<Option<(Arc<MeshView>, Vec<Fault>)>>,
     /// Notified when the propagation of a revision may have changed.
     propagation_changed: Arc<Notify>,
     /// The policies that each proxy runs without. They outlive its stream, because a proxy that restarts needs a
@@ -92,7 +92,7 @@ impl MeshPublisher {
     }
 
     /// The resources of the mesh that are not in effect.
-    pub(crate) fn list_unapplied(&self) -> Vec<Unapplied> {
+    pub(crate) fn list_unapplied(&self) -> Vec<Fault> {
         let mut checked = self.checked.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(newest) = self.newest() else { return Vec::new() };
         let found = match checked.take() {
@@ -209,7 +209,7 @@ impl MeshPublisher {
     }
 
     /// Records what could not be applied to the proxy.
-    pub(crate) fn record_unapplied(&self, proxy: &str, stream: u64, unapplied: &[Unapplied]) {
+    pub(crate) fn record_unapplied(&self, proxy: &str, stream: u64, unapplied: &[Fault]) {
         self.subscribers().unapplied(proxy, stream, unapplied);
     }
 

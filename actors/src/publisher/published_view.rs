@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use imbl::{OrdMap, OrdSet};
-use model::{Key, Resource, Timestamp, Unapplied, UnappliedReason};
+use model::{Fault, FaultReason, Key, Resource, Timestamp};
 use store::Revision;
 use xds::generators::admin::AdminCerts;
 use xds::{MeshView, Touched};
@@ -50,19 +50,19 @@ pub(crate) struct PublishedView {
 
 impl PublishedView {
     /// See [`MeshView::list_unapplied_for`].
-    pub(crate) fn list_unapplied_for(&self, keys: &[model::Key]) -> Vec<Unapplied> {
+    pub(crate) fn list_unapplied_for(&self, keys: &[model::Key]) -> Vec<Fault> {
         let own = self.with_host_names.values().filter(|resource| keys.contains(&resource.key));
         own.filter_map(|resource| self.check_host_name(resource)).chain(self.view.list_unapplied_for(keys)).collect()
     }
 
-    pub(super) fn check_host_name(&self, resource: &Resource) -> Option<Unapplied> {
+    pub(super) fn check_host_name(&self, resource: &Resource) -> Option<Fault> {
         const WHY: &str = "it is ignored, because the control plane cannot resolve the host name in its address";
         if self.view.resource(&resource.key).is_none() {
-            return Some(Unapplied::new(&resource.key, UnappliedReason::UnresolvedHostname, WHY));
+            return Some(Fault::new(&resource.key, FaultReason::UnresolvedHostname, WHY));
         }
         let name = host_name_of(resource).filter(|name| self.failing_names.contains(*name))?;
         let message = format!("the control plane cannot resolve {name}, and uses its last known addresses");
-        Some(Unapplied::new(&resource.key, UnappliedReason::DnsLookupFailed, message))
+        Some(Fault::new(&resource.key, FaultReason::DnsLookupFailed, message))
     }
 
     /// The stored form of a resource of the view: with its host name, if the view has replaced that.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use identity::token::{JwtError, KeyRing, TokenError, expiry, secret_data, token_id};
 use model::kinds::dataplane::Dataplane;
 use model::registry::MESH;
-use model::{Key, Spec, Timestamp, Unapplied, UnappliedReason};
+use model::{Fault, FaultReason, Key, Spec, Timestamp};
 use server::limits::short_reason;
 use store::State;
 use tokio::time::Instant;
@@ -70,7 +70,7 @@ impl Lockout {
 #[derive(Debug, Default)]
 pub struct Lockouts(Mutex<Entries>);
 
-type Entries = BTreeMap<UnappliedReason, BTreeMap<Key, Entry>>;
+type Entries = BTreeMap<FaultReason, BTreeMap<Key, Entry>>;
 
 #[derive(Debug)]
 struct Entry {
@@ -87,11 +87,11 @@ impl Lockouts {
         let mesh = Key::global(MESH, &key.mesh);
         let (reason, key) = match (lockout, state.get(&key).is_some()) {
             _ if key.name.len().max(key.mesh.len()) > NAME_LEN_MAX => return,
-            (Lockout::Duplicate { .. }, _) => (UnappliedReason::DuplicateProxy, key),
-            (Lockout::Revoked, _) if key.kind == MESH => (UnappliedReason::ClientRefused, key),
-            (Lockout::Authentic(_), _) | (Lockout::Revoked, true) => (UnappliedReason::LockedOut, key),
-            (Lockout::Revoked, false) | (Lockout::Anonymous(_), true) => (UnappliedReason::ClientRefused, key),
-            (Lockout::Anonymous(_), false) if state.get(&mesh).is_some() => (UnappliedReason::ClientRefused, mesh),
+            (Lockout::Duplicate { .. }, _) => (FaultReason::DuplicateProxy, key),
+            (Lockout::Revoked, _) if key.kind == MESH => (FaultReason::ClientRefused, key),
+            (Lockout::Authentic(_), _) | (Lockout::Revoked, true) => (FaultReason::LockedOut, key),
+            (Lockout::Revoked, false) | (Lockout::Anonymous(_), true) => (FaultReason::ClientRefused, key),
+            (Lockout::Anonymous(_), false) if state.get(&mesh).is_some() => (FaultReason::ClientRefused, mesh),
             (Lockout::Anonymous(_), false) => return,
         };
         let mut all = self.entries();
@@ -120,17 +120,17 @@ impl Lockouts {
 
     /// Lists the clients that are still retrying and are not online at any replica, and the duplicates. Other entries are
     /// removed.
-    pub fn report(&self, is_online: impl Fn(&Key) -> bool) -> Vec<Unapplied> {
+    pub fn report(&self, is_online: impl Fn(&Key) -> bool) -> Vec<Fault> {
         let mut items = Vec::new();
         for (reason, entries) in &mut *self.entries() {
-            let is_duplicate = *reason == UnappliedReason::DuplicateProxy;
+            let is_duplicate = *reason == FaultReason::DuplicateProxy;
             entries
                 .retain(|key, entry| entry.last_attempt.elapsed() < FORGET_AFTER && (is_duplicate || !is_online(key)));
             let certain =
                 entries.iter().filter(|(_, it)| !is_duplicate || it.last_attempt - it.first_attempt >= DUPLICATE_AFTER);
             items.extend(certain.map(|(key, Entry { since, cause, .. })| {
                 let who = if key.kind == MESH { "a proxy of this mesh is " } else { "" };
-                Unapplied::new(key, *reason, format!("{who}refused since {since:.0}: {cause}"))
+                Fault::new(key, *reason, format!("{who}refused since {since:.0}: {cause}"))
             }));
         }
         items

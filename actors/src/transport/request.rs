@@ -38,7 +38,7 @@ pub(crate) struct WireRequest {
     /// Not a field of Envoy: the report of an ingress replica, as JSON.
     #[prost(bytes = "vec", tag = "1000")]
     pub(crate) replica_report: Vec<u8>,
-    /// Not a field of Envoy: see [`traffic::ReportEnvelope`]. The report is decoded only after the proxy was admitted.
+    /// Not a field of Envoy: see [`call_stats::ReportEnvelope`]. The report is decoded only after the proxy was admitted.
     #[prost(bytes = "vec", optional, tag = "1001")]
     pub(crate) call_report: Option<Vec<u8>>,
 }

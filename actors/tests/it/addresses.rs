@@ -10,7 +10,7 @@ use futures::future::{BoxFuture, FutureExt, pending, ready};
 use identity::token::DataplaneClaims;
 use model::kinds::dataplane::Registration;
 use model::registry::{CONFIG, DATAPLANE, MESH_ZONE_ADDRESS};
-use model::{Unapplied, UnappliedReason};
+use model::{Fault, FaultReason};
 use serde_json::json;
 use store::{Store, Txn};
 
@@ -83,7 +83,7 @@ async fn a_replica_that_cannot_resolve_a_name_uses_the_stored_address_and_report
 
     let replica = ControlPlane::start(Arc::clone(&world.store) as _, settings(&broken)).unwrap();
     world.until(|_| replica.view("default").is_some()).await;
-    let warns = || replica.unapplied().iter().any(|it| it.reason == UnappliedReason::DnsLookupFailed);
+    let warns = || replica.unapplied().iter().any(|it| it.reason == FaultReason::DnsLookupFailed);
     assert!(north_has(&replica, "10.0.0.7") && warns());
     working.write("north.example", "10.0.0.8");
     world.until(|_| north_has(&replica, "10.0.0.8")).await;
@@ -149,7 +149,7 @@ async fn silent_names_of_one_token_keep_no_other_proxy_waiting() {
     }
     let mut waiting = world.proxy("evil-0").await;
     waiting.begin().await;
-    let says_why = |fault: &Unapplied| fault.message.contains("host name is not resolved");
+    let says_why = |fault: &Fault| fault.message.contains("host name is not resolved");
     world.until(|cp| cp.proxies().iter().any(|proxy| proxy.unapplied.iter().any(says_why))).await;
 
     world.put(DATAPLANE, "web", spec("web.example")).await;

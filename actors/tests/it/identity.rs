@@ -15,7 +15,7 @@ use model::kinds::mesh_identity::MeshIdentityStatus;
 use model::kinds::mesh_service::{MeshService, MeshServiceStatus, TlsStatus};
 use model::kinds::mesh_trust::rollout::{ACKNOWLEDGED, TrustStage};
 use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_SERVICE, MESH_TLS, MESH_TRUST, SECRET};
-use model::{Key, Timestamp, Unapplied};
+use model::{Fault, Key, Timestamp};
 use prost::Message;
 use serde_json::json;
 use store::{KindFilter, State, Store, Txn};
@@ -136,7 +136,7 @@ async fn proxy_whose_certificate_cannot_be_made_gets_nothing_rather_than_plainte
     let revision = world.service("api", 80).await;
     world.until(|control_plane| control_plane.propagation(revision).folded).await;
     assert_eq!(world.control_plane.proxies()[0].answered, None);
-    let says_why = |fault: &Unapplied| fault.message.contains("until it has a certificate");
+    let says_why = |fault: &Fault| fault.message.contains("until it has a certificate");
     world.until(|control_plane| control_plane.proxies()[0].unapplied.iter().any(says_why)).await;
     store_authority(&world, &authority).await;
     // As Envoy, it asks for the certificate only when it has a configuration.

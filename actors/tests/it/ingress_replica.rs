@@ -10,7 +10,7 @@ use identity::token::{DataplaneClaims, secret_spec};
 use identity::x509::{CertificateSubject, generate_authority};
 use model::labels::LISTENER_ZONE_INGRESS;
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_HEALTH_CHECK, MESH_PROXY_PATCH, MESH_TRUST, SECRET};
-use model::{Key, UnappliedReason};
+use model::{FaultReason, Key};
 use serde_json::{Value, json};
 use store::{Atomicity, MemoryStore, Store};
 use tokio::sync::mpsc;
@@ -55,7 +55,7 @@ fn has_answered(control_plane: &ControlPlane) -> bool {
 }
 
 fn is_degraded(control_plane: &ControlPlane) -> bool {
-    control_plane.proxies().iter().flat_map(|it| &*it.unapplied).any(|it| it.reason == UnappliedReason::ReplicaDegraded)
+    control_plane.proxies().iter().flat_map(|it| &*it.unapplied).any(|it| it.reason == FaultReason::ReplicaDegraded)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,7 +11,7 @@ use identity::token::{
 };
 use model::kinds::dataplane::{Registration, registering_token};
 use model::registry::{DATAPLANE, SECRET};
-use model::{Key, Spec, Timestamp, Unapplied};
+use model::{Fault, Key, Spec, Timestamp};
 use serde_json::json;
 use store::{Store, Txn};
 
@@ -120,7 +120,7 @@ async fn a_proxy_whose_dataplane_is_deleted_registers_again_or_has_a_fault() {
     let mut proxy = connect(&world, &token, None).await;
     proxy.next_clusters().await;
     world.delete(DATAPLANE, "web").await;
-    let says_so = |fault: &Unapplied| fault.message.contains("was deleted");
+    let says_so = |fault: &Fault| fault.message.contains("was deleted");
     world.until(|control_plane| control_plane.proxies().iter().any(|proxy| proxy.unapplied.iter().any(says_so))).await;
 }
 

@@ -240,6 +240,6 @@ async fn a_proxy_with_too_little_memory_is_configured_and_reported() {
     proxy.set_dynamic_metadata("memoryBytes", "1048576");
     proxy.begin().await;
     proxy.next().await;
-    let is_warning = |item: &model::Unapplied| item.reason == model::UnappliedReason::HighMemoryUse;
+    let is_warning = |item: &model::Fault| item.reason == model::FaultReason::HighMemoryUse;
     world.until(|control_plane| control_plane.proxies().iter().any(|it| it.unapplied.iter().any(is_warning))).await;
 }

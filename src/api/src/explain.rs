@@ -1,9 +1,9 @@
 //! `_explain`: which policy set each value of a proxy, and what happens to a request.
 
-use access::AccessVerb;
-use answers::explain::{ExplainError, SampleRequest};
+use analysis::explain::{ExplainError, SampleRequest};
 use api_types::{DataplaneExplanation, RequestExplanation};
-use inspection::ExplainFailure;
+use diagnostics::ExplainFailure;
+use rbac::AccessVerb;
 
 use crate::request::call::Call;
 use crate::request::needs::Needs;

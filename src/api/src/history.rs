@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use access::{AccessVerb, Permissions, Right};
 use api_types::{HistoryChange, HistoryEntry, HistoryPage, NamedResource};
+use diagnostics::{ChangeQuestion, HistoryQuestion};
 use futures::future::join_all;
 use history::{AGE_MAX_DAYS, HistoryFilter, PER_RESOURCE_MAX};
-use inspection::{ChangeQuestion, HistoryQuestion};
+use rbac::{AccessVerb, Permissions, Right};
 use status::with_timeout;
 use store::{Snapshot, State};
 

@@ -2,7 +2,7 @@
 //! own.
 //!
 //! [`router`] is the whole API as one service. The binary adds listeners and TLS, and passes in what the API needs as
-//! [`ApiState`]. This crate only serves HTTP: the crates `status`, `inspection`, `history` and `joining` compute the answers, and
+//! [`ApiState`]. This crate only serves HTTP: the crates `status`, `diagnostics`, `history` and `join-server` compute the answers, and
 //! their errors become status codes here.
 //!
 //! | directory or module | what it contains |

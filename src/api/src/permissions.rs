@@ -1,9 +1,9 @@
 //! `GET /_permissions`: the rights of a user, and the reason for a decision.
 
-use access::{AccessVerb, Permissions, Right};
 use api_types::{AccessGrant, PermissionDecision, PermissionReport};
 use identity::User;
 use model::registry::{ACCESS_ROLE, ACCESS_ROLE_BINDING};
+use rbac::{AccessVerb, Permissions, Right};
 
 use crate::request::call::Call;
 use crate::request::needs::Needs;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use access::{Permissions, StaticAccess};
 use api_types::StoreType;
 use identity::User;
 use identity::token::PublicKeyEntry;
 use model::labels::Site;
+use rbac::{Permissions, StaticAccess};
 use serde_json::Value;
 use settings::{SettingsTree, keys};
 use status::StatusService;

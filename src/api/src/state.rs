@@ -6,9 +6,9 @@ mod subscriptions;
 
 use std::sync::Arc;
 
+use diagnostics::Inspector;
 use history::HistoryReader;
-use inspection::Inspector;
-use joining::JoinService;
+use join_server::JoinService;
 use status::StatusService;
 use store::Store;
 

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use access::{AccessVerb, Permissions, Right};
 use controllers::mesh_defaults::lacks_signing_key;
 use identity::token::{
     Claims, DEFAULT_VALIDITY_HOURS, DataplaneClaims, KeyRing, SigningKeyError, UserClaims, ZoneClaims, expiry, issue,
@@ -14,6 +13,7 @@ use model::input::{Successors, unknown_keys};
 use model::kinds::duration::GoDuration;
 use model::labels::{GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, WORKLOAD, ZONE};
 use model::{Key, Timestamp, Violations, registry};
+use rbac::{AccessVerb, Permissions, Right};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -263,7 +263,7 @@ async fn signed<C: Claims + Send + 'static>(call: Call, ring: KeyRing, claims: C
     call.check_credential(&state)?;
     let grants = serde_json::json!(claims);
     let sign = move || {
-        let key = joining::find_signing_key(&state, &ring).map_err(|e| match e {
+        let key = join_server::find_signing_key(&state, &ring).map_err(|e| match e {
             SigningKeyError::NotFound(missing) => Problem::signing_key_missing(missing.to_string()),
             SigningKeyError::Key(error) => Problem::internal(TITLE, error),
         })?;

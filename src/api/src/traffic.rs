@@ -1,9 +1,9 @@
 //! `_traffic`: what happened to the calls of services, in one zone or in all, and the permissions that they need.
 
-use access::AccessVerb;
-use answers::traffic::TrafficFilter;
+use analysis::traffic::TrafficFilter;
 use api_types::{ObservedPermissions, TrafficReport};
-use inspection::TrafficOptions;
+use diagnostics::TrafficOptions;
+use rbac::AccessVerb;
 
 use crate::request::call::Call;
 use crate::request::needs::Needs;

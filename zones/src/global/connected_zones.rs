@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use actors::Lockouts;
 use model::kinds::zone_insight::ZoneInsight;
 use model::registry::features::FeatureSet;
-use model::{Expiry, Unapplied};
+use model::{Expiry, Fault};
 use serde::{Deserialize, Serialize};
 use store::State;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -155,7 +155,7 @@ impl ConnectedZones {
     }
 
     /// Reports the zones that this instance rejects because of their tokens.
-    pub fn lockouts(&self, state: &State) -> Vec<Unapplied> {
+    pub fn lockouts(&self, state: &State) -> Vec<Fault> {
         self.lockouts.report(|zone| state.spec(&ZoneInsight::key(&zone.name)).is_some_and(ZoneInsight::is_online))
     }
 

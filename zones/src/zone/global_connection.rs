@@ -74,9 +74,9 @@ async fn renew(settings: &ZoneSettings) {
     let load = || {
         let urls = settings.current_address();
         let addresses = urls.split(',').map(|url| url.trim().trim_start_matches("grpcs://").to_owned()).collect();
-        std::future::ready(joined.membership().map(|stored| join::Membership { addresses, ..stored }))
+        std::future::ready(joined.membership().map(|stored| join_client::Membership { addresses, ..stored }))
     };
-    Box::pin(join::keep_renewed(load, |renewed| joined.save(renewed), &Notify::new())).await;
+    Box::pin(join_client::keep_renewed(load, |renewed| joined.save(renewed), &Notify::new())).await;
 }
 
 async fn keep_connected(

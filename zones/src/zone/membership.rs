@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use join::{MemberSecret, Membership};
+use join_client::{MemberSecret, Membership};
 use model::kinds::secret::{Secret, ZONE_MEMBERSHIP};
 use model::registry::GLOBAL_SECRET;
 use model::{Key, Labels, Spec};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use model::{Unapplied, UnappliedReason};
+use model::{Fault, FaultReason};
 use store::Revision;
 use tracing::{debug, error};
 use xds::session::RevisionRange;
@@ -143,6 +143,6 @@ impl DataplaneActor {
             None => self.exchange.session.pass(revision.0),
         }
         let message = "the Dataplane was deleted, or its host name is not resolved: the proxy gets no changes";
-        self.report_unapplied(&[Unapplied::new(&self.slot.id.dataplane(), UnappliedReason::NoDataplane, message)]);
+        self.report_unapplied(&[Fault::new(&self.slot.id.dataplane(), FaultReason::NoDataplane, message)]);
     }
 }

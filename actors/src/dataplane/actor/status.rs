@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Unapplied, UnappliedReason};
+use model::{Fault, FaultReason};
 use store::Revision;
 
 use super::DataplaneActor;
@@ -16,7 +16,7 @@ pub(super) struct ReportedStatus {
     /// The newest revision that the proxy has answered.
     answered: Option<u64>,
     /// The resources that could not be applied to the proxy.
-    unapplied: Option<Box<[Unapplied]>>,
+    unapplied: Option<Box<[Fault]>>,
     pub(super) propagation_timer: PropagationTimer,
 }
 
@@ -36,12 +36,12 @@ impl ReportedStatus {
         true
     }
 
-    fn has_unapplied(&self, item: &Unapplied) -> bool {
+    fn has_unapplied(&self, item: &Fault) -> bool {
         self.unapplied.as_ref().is_some_and(|reported| reported.contains(item))
     }
 
     /// Reports the items, unless they equal the last ones.
-    fn update_unapplied<'a>(&mut self, slot: &ConnectionSlot, items: impl Iterator<Item = &'a Unapplied> + Clone) {
+    fn update_unapplied<'a>(&mut self, slot: &ConnectionSlot, items: impl Iterator<Item = &'a Fault> + Clone) {
         if !self.unapplied.as_ref().is_some_and(|reported| reported.iter().eq(items.clone())) {
             let unapplied: Box<[_]> = items.cloned().collect();
             slot.publisher().record_unapplied(&slot.id.name, slot.stream, &unapplied);
@@ -64,18 +64,16 @@ impl DataplaneActor {
     }
 
     /// Reports `unapplied`, together with problems of the ingress replica, of the certificate, and of Envoy's memory use.
-    pub(super) fn report_unapplied(&mut self, unapplied: &[Unapplied]) {
+    pub(super) fn report_unapplied(&mut self, unapplied: &[Fault]) {
         let key = self.slot.id.dataplane();
         let certificate =
-            self.certificates.identity.problem().map(|(reason, message)| Unapplied::new(&key, reason, message));
-        let memory = self
-            .generator
-            .memory_warning()
-            .map(|message| Unapplied::new(&key, UnappliedReason::HighMemoryUse, message));
+            self.certificates.identity.problem().map(|(reason, message)| Fault::new(&key, reason, message));
+        let memory =
+            self.generator.memory_warning().map(|message| Fault::new(&key, FaultReason::HighMemoryUse, message));
         if let Some(new) = memory.as_ref().filter(|new| !self.status.has_unapplied(new)) {
             tracing::warn!(proxy = %self.slot.id, "{}", new.message);
         }
-        let replica = self.replica_problem().map(|why| Unapplied::new(&key, UnappliedReason::ReplicaDegraded, why));
+        let replica = self.replica_problem().map(|why| Fault::new(&key, FaultReason::ReplicaDegraded, why));
         self.status.update_unapplied(&self.slot, unapplied.iter().chain(&replica).chain(&certificate).chain(&memory));
     }
 }

@@ -2,10 +2,10 @@
 
 use std::borrow::Cow;
 
-use access::AccessVerb;
 use model::kinds::mesh_rollout::explain_unstageable;
 use model::labels::{self, MANAGED_BY, Site, ZONE};
 use model::{Key, Kind, Labels, Resource, Scope, crd, registry};
+use rbac::AccessVerb;
 use schemars::JsonSchema;
 use serde::Serialize;
 

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use access::AccessVerb;
 use api_types::{
     Excerpt, NamedResource, PolicyFaultGroup, PolicyState, PolicyStateItem, PolicyStateList, UnappliedStatus,
 };
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::labels::{DISPLAY_NAME, NAMESPACE, Site, WORKLOAD, ZONE};
-use model::{Key, Kind, Resource, UnappliedReason};
+use model::{FaultReason, Key, Kind, Resource};
 use policy::{Policy, PolicyRole};
+use rbac::AccessVerb;
 
 use super::manifest::editable_kind;
 use super::policy_state::SelectionCheck;
@@ -54,7 +54,7 @@ pub(super) async fn list(call: Call) -> Answer {
         has_name && param("mesh").is_none_or(|mesh| key.mesh.is_empty() || *key.mesh == *mesh)
     };
     // Any policy of its mesh can be the cause of such a rejection.
-    let is_unexplained = |it: &&UnappliedStatus| it.reason == UnappliedReason::RejectedByEnvoy && it.origins.is_empty();
+    let is_unexplained = |it: &&UnappliedStatus| it.reason == FaultReason::RejectedByEnvoy && it.origins.is_empty();
     let in_doubt: BTreeSet<&str> = unapplied.items.iter().filter(is_unexplained).map(|it| it.mesh.as_str()).collect();
     let mut selection = SelectionCheck::new(&state, call.api.inspector.view_settings.trusts_producers);
     let (mut counts, mut rows) = (BTreeMap::new(), Vec::new());

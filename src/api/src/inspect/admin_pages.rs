@@ -1,8 +1,8 @@
 //! Serves `xds`, `stats` and `clusters` of a proxy, read from its Envoy's admin API.
 
 use axum::response::Response;
+use diagnostics::{AdminPageError, EnvoyAdminError};
 use http::{HeaderValue, header};
-use inspection::{AdminPageError, EnvoyAdminError};
 use model::go::boolean;
 use model::{Key, registry};
 use status::AdminRequest;

@@ -1,6 +1,6 @@
 //! `_config`: the configuration that a proxy should run, and the effect of shadow policies.
 
-use inspection::{ConfigOptions, ProxyConfigError, ProxyInZone};
+use diagnostics::{ConfigOptions, ProxyConfigError, ProxyInZone};
 use model::go::boolean;
 use model::{Key, registry};
 use schemars::{Schema, SchemaGenerator, json_schema};

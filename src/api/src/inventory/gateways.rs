@@ -1,6 +1,6 @@
 //! The gateways of a mesh with their routes, certificates and instances.
 
-use answers::gateways::StoredGateways;
+use analysis::gateways::StoredGateways;
 use api_types::GatewaySummaries;
 use identity::x509::validity_period;
 use model::Key;

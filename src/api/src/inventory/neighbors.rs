@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use api_types::{CallAccess, Neighbor, NeighborPage, ServiceNeighbors};
-use inspection::CollectedNeighbors;
+use diagnostics::CollectedNeighbors;
 use model::Kri;
 
 use super::selection;

@@ -1,7 +1,7 @@
 //! The proxies of a mesh with their health, and the details of one.
 
-use answers::explain::{find_dataplane, host_port};
-use answers::namespaced_name;
+use analysis::explain::{find_dataplane, host_port};
+use analysis::namespaced_name;
 use api_types::{ProxyDetails, ProxyHealth, ProxyPort, ProxySummary, UnappliedStatus};
 use model::kinds::dataplane::{Dataplane, ListenerType, Networking, ProxyRole};
 use model::kinds::dataplane_insight::DataplaneInsight;

@@ -1,8 +1,8 @@
 //! `GET /_search`, over all meshes. It never looks at secrets, which have no identifier.
 
-use answers::search::SearchTerms;
+use analysis::search::SearchTerms;
 use api_types::SearchResults;
-use inspection::{HITS_MAX, SearchQuestion, keep_best};
+use diagnostics::{HITS_MAX, SearchQuestion, keep_best};
 use model::{Key, registry};
 use status::Gathered;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use answers::explain::find_stored_service;
+use analysis::explain::find_stored_service;
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneService;
 use model::kinds::mesh_service::{MeshService, ServiceEndpoints};
 use model::labels::ZONE;
@@ -47,7 +47,7 @@ pub(crate) fn selector_of(service: &Resource) -> impl Fn(&Resource) -> bool {
             _ if listed.contains(&*dataplane.key.name) => true,
             (Some(named), _) => {
                 *dataplane.key.name == *named.name
-                    || answers::namespaced_name(&Kri::from_resource(dataplane)) == named.name
+                    || analysis::namespaced_name(&Kri::from_resource(dataplane)) == named.name
             }
             (None, Some(labels)) => labels.matches(&dataplane.meta.labels),
             (None, None) => false,

@@ -7,7 +7,7 @@ use api_types::{ServiceHealth, ServicePortSummary, ServiceSummary, UnappliedList
 use model::kinds::mesh_service::{DataplaneProxies, MeshServiceStatus};
 use model::labels::ZONE;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE};
-use model::{Key, Kri, Resource, UnappliedReason};
+use model::{FaultReason, Key, Kri, Resource};
 use status::{StatusFilter, has_instances, is_unavailable};
 use store::State;
 use xds::view::Destination;
@@ -51,7 +51,7 @@ impl<'a> ServiceFacts<'a> {
     fn new(state: &'a State, list: &'a UnappliedList) -> Self {
         let faults =
             list.items.iter().flat_map(|item| item.origins.iter().filter_map(move |it| Some((it.key()?, item))));
-        let is_disconnected = list.items.iter().any(|it| it.reason == UnappliedReason::ZoneDisconnected);
+        let is_disconnected = list.items.iter().any(|it| it.reason == FaultReason::ZoneDisconnected);
         Self { state, unreachable: &list.unknown, faults: faults.collect(), is_disconnected }
     }
 

@@ -1,10 +1,10 @@
 //! `POST /tokens/join`: creates a join token.
 
-use access::{AccessVerb, Right};
 use api_types::{JoinTokenCreator, JoinTokenRequest, JoinTokenResponse};
 use identity::token::JoinGrant;
-use joining::NewJoinToken;
+use join_server::NewJoinToken;
 use model::Timestamp;
+use rbac::{AccessVerb, Right};
 
 use crate::admin::server_names::{add_names, replica_hosts};
 use crate::request::audit::with_detail;
@@ -33,7 +33,7 @@ pub(crate) async fn generate(call: Call) -> Answer {
     if call.settings().site.is_federated_zone() {
         ensure_own_key(&call, grant.mesh()).await?;
     }
-    let state = state_with_key(&call, &joining::key_ring(grant)).await?;
+    let state = state_with_key(&call, &join_server::key_ring(grant)).await?;
     let replica_count = call.api.status.peers.as_ref().map_or(1, |peers| peers.members().len());
     let mut draft = call.api.joining.draft_token(&state, &request, replica_hosts(&call.api), replica_count)?;
     if !draft.uncovered_hosts().is_empty() && add_names(&call, draft.uncovered_hosts()).await? {

@@ -13,5 +13,5 @@ pub(crate) async fn list_tokens(call: Call) -> Answer {
 
 pub(crate) async fn list_members(call: Call) -> Answer {
     let state = call.acknowledged_state().await?;
-    Ok(json::response(&joining::list_members(&state)))
+    Ok(json::response(&join_server::list_members(&state)))
 }

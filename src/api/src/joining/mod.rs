@@ -1,4 +1,4 @@
-//! The endpoints for join tokens, members and revocation. The crate `joining` makes their decisions.
+//! The endpoints for join tokens, members and revocation. The crate `join-server` makes their decisions.
 
 pub(crate) mod generate;
 pub(crate) mod list;

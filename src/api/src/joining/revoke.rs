@@ -30,7 +30,7 @@ async fn commit_revocation(call: &Call, request: &RevokeRequest) -> Result<Revok
     loop {
         let state = call.api.store.consistent().await.map_err(|error| Problem::from_read(&error))?;
         let (response, txn) =
-            joining::plan_revocation(&state, request, &settings.site, |ring| has_offline_keys(settings, ring))?;
+            join_server::plan_revocation(&state, request, &settings.site, |ring| has_offline_keys(settings, ring))?;
         let Some(key) = txn.ops.first().map(|op| op.key().clone()) else { return Ok(response) };
         match call.commit(txn).await? {
             Ok(_) => return Ok(response),

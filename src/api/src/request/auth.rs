@@ -3,7 +3,6 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use access::{AccessVerb, Right};
 use api_types::{LOCAL_TOKEN_PREFIX, StoreType};
 use axum::extract::{Request, State};
 use axum::middleware::Next;
@@ -14,6 +13,7 @@ use identity::token::{KeyRing, UserClaims, Validator, secret_data};
 use identity::{LocalRequest, User};
 use model::{Key, Timestamp};
 use oidc::{OidcTokenError, OidcUser};
+use rbac::{AccessVerb, Right};
 use server::http::{Connection, TlsClientCertificate, TlsServerName};
 use server::limits::LogLimit;
 use store::{Snapshot, Txn};

@@ -1,9 +1,9 @@
 //! The checks of rights that handlers share.
 
-use access::{AccessVerb, MeshFilter, Permissions};
 use model::kinds::mesh_rollout::MeshRollout;
 use model::registry::grants_access;
 use model::{Key, Spec};
+use rbac::{AccessVerb, MeshFilter, Permissions};
 use store::State;
 
 use crate::request::call::Call;
@@ -49,7 +49,7 @@ impl Call {
         if !grants_access(key.kind) {
             return Ok(());
         }
-        let mut violations = access::check_references(after, key);
+        let mut violations = rbac::check_references(after, key);
         if self.permissions.sources().contains(key)
             && self.permissions.is_administrator()
             && !self.load_permissions(after).is_administrator()

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use access::Permissions;
 use bytes::Bytes;
 use http::HeaderValue;
 use identity::User;
 use model::{Key, Kind, Resource, registry};
+use rbac::Permissions;
 use server::http::ConnectionDrain;
 use server::limits::{Client, PoolError};
 use store::{Atomicity, Snapshot};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use history::{RecordedCommitError, WriteOrigin};
-use model::{Key, Unapplied};
+use model::{Fault, Key};
 use store::{CommitError, Committed, Op, Revision, Txn};
 
 use crate::request::call::Call;
@@ -27,7 +27,7 @@ impl Call {
         let puts = Vec::from_iter(
             txn.ops.iter().filter_map(|op| if let Op::Put(put) = op { Some((&put.key, &put.spec)) } else { None }),
         );
-        if let Some(Unapplied { key, message, .. }) = self.api.status.find_unsupported(&puts).await {
+        if let Some(Fault { key, message, .. }) = self.api.status.find_unsupported(&puts).await {
             return Err(Problem::invalid_because("Not all replicas are upgraded", format!("{key}: {message}")));
         }
         match history::commit(&*self.api.store, txn, subjects, origin).await {

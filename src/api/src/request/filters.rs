@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use access::Permissions;
 use model::Labels;
 use model::{Kind, Resource, Violations, registry};
+use rbac::Permissions;
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;

@@ -1,10 +1,10 @@
 //! The permission that a route needs. It is checked before the body is read and the handler runs.
 
-use access::AccessVerb::{self, Read, Update, ViewClusters, ViewConfigDump, ViewStats};
-use access::{AccessDenied, Permissions, Right};
 use identity::User;
 use model::registry::{DATAPLANE, MESH, SECRET};
 use model::{Key, Kind};
+use rbac::AccessVerb::{self, Read, Update, ViewClusters, ViewConfigDump, ViewStats};
+use rbac::{AccessDenied, Permissions, Right};
 use store::State;
 
 use crate::request::call::PathParams;

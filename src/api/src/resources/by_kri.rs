@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use access::{AccessVerb, Right};
 use model::kri::Kri;
 use model::{Key, Resource, Scope};
+use rbac::{AccessVerb, Right};
 use store::State;
 
 use super::read;

@@ -1,6 +1,5 @@
 //! Creating and replacing a resource.
 
-use access::AccessVerb;
 use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
@@ -10,6 +9,7 @@ use model::kinds::mesh_trust::rollout::{TRUST_ZONES, keep_rollout_labels, trusts
 use model::kinds::references::{authority_secrets, explain_foreign_origin, has_own_authority, takes_stored_authority};
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
+use rbac::AccessVerb;
 use store::{Op, Put, Revision, Snapshot, State, StatusChange, Txn};
 
 use super::write::{self, Checked};
@@ -62,7 +62,7 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
     warnings.extend((key.kind.codec.warn)(&document));
     warnings.extend(body.mesh_warning(key.kind));
-    warnings.extend(access::warn_of_unknown_names(&state, site, &spec));
+    warnings.extend(rbac::warn_of_unknown_names(&state, site, &spec));
     warnings.extend(check_authority(&state, key, &spec, site)?);
     sources::check(call, key, &labels, &spec, &state)?;
     if let Some(rollout) = spec.get::<MeshRollout>().filter(|_| stored.is_none()) {

@@ -3,7 +3,6 @@
 
 use std::borrow::Cow;
 
-use access::{AccessVerb, Right};
 use identity::gateway_certificate::find_unusable_secret;
 use model::envoy::quotes::REDACTED;
 use model::kinds::data_source::DataSourceType;
@@ -16,6 +15,7 @@ use model::kinds::secret::Secret;
 use model::kinds::zone_insight::ZoneInsight;
 use model::registry::{MESH_GATEWAY, MESH_IDENTITY, SECRET};
 use model::{Key, Labels, Resource, Spec, labels};
+use rbac::{AccessVerb, Right};
 use store::State;
 
 use super::writable::is_read_only;

@@ -251,8 +251,8 @@ impl From<StatusError> for Problem {
     }
 }
 
-impl From<access::AccessDenied> for Problem {
-    fn from(denied: access::AccessDenied) -> Self {
+impl From<rbac::AccessDenied> for Problem {
+    fn from(denied: rbac::AccessDenied) -> Self {
         Self::access_denied(denied.to_string())
     }
 }

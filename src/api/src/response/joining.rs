@@ -1,6 +1,6 @@
 //! The errors of join tokens and revocations as responses.
 
-use joining::{JoinTokenError, RevokeError};
+use join_server::{JoinTokenError, RevokeError};
 
 use crate::response::errors::Problem;
 

@@ -2,7 +2,6 @@
 
 use std::sync::{LazyLock, OnceLock};
 
-use access::{AccessVerb, PUT_VERBS};
 use api_types::{
     CaAdvance, CaRotationStatus, ControlPlaneIndex, CurrentUser, JoinTokenList, JoinTokenRequest, JoinTokenResponse,
     JoinedMemberList, PropagationTotal, ResourceTypes, RevokeRequest, RevokeResponse, ServerNames, ServerNamesChange,
@@ -11,6 +10,7 @@ use api_types::{
 use http::Method;
 use identity::x509::CaStep;
 use model::{Kind, Labels, Scope, registry};
+use rbac::{AccessVerb, PUT_VERBS};
 use serde_json::{Map, Value};
 
 use crate::admin::{control_plane_ca, mesh_ca, raft, server_names};

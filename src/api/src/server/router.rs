@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use access::AccessVerb;
 use axum::Router;
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use http::{HeaderValue, header};
 use identity::User;
+use rbac::AccessVerb;
 use server::limits::Client;
 use server::measure::{HttpMetrics, method_label};
 use tracing::field::Empty;

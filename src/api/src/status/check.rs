@@ -1,9 +1,9 @@
 //! `GET /check`: everything that is wrong, with remedies.
 
-use access::{AccessVerb, Right};
+use api_types::checks::{CheckReport, codes};
 use api_types::{CheckItem, UnappliedStatus};
-use checks::{CheckReport, codes};
 use oidc::ProviderError;
+use rbac::{AccessVerb, Right};
 use status::with_timeout;
 
 use super::routes::state_with_zones;
@@ -45,7 +45,7 @@ async fn answer(call: Call) -> Answer {
     Ok(json::response(&report))
 }
 
-fn classify(error: &ProviderError) -> checks::CheckCode {
+fn classify(error: &ProviderError) -> api_types::checks::CheckCode {
     match error {
         ProviderError::Unreachable { .. } => codes::OIDC_PROVIDER_UNREACHABLE,
         ProviderError::Misconfigured { .. } => codes::OIDC_PROVIDER_MISCONFIGURED,

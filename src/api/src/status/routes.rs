@@ -1,9 +1,9 @@
 //! `/faults`, `_faults` of a resource, `/replicas`, `_identity` and `/zones/_vitals`.
 
-use access::AccessVerb;
 use api_types::{IdentityReport, RedundancyReport, UnappliedList};
 use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_TRUST};
 use model::{Key, Kind};
+use rbac::AccessVerb;
 use status::{StatusFilter, is_on_proxy, restrict_faults, restrict_zones};
 use store::Snapshot;
 

@@ -1,8 +1,8 @@
 //! `GET /_access`: what the current user may do, so that a client offers nothing else.
 
-use access::{AccessVerb, PUT_VERBS, Right};
 use model::registry::SECRET;
 use model::{Key, Kind};
+use rbac::{AccessVerb, PUT_VERBS, Right};
 use schemars::JsonSchema;
 use serde::Serialize;
 

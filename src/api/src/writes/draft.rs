@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use access::{AccessVerb, PUT_VERBS};
-use answers::preview::field_changes;
+use analysis::preview::field_changes;
 use api_types::{ApplySet, Excerpt, NamedResource, WriteAction, WriteOutcome, WriteRequest, WriteViolation};
 use model::kinds::mesh_rollout::explain_unstageable;
 use model::labels::NAMESPACE;
 use model::{Change, Key, Resource, Scope, Timestamp, registry};
+use rbac::{AccessVerb, PUT_VERBS};
 use serde_json::{Value, json};
 use store::{CommitError, DraftState, Guard, Op, Put, QuotaTracker, Snapshot, StatusChange, Txn};
 

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use access::AccessVerb;
-use answers::preview::rank_by_rate;
+use analysis::preview::rank_by_rate;
 use api_types::{Excerpt, NamedResource, PreviewReport, WriteAction, WriteOutcome, WriteRequest, ZoneEffects};
+use diagnostics::{EffectsError, PreviewQuestion};
 use futures::future::join_all;
 use http::Method;
-use inspection::{EffectsError, PreviewQuestion};
 use model::kinds::references::is_for_tokens;
+use rbac::AccessVerb;
 use store::DraftState;
 use zones::flow::ZonePeer;
 use zones::link::ProposedCopies;

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::future::ready;
 
-use access::AccessVerb;
 use api_types::{NamedResource, PromoteRequest};
 use model::kinds::mesh_rollout::{
     CREATED_BY_APPLY, MeshRollout, RolloutPolicy, RolloutStatus, RolloutStrategy, name_rollout,
@@ -11,6 +10,7 @@ use model::kinds::mesh_rollout::{
 use model::labels::{self, LabelSubject};
 use model::registry::{MESH, MESH_ROLLOUT};
 use model::{Change, Document, Key, Spec, Timestamp};
+use rbac::AccessVerb;
 use store::{DraftState, State, Txn};
 
 use crate::openapi::operation::Payload;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use api::{ApiState, Connection, Settings};
 use axum::body::Body;
+use diagnostics::DirectAdmin;
 use http::Request;
 use http_body_util::BodyExt;
-use inspection::DirectAdmin;
 use model::{Key, Labels, registry};
 use serde_json::{Value, json};
 use store::{MemoryStore, Store, Txn};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use api::{ApiState, Settings};
 use identity::RsaPrivateKey;
 use identity::token::{KeyRing, key_id, secret_data, secret_spec, token_id};
-use join::{JoinToken, MemberSecret};
-use joining::JoinServer;
+use join_client::{JoinToken, MemberSecret};
+use join_server::JoinServer;
 use serde_json::{Value, json};
 use store::{MemoryStore, State, Store, Txn};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use api::{ApiState, Settings};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use model::UnappliedReason;
+use model::FaultReason;
 use serde_json::{Value, json};
 use status::{PeerReplica, ReplicaPeers, ReplicaReply, StatusService};
 use store::{MemoryStore, Store};
@@ -62,7 +62,7 @@ async fn conditions_are_refused_while_a_replica_would_ignore_them() {
     let refused = allow(&mixed, "reads", json!({"method": "GET"})).await;
     assert!(refused.status == 400 && refused.text.contains("replica 8 at b:1"), "{}", refused.text);
     assert_eq!(allow(&upgraded, "reads", json!({"method": "GET"})).await.status, 201);
-    for (status, expected) in groups.iter().zip([&[UnappliedReason::OutdatedReplica][..], &[]]) {
+    for (status, expected) in groups.iter().zip([&[FaultReason::OutdatedReplica][..], &[]]) {
         assert_eq!(Vec::from_iter(status.collect_replica_faults().await.items.iter().map(|it| it.reason)), expected);
     }
 }

@@ -233,7 +233,7 @@ async fn peers_filter_their_faults_unless_they_run_an_earlier_release() {
     let state = store.snapshot();
     let filter = status::StatusFilter::new("default", state.get(&keys[0]).map(Arc::as_ref));
     let new_replica = || Settings::default().new_status(Arc::clone(&store) as Arc<dyn Store>);
-    let faults = keys.map(|key| model::Unapplied::new(&key, model::UnappliedReason::InvalidResource, &*key.name));
+    let faults = keys.map(|key| model::Fault::new(&key, model::FaultReason::InvalidResource, &*key.name));
     let mut other = new_replica();
     other.unapplied_sources.push(Arc::new(move || faults.to_vec()));
     let other = Arc::new(other);

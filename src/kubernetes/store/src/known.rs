@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kubernetes_client::{ObjectList, WatchEvent};
 use model::registry::{GLOBAL_SECRET, SECRET};
-use model::{Key, Kind, Resource, Unapplied, UnappliedReason};
+use model::{Fault, FaultReason, Key, Kind, Resource};
 use store::{Observation, ReadPosition, State};
 
 use crate::location::{Locations, ObjectId, is_builtin};
@@ -39,7 +39,7 @@ pub(crate) struct KnownObjects {
     unlisted: BTreeMap<ObjectId, u64>,
     progress: BTreeMap<Kind, Progress>,
     /// Objects that are ignored, with the reason.
-    invalid: BTreeMap<ObjectId, Unapplied>,
+    invalid: BTreeMap<ObjectId, Fault>,
     /// The newest versions of those `objects` and `invalid` ones that are policies.
     policies: BTreeMap<ObjectId, Arc<PolicyObject>>,
 }
@@ -80,7 +80,7 @@ impl KnownObjects {
         !is_buffered && self.progress.iter().all(|(kind, progress)| progress.covers(wanted(kind)))
     }
 
-    pub(crate) fn ignored(&self) -> Vec<Unapplied> {
+    pub(crate) fn ignored(&self) -> Vec<Fault> {
         self.invalid.values().cloned().collect()
     }
 
@@ -218,7 +218,7 @@ impl KnownObjects {
                 // Anonymous clients can read the report. They must not learn about Secrets.
                 if !is_builtin(id.kind) {
                     let message = model::shortened(format!("the object is ignored: {error}"));
-                    self.invalid.insert(id.clone(), Unapplied::new(&key, UnappliedReason::InvalidResource, message));
+                    self.invalid.insert(id.clone(), Fault::new(&key, FaultReason::InvalidResource, message));
                 }
                 let news = self.forget(&id);
                 self.policies.extend(policy);

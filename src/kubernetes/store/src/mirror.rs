@@ -91,7 +91,7 @@ impl Mirror {
     }
 
     /// The objects that are invalid.
-    pub(crate) fn ignored(&self) -> Vec<model::Unapplied> {
+    pub(crate) fn ignored(&self) -> Vec<model::Fault> {
         self.known().ignored()
     }
 

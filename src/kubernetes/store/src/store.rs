@@ -216,7 +216,7 @@ impl Store for KubernetesStore {
         self.inner.mirror.reach(position).await;
     }
 
-    fn ignored(&self) -> Vec<model::Unapplied> {
+    fn ignored(&self) -> Vec<model::Fault> {
         self.inner.mirror.ignored()
     }
 }

@@ -8,6 +8,7 @@
 //! | directory | what it contains |
 //! |---|---|
 //! | `answers` | explanations, previews, live traffic, the search, and the lists of services, proxies and policies |
+//! | `checks` | the codes of `kumactl check`, with their meanings and remedies |
 //! | `control_plane` | the identity of a control plane, its replicas, its Raft group, credentials and the rotation of CAs |
 //! | `history.rs` | the writes of users, and their rollbacks |
 //! | `status` | faults, the propagation of a write, checks, zones, and the replicas and zones that did not answer |
@@ -15,6 +16,7 @@
 //! | `writes.rs` | several writes in one transaction or in stages (`POST /apply`) |
 
 mod answers;
+pub mod checks;
 mod control_plane;
 mod history;
 mod status;

@@ -118,7 +118,7 @@ pub struct Descriptor {
     pub has_to: bool,
     /// A policy with `rules`.
     pub has_rules: bool,
-    /// A policy that can deny a call. A proxy never runs without one that it has rejected, and `answers` must evaluate it.
+    /// A policy that can deny a call. A proxy never runs without one that it has rejected, and `analysis` must evaluate it.
     pub may_deny: bool,
     /// A policy that decides which calls an inbound accepts. If it is unreadable, the inbounds that it selects deny all calls.
     /// Unreadable policies of other kinds are ignored.

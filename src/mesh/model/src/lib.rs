@@ -21,7 +21,7 @@
 //! | `registry` | the features that control planes of different releases tell each other |
 //! | `schema` | schemas, derived from the structs of specs, for validation and CRDs |
 //! | `templates` | the template languages that users write: Go's and Mustache |
-//! | `unapplied` | the reasons why an accepted resource is not in effect |
+//! | `fault` | the reasons why an accepted resource is not in effect |
 //! | `yaml` | reads and writes YAML |
 
 pub mod codec;
@@ -30,6 +30,7 @@ pub mod defaults;
 pub mod descriptor;
 pub mod document;
 pub mod envoy;
+mod fault;
 pub mod go;
 mod identifiers;
 pub mod input;
@@ -42,13 +43,13 @@ pub mod registry;
 pub mod resource;
 pub mod schema;
 mod templates;
-mod unapplied;
 pub mod violation;
 pub mod yaml;
 
 pub use codec::{Codec, DecodeError, Document};
 pub use descriptor::{Descriptor, Form, GatewayRules, KdsFlags, Kind, Scope, Since};
 pub use document::json_size::{parsed_json_len, to_bounded_json};
+pub use fault::{Expiry, Fault, FaultReason};
 pub use identifiers::kri::Kri;
 pub use identifiers::{address, kri, names, sni, spiffe, version};
 pub use jiff::Timestamp;
@@ -56,5 +57,4 @@ pub use key::Key;
 pub use meta::{Labels, Meta};
 pub use resource::{Change, Resource, Spec};
 pub use templates::{go_template, mustache};
-pub use unapplied::{Expiry, Unapplied, UnappliedReason};
 pub use violation::{VIOLATIONS_MAX, Violation, Violations, printable, shortened};

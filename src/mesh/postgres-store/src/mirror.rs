@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Key, Resource, Timestamp, Unapplied, UnappliedReason};
+use model::{Fault, FaultReason, Key, Resource, Timestamp};
 use serde::{Deserialize, Serialize};
 use store::{Change, ChangeBatch, Observation, Revision, State};
 
@@ -61,11 +61,11 @@ impl RowFaults {
     }
 
     /// Lists the unreadable rows that have not been replaced or deleted since.
-    pub(crate) fn unapplied(&self, state: &State) -> Vec<Unapplied> {
+    pub(crate) fn unapplied(&self, state: &State) -> Vec<Fault> {
         let is_unreadable = |stored: &Arc<Resource>| stored.spec::<()>().or(stored.status()).is_some();
         let report = |(key, fault): (&Key, &String)| {
             let message = format!("cannot read its row in the database, apply it again or delete it: {fault}");
-            Unapplied::new(key, UnappliedReason::InvalidResource, model::shortened(message))
+            Fault::new(key, FaultReason::InvalidResource, model::shortened(message))
         };
         self.0.iter().filter(|(key, _)| state.get(key).is_some_and(is_unreadable)).map(report).collect()
     }

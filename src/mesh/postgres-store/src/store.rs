@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::{Key, Labels, Spec, Timestamp, Unapplied};
+use model::{Fault, Key, Labels, Spec, Timestamp};
 use store::{
     CommitError, Committed, KindFilter, Leadership, Op, ReadError, Revision, Snapshot, StatusChange, Store, Txn, Watch,
 };
@@ -125,7 +125,7 @@ impl Store for PostgresStore {
         self.shared.leadership.subscribe()
     }
 
-    fn ignored(&self) -> Vec<Unapplied> {
+    fn ignored(&self) -> Vec<Fault> {
         self.shared.health.borrow().faults.unapplied(&self.snapshot())
     }
 }

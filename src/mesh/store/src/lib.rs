@@ -187,7 +187,7 @@ pub trait Store: Send + Sync + 'static {
     async fn reach(&self, _position: &ReadPosition) {}
 
     /// Stored objects that are missing from the state, because they are invalid.
-    fn ignored(&self) -> Vec<model::Unapplied> {
+    fn ignored(&self) -> Vec<model::Fault> {
         Vec::new()
     }
 }

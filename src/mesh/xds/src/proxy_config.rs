@@ -12,7 +12,7 @@ use std::fmt;
 use std::hash::Hasher;
 use std::sync::Arc;
 
-use model::Unapplied;
+use model::Fault;
 
 pub(crate) use body::Segment;
 pub use body::{Body, BodySink};
@@ -240,11 +240,11 @@ pub struct ProxyConfig {
     /// Whether a MeshProxyPatch selects the proxy. Validation cannot tell whether Envoy accepts the result.
     pub(crate) is_patched: bool,
     /// What could not be applied. The rest is in force.
-    pub unapplied: Vec<Unapplied>,
+    pub unapplied: Vec<Fault>,
 }
 
 impl ProxyConfig {
-    pub fn new(types: impl IntoIterator<Item = (ResourceType, TypeConfig)>, unapplied: Vec<Unapplied>) -> Self {
+    pub fn new(types: impl IntoIterator<Item = (ResourceType, TypeConfig)>, unapplied: Vec<Fault>) -> Self {
         let mut config = Self { unapplied, ..Self::default() };
         for (ty, resources) in types {
             config.types[ty as usize] = resources;

@@ -66,7 +66,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     }
     let proxies = start_proxies(&settings, &open, &context.instance_id)?;
     let (global_status, global) = watch::channel(GlobalStatus::default());
-    let (vault_health, vault) = watch::channel(vault_ca::VaultHealth::default());
+    let (vault_health, vault) = watch::channel(vault::VaultHealth::default());
     let (local_token, token_text) = api::LocalToken::generate(find_localhost_port(&settings));
     let api = Arc::new(services::connect(&open, proxies.as_ref(), &mut context, global, vault, local_token)?);
     replica_support.get_or_init(|| Box::new(OtherReplicas(Arc::clone(&api.status))));

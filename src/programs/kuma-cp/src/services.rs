@@ -6,10 +6,10 @@ use actors::ControlPlane;
 use anyhow::Result;
 use api::ApiState;
 use controllers::identities::ca_expiry;
-use inspection::DirectAdmin;
+use diagnostics::DirectAdmin;
 use status::{StatusService, ZoneLinks};
 use tokio::sync::watch;
-use vault_ca::VaultHealth;
+use vault::VaultHealth;
 use zones::zone::GlobalStatus;
 
 use crate::replica::store::OpenStore;

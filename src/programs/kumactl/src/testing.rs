@@ -4,7 +4,7 @@
 
 use api_types::{NamedResource, UnappliedStatus, UnreachablePeer};
 use jiff::Timestamp;
-use model::UnappliedReason;
+use model::FaultReason;
 
 use crate::cli::Format;
 use crate::output::table::WIDTH_MAX;
@@ -29,7 +29,7 @@ pub(crate) fn resource(kind: &str, name: &str) -> NamedResource {
 }
 
 /// A fault of [`POD`] that a patch has caused.
-pub(crate) fn fault(reason: UnappliedReason) -> UnappliedStatus {
+pub(crate) fn fault(reason: FaultReason) -> UnappliedStatus {
     UnappliedStatus {
         mesh: "default".to_owned(),
         dataplane: POD.to_owned(),

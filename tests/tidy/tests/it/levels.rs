@@ -28,9 +28,9 @@ fn read_crates() -> BTreeMap<String, Crate> {
 const ABSENT: &[(&str, &[&str])] = &[
     ("model", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
     ("policy", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
-    ("kuma-2", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
+    ("convert-kuma-2", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
     ("xds", &["tokio", "rand", "tonic", "axum", "reqwest", "store"]),
-    ("answers", &["tokio", "rand", "tonic", "axum", "reqwest", "store"]),
+    ("analysis", &["tokio", "rand", "tonic", "axum", "reqwest", "store"]),
     ("store", &["openraft", "sled", "axum", "envoy-types"]),
     ("kubernetes-client", &["model", "store", "axum"]),
     ("kubernetes-store", &["kube", "openraft", "sled", "axum"]),
@@ -38,11 +38,11 @@ const ABSENT: &[(&str, &[&str])] = &[
     ("kubernetes-convert", &["tokio", "rand", "envoy-types", "openraft", "sled"]),
     ("webhooks", &["xds", "envoy-types"]),
     ("history", &["axum", "http"]),
-    ("joining", &["axum", "http"]),
+    ("join-server", &["axum", "http"]),
     ("api", &["openraft", "sled", "actix"]),
-    ("api-types", &["tokio", "store", "xds", "answers"]),
+    ("api-types", &["tokio", "store", "xds", "analysis"]),
     ("status", &["axum", "http", "openraft", "sled"]),
-    ("inspection", &["axum", "http", "openraft", "sled"]),
+    ("diagnostics", &["axum", "http", "openraft", "sled"]),
     ("kumactl", &["store", "xds", "actors", "openraft"]),
     ("kuma-injector", &["store", "xds", "actors", "openraft", "envoy-types"]),
     ("kuma-cni", &["store", "xds", "actors", "openraft", "envoy-types"]),
@@ -76,6 +76,32 @@ fn crates_use_lower_levels_only() {
         }
     }
     assert!(wrong.is_empty(), "against the levels in ARCHITECTURE.md: {wrong:#?}");
+}
+
+/// The groups of crates, lowest first. A crate uses only its own group and those before it.
+const GROUPS: [&[&str]; 7] = [
+    &["src/mesh/", "src/network/", "src/process/"],
+    &["src/security/"],
+    &["actors", "raft", "zones"],
+    &["src/kubernetes/"],
+    &["src/operations/"],
+    &["src/api"],
+    &["src/programs/"],
+];
+
+#[test]
+fn no_dependency_between_groups_runs_upwards() {
+    let crates = read_crates();
+    let find_group = |row: &Crate| {
+        let group = GROUPS.iter().position(|starts| starts.iter().any(|start| row.directory.starts_with(start)));
+        group.unwrap_or_else(|| panic!("{} is in no group", row.directory))
+    };
+    for (name, user) in &crates {
+        for dependency in dependencies(&user.directory) {
+            let is_upwards = crates.get(&dependency).is_some_and(|used| find_group(used) > find_group(user));
+            assert!(!is_upwards, "{name} uses {dependency}, which is in a higher group");
+        }
+    }
 }
 
 #[test]

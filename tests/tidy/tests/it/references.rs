@@ -23,14 +23,26 @@ fn every_field_that_the_control_plane_reads_a_value_for_is_listed() {
 #[test]
 fn the_control_plane_has_only_known_http_clients() {
     // Another one must be as strict as `direct_admin`: no redirects, bounded answers, deadlines.
-    let control_plane = ["src/api/src", "src/mesh", "src/programs/kuma-cp/src", "actors/src", "raft/src", "zones/src"];
+    let control_plane = [
+        "src/api/src",
+        "src/mesh",
+        "src/security",
+        "src/operations",
+        "src/programs/kuma-cp/src",
+        "actors/src",
+        "raft/src",
+        "zones/src",
+    ];
     let clients = rust_files().into_iter().filter(|file| {
         let path = shown(file);
         control_plane.iter().any(|part| path.starts_with(part)) && read(file).contains("Client::builder()")
     });
     let clients: Vec<_> = clients.map(|file| shown(&file)).collect();
     // `kuma-cp import` is a command of the administrator, who chooses its server.
-    let admin = "src/mesh/inspection/src/envoy_admin/direct_admin.rs";
+    let admin = "src/operations/diagnostics/src/envoy_admin/direct_admin.rs";
     let import = "src/programs/kuma-cp/src/import/kuma_api.rs";
-    assert_eq!(clients, ["src/mesh/acme/src/transport.rs", admin, import, "src/programs/kuma-cp/src/peers/tls.rs"]);
+    assert_eq!(
+        clients,
+        ["src/operations/acme/src/transport.rs", admin, import, "src/programs/kuma-cp/src/peers/tls.rs"]
+    );
 }

@@ -1,4 +1,4 @@
-//! Roles in whole requests. The crate `access` tests single decisions.
+//! Roles in whole requests. The crate `rbac` tests single decisions.
 
 use serde_json::{Value, json};
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kubernetes_convert::objects::CallerKind;
 use model::registry::{DATAPLANE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_SERVICE, WORKLOAD, ZONE};
-use model::{Key, Unapplied, UnappliedReason};
+use model::{Fault, FaultReason, Key};
 
 use crate::plan::refusals::Refusals;
 use crate::work::Work;
@@ -19,21 +19,20 @@ struct Reported {
     /// The resources that are missing or out of date. Their keys have no mesh, because that may be the error.
     not_generated: BTreeMap<Key, String>,
     sidecar_failures: BTreeMap<Key, String>,
-    refusals: BTreeMap<Work, Vec<Unapplied>>,
+    refusals: BTreeMap<Work, Vec<Fault>>,
     forbidden: BTreeMap<CallerKind, Key>,
 }
 
 impl GenerationErrors {
     /// All errors and warnings.
-    pub fn unapplied(&self) -> Vec<Unapplied> {
+    pub fn unapplied(&self) -> Vec<Fault> {
         let Reported { not_generated, sidecar_failures, refusals, forbidden } = &*self.lock();
-        let errors = not_generated.iter().map(|(key, why)| Unapplied::new(key, UnappliedReason::NotGenerated, why));
-        let failures =
-            sidecar_failures.iter().map(|(key, why)| Unapplied::new(key, UnappliedReason::SidecarFailed, why));
+        let errors = not_generated.iter().map(|(key, why)| Fault::new(key, FaultReason::NotGenerated, why));
+        let failures = sidecar_failures.iter().map(|(key, why)| Fault::new(key, FaultReason::SidecarFailed, why));
         let not_checked = forbidden.values().next().map(|zone| {
             let resources = forbidden.keys().map(|kind| kind.resource()).map(|(group, name)| format!("{name}.{group}"));
             let message = format!("the control plane may not list and watch {}", Vec::from_iter(resources).join(", "));
-            Unapplied::new(zone, UnappliedReason::CallersNotChecked, message)
+            Fault::new(zone, FaultReason::CallersNotChecked, message)
         });
         errors.chain(failures).chain(refusals.values().flatten().cloned()).chain(not_checked).collect()
     }
@@ -56,7 +55,7 @@ impl GenerationErrors {
     pub(super) fn set_refusals(&self, work: &Work, Refusals { mesh, callers }: &Refusals) {
         let items = key_of(work, mesh)
             .filter(|_| !callers.is_empty())
-            .map(|key| callers.iter().map(|refused| Unapplied::new(&key, refused.reason, &refused.note)).collect());
+            .map(|key| callers.iter().map(|refused| Fault::new(&key, refused.reason, &refused.note)).collect());
         match items {
             Some(items) => self.lock().refusals.insert(work.clone(), items),
             None => self.lock().refusals.remove(work),

@@ -88,7 +88,7 @@ async fn skipped_pods_and_failed_sidecars_are_reported(cluster: &TestCluster) {
     agent["metadata"]["name"] = json!("injected");
     agent["spec"]["initContainers"] = json!([{"name": "kuma-init", "image": "init"}]);
     request(cluster, Method::POST, pods, agent).await;
-    let has_failed = async || errors.unapplied().iter().any(|it| it.reason == model::UnappliedReason::SidecarFailed);
+    let has_failed = async || errors.unapplied().iter().any(|it| it.reason == model::FaultReason::SidecarFailed);
     test_support::eventually("the failure is reported", has_failed).await.unwrap();
     request(cluster, Method::DELETE, &format!("{pods}/injected?gracePeriodSeconds=0"), Value::Null).await;
     test_support::eventually("the failure is cleared", async || errors.unapplied().is_empty()).await.unwrap();

@@ -2,7 +2,7 @@
 
 use http::Method;
 use kubernetes_controllers::GenerationErrors;
-use model::UnappliedReason::CallersNotChecked;
+use model::FaultReason::CallersNotChecked;
 use serde_json::{Value, json};
 use test_cluster::TestCluster;
 use test_support::eventually;

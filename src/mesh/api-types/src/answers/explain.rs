@@ -156,7 +156,7 @@ pub enum CaveatReason {
     /// Envoy has rejected a part of its configuration.
     Rejected,
     /// A resource is not in effect.
-    Unapplied,
+    Fault,
     /// Proxies run different versions of policies.
     Rollout,
     /// A MeshProxyPatch changes a proxy.

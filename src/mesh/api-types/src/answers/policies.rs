@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::UnappliedReason;
+use model::FaultReason;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -65,8 +65,8 @@ pub enum PolicyState {
 
 impl PolicyState {
     /// The state of a policy with this fault.
-    pub fn from_fault(reason: UnappliedReason) -> Self {
-        if reason == UnappliedReason::RejectedByEnvoy {
+    pub fn from_fault(reason: FaultReason) -> Self {
+        if reason == FaultReason::RejectedByEnvoy {
             Self::Rejected
         } else if reason.is_warning() {
             Self::Warning

@@ -1,10 +1,10 @@
 //! `GET /meshes/{mesh}/_traffic`: what happened to the calls of services in the last hour.
 
-use checks::CheckSeverity;
+use crate::checks::CheckSeverity;
+pub use call_stats::FailureCause;
 use model::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-pub use traffic::FailureCause;
 
 use crate::{Excerpt, NamedResource, SeenCall, UnreachablePeer};
 

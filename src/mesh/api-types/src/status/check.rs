@@ -1,4 +1,4 @@
-//! `GET /check`. Its body is a [`checks::CheckReport`] of these items.
+//! `GET /check`. Its body is a [`crate::checks::CheckReport`] of these items.
 
 use model::Timestamp;
 use schemars::JsonSchema;

@@ -1,6 +1,6 @@
 //! `GET /faults`, and `_faults` of a resource: what is not in effect.
 
-use model::{Key, Timestamp, Unapplied, UnappliedReason, registry};
+use model::{Fault, FaultReason, Key, Timestamp, registry};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ pub struct UnappliedList {
     pub total: usize,
     /// The errors.
     pub items: Vec<UnappliedStatus>,
-    /// What may be intended, see [`UnappliedReason::is_warning`].
+    /// What may be intended, see [`FaultReason::is_warning`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<UnappliedStatus>,
     /// Replicas and zones that did not answer.
@@ -114,7 +114,7 @@ pub struct UnappliedStatus {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub dataplane: String,
     /// The cause, for programs.
-    pub reason: UnappliedReason,
+    pub reason: FaultReason,
     /// The policies or other resources that could not be applied. For a rejection by Envoy: those that caused
     /// it, as far as known.
     pub origins: Vec<NamedResource>,
@@ -139,8 +139,8 @@ impl UnappliedStatus {
     }
 }
 
-impl From<&Unapplied> for UnappliedStatus {
-    fn from(Unapplied { key, reason, message }: &Unapplied) -> Self {
+impl From<&Fault> for UnappliedStatus {
+    fn from(Fault { key, reason, message }: &Fault) -> Self {
         Self {
             mesh: key.mesh.to_string(),
             dataplane: if key.kind == registry::DATAPLANE { key.name.to_string() } else { String::new() },

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use identity::x509::{Intermediate, validity_period};
 use model::kinds::mesh_trust::MeshTrust;
 use model::registry::MESH_IDENTITY;
-use model::{Expiry, Resource, Timestamp, Unapplied, UnappliedReason};
+use model::{Expiry, Fault, FaultReason, Resource, Timestamp};
 use store::State;
 
 use super::intermediate_age::IntermediateAge;
@@ -32,12 +32,12 @@ pub fn read_expiry(state: &State, identity: &Resource) -> Option<Expiry> {
 }
 
 /// An error for each CA from Vault that is close to its expiry. Afterwards its [`Expiry`] is one.
-pub fn list_critical(state: &State, now: Timestamp) -> Vec<Unapplied> {
+pub fn list_critical(state: &State, now: Timestamp) -> Vec<Fault> {
     let report = |identity: &Arc<Resource>| {
         let ca = Intermediate::parse(find_issuing_ca(state, identity)?)?;
         (IntermediateAge::at(&ca, now) >= IntermediateAge::Critical && now < ca.expires).then(|| {
             let message = format!("its CA from Vault was not renewed, and calls will fail at {:.0}", ca.expires);
-            Unapplied::new(&identity.key, UnappliedReason::CaAboutToExpire, message)
+            Fault::new(&identity.key, FaultReason::CaAboutToExpire, message)
         })
     };
     state.list_kind(MESH_IDENTITY).filter_map(report).collect()

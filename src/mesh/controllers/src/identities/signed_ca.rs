@@ -1,10 +1,10 @@
-//! How a CA from Vault enters the rotation. Controllers send no requests, so the crate `vault-ca` asks [`find_demand`], and stores
+//! How a CA from Vault enters the rotation. Controllers send no requests, so the crate `vault` asks [`find_demand`], and stores
 //! the signed CA with [`offer`] in the Secret in which a rotation keeps its new CA.
 
 use identity::x509::{CertificatePair, Intermediate};
 use model::kinds::mesh_trust::rollout::{TrustStage, is_published};
 use model::kinds::secret::Secret;
-use model::{Key, Resource, Spec, Timestamp, Unapplied, UnappliedReason};
+use model::{Fault, FaultReason, Key, Resource, Spec, Timestamp};
 use store::{State, Txn};
 
 use super::intermediate_age::IntermediateAge;
@@ -56,12 +56,12 @@ pub fn find_demand(state: &State, identity: &Resource, now: Timestamp) -> Result
 }
 
 /// Warns of the manual copies of its CA in other meshes. Their owners must not be able to delay its renewal.
-pub fn warn_of_foreign_copies(state: &State, identity: &Resource) -> Vec<Unapplied> {
+pub fn warn_of_foreign_copies(state: &State, identity: &Resource) -> Vec<Fault> {
     const MESSAGE: &str =
         "it is a manual copy of a CA that Vault replaces regularly: calls fail unless you add each new CA";
     let cas = trust_of(state, identity).map(|trust| authorities(trust)).unwrap_or_default();
     let copies = find_manual_copies(state, &cas).filter(|copy| copy.key.mesh != identity.key.mesh);
-    copies.map(|copy| Unapplied::new(&copy.key, UnappliedReason::CredentialExpiring, MESSAGE)).collect()
+    copies.map(|copy| Fault::new(&copy.key, FaultReason::CredentialExpiring, MESSAGE)).collect()
 }
 
 /// The transaction that hands a CA to the controller. `state` must be from before its key was generated.

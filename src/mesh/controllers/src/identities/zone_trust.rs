@@ -12,7 +12,7 @@ use model::kinds::mesh_trust::rollout::{
 use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::names::DISPLAY_NAME_LEN_MAX;
 use model::registry::{MESH, MESH_IDENTITY, MESH_SERVICE, MESH_TRUST, MESH_ZONE_ADDRESS, ZONE};
-use model::{Key, Labels, Resource, Spec, Unapplied, UnappliedReason, labels, spiffe};
+use model::{Fault, FaultReason, Key, Labels, Resource, Spec, labels, spiffe};
 use store::State;
 
 use super::rotation::published;
@@ -156,12 +156,12 @@ pub fn find_manual_copies<'a>(state: &'a State, cas: &[(&str, Vec<u8>)]) -> impl
 }
 
 /// On a global control plane: the CAs of zones that another zone does not trust, in meshes that have a zone ingress.
-pub fn missing(state: &State) -> Vec<Unapplied> {
+pub fn missing(state: &State) -> Vec<Fault> {
     let has_ingress = |mesh: &Resource| state.in_mesh(MESH_ZONE_ADDRESS, &mesh.key.name).next().is_some();
     state.list_kind(MESH).filter(|mesh| has_ingress(mesh)).flat_map(|mesh| missing_in(state, mesh)).collect()
 }
 
-fn missing_in(state: &State, mesh: &Resource) -> Vec<Unapplied> {
+fn missing_in(state: &State, mesh: &Resource) -> Vec<Fault> {
     let name = &*mesh.key.name;
     // For each CA, the zones that trust it. `None` stands for all.
     let mut trusting: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
@@ -185,7 +185,7 @@ fn missing_in(state: &State, mesh: &Resource) -> Vec<Unapplied> {
             Ok(_) => NotShared::InvalidCa,
         };
         let message = format!("zone {other} does not trust the CA of zone {zone} for {domain}: {why}");
-        Some(Unapplied::new(&source.key, UnappliedReason::MissingTrust, message))
+        Some(Fault::new(&source.key, FaultReason::MissingTrust, message))
     };
     published(state, name).filter_map(|source| check(source)).collect()
 }

@@ -1,7 +1,7 @@
 //! CAs from Vault over weeks.
 
 use identity::x509::{CertificatePair, INTERMEDIATE_UNIT};
-use model::UnappliedReason::{CaAboutToExpire, CredentialExpired, CredentialExpiring};
+use model::FaultReason::{CaAboutToExpire, CredentialExpired, CredentialExpiring};
 use model::kinds::mesh_trust::rollout::{ACKNOWLEDGED, ROTATION, TrustStage};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};
 
@@ -83,7 +83,7 @@ impl Zone {
         StageSkip::to_avoid_expiry(self.get(MESH_TRUST), self.now)
     }
 
-    fn reasons(&self) -> Vec<model::UnappliedReason> {
+    fn reasons(&self) -> Vec<model::FaultReason> {
         let expiring = ca_expiry::list_expiries(&self.state).into_iter().filter_map(|it| it.report(self.now));
         expiring.chain(ca_expiry::list_critical(&self.state, self.now)).map(|it| it.reason).collect()
     }

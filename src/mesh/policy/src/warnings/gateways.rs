@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::UnappliedReason::{InvalidConfiguration, NoMatch};
+use model::FaultReason::{InvalidConfiguration, NoMatch};
 use model::kinds::mesh_gateway::{GatewayConf, GatewayListener, MeshGateway};
 use model::kinds::mesh_http_route::{HttpRouteRuleConf, MeshHttpRoute};
 use model::kri::display_name;
 use model::labels::{GATEWAY, HTTP_ROUTE_OWNER};
-use model::{Resource, Unapplied, input};
+use model::{Fault, Resource, input};
 
 use crate::policy::{Policy, RuleOrigin};
 use crate::selection::gateway_routes::attach_routes;
@@ -54,7 +54,7 @@ pub(super) fn find_lost_authorization<'a>(
 
 /// The routes that redirect to themselves, or lose requests to another one with the same hostname and match. `routes` select the
 /// gateway, and have the lowest precedence first.
-pub fn list_route_mistakes(gateway: &GatewayConf, routes: &[Arc<Policy>]) -> Vec<Unapplied> {
+pub fn list_route_mistakes(gateway: &GatewayConf, routes: &[Arc<Policy>]) -> Vec<Fault> {
     let mut found = BTreeMap::new();
     for listener in &gateway.listeners {
         for (hostname, items) in attach_routes(gateway, listener, routes) {
@@ -85,7 +85,7 @@ pub fn list_route_mistakes(gateway: &GatewayConf, routes: &[Arc<Policy>]) -> Vec
             }
         }
     }
-    found.into_iter().map(|((route, reason), message)| Unapplied::new(&route, reason, message)).collect()
+    found.into_iter().map(|((route, reason), message)| Fault::new(&route, reason, message)).collect()
 }
 
 /// Each match, and whether it is redirected in a loop. A MeshTCPRoute has one match, for all connections.

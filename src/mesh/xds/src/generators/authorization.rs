@@ -45,7 +45,7 @@ pub(crate) fn build_filters(services: &[(Arc<ExternalAuthorizationConf>, String)
 
 /// The headers that only this service, or the filter that asks it, may set.
 pub(crate) fn list_protected_headers(conf: &ExternalAuthorizationConf) -> impl Iterator<Item = &str> {
-    conf.list_protected_headers().map(String::as_str).chain([CALLER_HEADER.0, traffic::FAIL_OPEN_HEADER])
+    conf.list_protected_headers().map(String::as_str).chain([CALLER_HEADER.0, call_stats::FAIL_OPEN_HEADER])
 }
 
 /// Envoy sends no body of such a request to the service, but the application would read it.

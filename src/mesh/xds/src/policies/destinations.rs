@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
 use model::registry::MESH_SERVICE;
-use model::{Unapplied, UnappliedReason};
+use model::{Fault, FaultReason};
 use policy::ResourceRule;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -151,7 +151,7 @@ pub(super) fn names_in_patches(conf: &Value) -> BTreeSet<String> {
 
 /// Reads the merged conf of a route. If it is invalid, the policy with the highest precedence is
 /// reported.
-pub(super) fn read_conf<T>(rule: &ResourceRule, unapplied: &mut Vec<Unapplied>) -> Option<Arc<T>>
+pub(super) fn read_conf<T>(rule: &ResourceRule, unapplied: &mut Vec<Fault>) -> Option<Arc<T>>
 where
     T: DeserializeOwned + Send + Sync + 'static,
 {
@@ -160,9 +160,9 @@ where
         Err(error) => error.to_string(),
     };
     if let Some(origin) = rule.origin.last() {
-        let problem = Unapplied {
+        let problem = Fault {
             key: origin.policy.resource.key.clone(),
-            reason: UnappliedReason::InvalidConfiguration,
+            reason: FaultReason::InvalidConfiguration,
             message: error,
         };
         if !unapplied.contains(&problem) {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::address::is_ipv6;
-use model::{Key, Kri, Labels, Resource, Unapplied, UnappliedReason, labels, registry};
+use model::{Fault, FaultReason, Key, Kri, Labels, Resource, labels, registry};
 use policy::{Conf, InboundRules, Policy, ResourceRule, ResourceRules, Rules};
 use serde::de::DeserializeOwned;
 
@@ -119,7 +119,7 @@ impl<'a> ProxyTraits<'a> {
 
 /// What could not be applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct UnappliedPolicies(pub Vec<Unapplied>);
+pub struct UnappliedPolicies(pub Vec<Fault>);
 
 impl UnappliedPolicies {
     /// Reads a merged conf. If it is invalid, the policy with the highest precedence is reported.
@@ -139,9 +139,9 @@ impl UnappliedPolicies {
     /// Reports an error of a policy, once.
     pub fn blame(&mut self, policy: Option<&Arc<Policy>>, message: &str) {
         if let Some(policy) = policy {
-            let problem = Unapplied {
+            let problem = Fault {
                 key: policy.resource.key.clone(),
-                reason: UnappliedReason::InvalidConfiguration,
+                reason: FaultReason::InvalidConfiguration,
                 message: message.to_owned(),
             };
             if !self.0.contains(&problem) {

@@ -12,7 +12,7 @@ pub(super) mod routes;
 
 use std::sync::Arc;
 
-use model::Unapplied;
+use model::Fault;
 use model::kinds::mesh_http_route::HttpRouteRule;
 use model::labels::gateway_route;
 use policy::outbound::matches_hash::matches_hash;
@@ -77,7 +77,7 @@ pub struct HttpRules {
 
 impl HttpRules {
     /// Reads the merged rule for a destination. An invalid conf is reported and ignored.
-    pub fn from_rule(rule: &ResourceRule, unapplied: &mut Vec<Unapplied>) -> Option<Self> {
+    pub fn from_rule(rule: &ResourceRule, unapplied: &mut Vec<Fault>) -> Option<Self> {
         let conf: Arc<HttpRouteConf> = read_conf(rule, unapplied)?;
         let matches = rule.conf.value()["rules"].as_array().into_iter().flatten().map(|rule| &rule["matches"]);
         let source = |matches| {

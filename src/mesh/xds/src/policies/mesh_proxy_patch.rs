@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::mesh_proxy_patch::{FilterMatch, ModOperation, Modification, ProxyPatchConf};
-use model::{Labels, Unapplied, UnappliedReason, shortened};
+use model::{Fault, FaultReason, Labels, shortened};
 use policy::{Policy, ProxyConf};
 
 use super::destinations::names_in_patches;
@@ -118,7 +118,7 @@ impl Patches {
     }
 
     /// Warnings for the modifications with these indices, which match nothing in any part.
-    pub(crate) fn no_match(&self, unmatched: &BTreeSet<usize>) -> impl Iterator<Item = Unapplied> {
+    pub(crate) fn no_match(&self, unmatched: &BTreeSet<usize>) -> impl Iterator<Item = Fault> {
         let mut by_policy = BTreeMap::<_, Vec<_>>::new();
         let all = self.rules.origin.iter().flat_map(positions).enumerate();
         for (_, (policy, index)) in all.filter(|(i, _)| unmatched.contains(i)).take(unmatched.len()) {
@@ -127,17 +127,16 @@ impl Patches {
         by_policy.into_iter().map(|(key, indices)| {
             let message =
                 format!("nothing in the proxy's configuration matches spec.default.appendModifications{indices:?}");
-            Unapplied::new(key, UnappliedReason::NoMatch, shortened(message))
+            Fault::new(key, FaultReason::NoMatch, shortened(message))
         })
     }
 
     /// Reports that some outbounds are not patched, because the others have reached [`added_len_max`].
-    pub(crate) fn too_large(&self) -> impl Iterator<Item = Unapplied> {
+    pub(crate) fn too_large(&self) -> impl Iterator<Item = Fault> {
         const WHY: &str = "some outbounds are not patched, because the patches of this proxy add too much: \
             make their values smaller, or match fewer resources";
         let policies = self.rules.origin.iter();
-        policies
-            .map(|policy| Unapplied::new(&policy.resource.key, UnappliedReason::InvalidConfiguration, WHY.to_owned()))
+        policies.map(|policy| Fault::new(&policy.resource.key, FaultReason::InvalidConfiguration, WHY.to_owned()))
     }
 
     /// For each match by tags, whether it selects the inbounds of a Dataplane with these labels.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use model::kinds::mesh_tcp_route::TcpRouteRule;
 use model::kinds::target_ref::BackendRef;
-use model::{Kri, Unapplied};
+use model::{Fault, Kri};
 use policy::Rules;
 
 use super::destinations::{Backend, Clusters, OutboundInputs, read_conf};
@@ -27,7 +27,7 @@ pub struct TcpRules {
 
 impl TcpRules {
     /// The rules of the matching policies for a destination.
-    pub fn for_destination(tcp: &Rules, http: &Rules, destination: &Kri, unapplied: &mut Vec<Unapplied>) -> Self {
+    pub fn for_destination(tcp: &Rules, http: &Rules, destination: &Kri, unapplied: &mut Vec<Fault>) -> Self {
         let rule = tcp.to.compute(destination);
         let last = rule.and_then(|rule| rule.origin.last());
         Self {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::registry::MESH_PROXY_PATCH;
-use model::{Unapplied, UnappliedReason};
+use model::{Fault, FaultReason};
 
 use super::base_resources::{AccessPart, DocumentsPart};
 use super::context::ProxyContext;
@@ -38,7 +38,7 @@ pub(crate) struct EncodedPart {
 /// What could not be applied to a part.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Problems {
-    pub(super) unapplied: Vec<Unapplied>,
+    pub(super) unapplied: Vec<Fault>,
     /// Resources that Envoy would reject, by their names.
     pub(super) left_out: Vec<(ResourceType, String)>,
     /// The modifications of patches that match nothing in the part; `None` if it is not patched.
@@ -166,7 +166,7 @@ impl ProxyParts {
         always.into_iter().chain(self.other_ports.iter().map(|ports| &*ports.part))
     }
 
-    fn unapplied(&self, proxy: &ProxyContext<'_>, config: &ProxyConfig) -> Vec<Unapplied> {
+    fn unapplied(&self, proxy: &ProxyContext<'_>, config: &ProxyConfig) -> Vec<Fault> {
         let mut all = Problems::default();
         let shared = [&self.outbounds.part.shared.all, &self.inbounds.part.shared];
         shared.into_iter().chain(self.others()).for_each(|part| all.add(&part.problems));
@@ -176,7 +176,7 @@ impl ProxyParts {
             let (what, needed) =
                 if *ty == ResourceType::Listener { ("listener", "address") } else { ("cluster", "endpoints") };
             let message = format!("{what} \"{name}\" is left out: it has no name or no {needed}");
-            unapplied.push(Unapplied::new(&proxy.entry.resource.key, UnappliedReason::InvalidConfiguration, message));
+            unapplied.push(Fault::new(&proxy.entry.resource.key, FaultReason::InvalidConfiguration, message));
         }
         if let (Some(patches), Some(unmatched)) = (&proxy.patches, unmatched) {
             unapplied.extend(patches.no_match(&unmatched));

@@ -9,7 +9,7 @@ mod source_address;
 
 use model::address::is_ipv6;
 use model::kinds::dataplane::ListenerType;
-use model::{Key, Unapplied, UnappliedReason, registry};
+use model::{Fault, FaultReason, Key, registry};
 
 pub(super) use self::access::AccessPart;
 pub(super) use self::documents::DocumentsPart;
@@ -61,7 +61,7 @@ impl ProxyContext<'_> {
     }
 
     /// The base resources, before policies edit them.
-    pub(super) fn base_resources(&self, unapplied: &mut Vec<Unapplied>) -> ResourceSet {
+    pub(super) fn base_resources(&self, unapplied: &mut Vec<Fault>) -> ResourceSet {
         let mut set = self.admin(unapplied);
         unapplied.extend(self.source_address_problems());
         set.append(self.direct_access());
@@ -77,7 +77,7 @@ impl ProxyContext<'_> {
     }
 
     /// Certificates and trust bundles. Policies cannot edit them.
-    fn secrets(&self, set: &mut ResourceSet, unapplied: &mut Vec<Unapplied>) {
+    fn secrets(&self, set: &mut ResourceSet, unapplied: &mut Vec<Fault>) {
         let identity = self.inputs.identity.as_deref();
         match identity.map(|identity| (identity, &identity.source)) {
             Some((identity, IdentitySource::Issued { chain_pem, key_pem })) => {
@@ -101,9 +101,9 @@ impl ProxyContext<'_> {
             set.add_secret(Origin::MeshTrust, bundle);
         }
         let of_trusts = self.view.invalid().filter(|(key, _)| key.kind == model::registry::MESH_TRUST);
-        unapplied.extend(of_trusts.map(|(key, why)| Unapplied {
+        unapplied.extend(of_trusts.map(|(key, why)| Fault {
             key: key.clone(),
-            reason: UnappliedReason::InvalidResource,
+            reason: FaultReason::InvalidResource,
             message: why.to_owned(),
         }));
     }
@@ -115,15 +115,15 @@ impl ProxyContext<'_> {
         }
     }
 
-    fn problem(&self, message: impl ToString) -> Unapplied {
-        Unapplied {
+    fn problem(&self, message: impl ToString) -> Fault {
+        Fault {
             key: self.entry.resource.key.clone(),
-            reason: UnappliedReason::InvalidConfiguration,
+            reason: FaultReason::InvalidConfiguration,
             message: message.to_string(),
         }
     }
 
-    fn admin(&self, unapplied: &mut Vec<Unapplied>) -> ResourceSet {
+    fn admin(&self, unapplied: &mut Vec<Fault>) -> ResourceSet {
         let metadata = &self.inputs.metadata;
         let none = AdminCerts::default();
         let readiness_socket_path = if self.has(Feature::ReadinessUnixSocket) {
@@ -159,7 +159,7 @@ impl ProxyContext<'_> {
         }
     }
 
-    fn zone_egress(&self, set: &mut ResourceSet, unapplied: &mut Vec<Unapplied>) {
+    fn zone_egress(&self, set: &mut ResourceSet, unapplied: &mut Vec<Fault>) {
         let listeners = zone_listeners(&self.entry.spec, ListenerType::ZoneEgress);
         let Some(identity) = self.identity.as_ref().filter(|_| !listeners.is_empty()) else { return };
         let mut services = Vec::new();
@@ -169,9 +169,9 @@ impl ProxyContext<'_> {
             match external_destination(resource, spec, |name, takes| self.view.secret_material(name, takes)) {
                 Ok(service) => services.push(service),
                 Err(error) => {
-                    unapplied.push(Unapplied {
+                    unapplied.push(Fault {
                         key: destination.key.clone(),
-                        reason: UnappliedReason::InvalidConfiguration,
+                        reason: FaultReason::InvalidConfiguration,
                         message: error.to_string(),
                     });
                 }
@@ -191,11 +191,7 @@ impl ProxyContext<'_> {
                     || Key::new(registry::MESH_EXTERNAL_SERVICE, self.view.mesh(), &kri.name),
                     |destination| destination.key.clone(),
                 );
-                unapplied.push(Unapplied {
-                    key,
-                    reason: UnappliedReason::InvalidConfiguration,
-                    message: error.to_string(),
-                });
+                unapplied.push(Fault { key, reason: FaultReason::InvalidConfiguration, message: error.to_string() });
             }
         }
     }

@@ -1,9 +1,9 @@
 //! Makes Envoy write a line for each call, from which `kuma-dp` builds its reports. It follows the patches, so none removes it.
 
+use call_stats::{CallSide, CallerField, GATEWAY_PORT_PREFIX, LOG_PATH, LogFormat, OTHER_PORTS, PENDING_INTERVAL_S};
 use envoy_types::pb::envoy::data::accesslog::v3::AccessLogType;
 use envoy_types::pb::envoy::extensions::access_loggers::file::v3::FileAccessLog;
 use envoy_types::pb::envoy::extensions::access_loggers::file::v3::file_access_log::AccessLogFormat;
-use traffic::{CallSide, CallerField, GATEWAY_PORT_PREFIX, LOG_PATH, LogFormat, OTHER_PORTS, PENDING_INTERVAL_S};
 
 use crate::envoy::accesslog::access_log_filter::FilterSpecifier;
 use crate::envoy::accesslog::{AccessLog, AccessLogFilter, AndFilter, LogTypeFilter, access_log};

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::registry::MESH_LOAD_BALANCING_STRATEGY;
-use model::{Kri, Unapplied};
+use model::{Fault, Kri};
 
 pub(crate) use self::affinity::Affinity;
 use super::context::ProxyContext;
@@ -61,7 +61,7 @@ pub(crate) struct EndpointsPart {
     /// In the order of the clusters.
     pub(super) layer: Layer,
     /// By the index of the cluster.
-    pub(super) unapplied: BTreeMap<usize, Unapplied>,
+    pub(super) unapplied: BTreeMap<usize, Fault>,
     /// A hash of all inputs except the endpoints of the view.
     class: InputsHash,
     version: EndpointsVersion,
@@ -80,7 +80,7 @@ struct Selection<'a> {
     all: &'a EndpointSet,
     /// The indices of those that it must not connect to, in ascending order.
     unusable: Vec<usize>,
-    problem: Option<Unapplied>,
+    problem: Option<Fault>,
 }
 
 /// Chooses endpoints for a type of cluster.
@@ -151,7 +151,7 @@ impl ProxyContext<'_> {
         inputs: &EndpointInputs<'_>,
         source: &S,
         former: Option<&EndpointsPart>,
-    ) -> (Layer, BTreeMap<usize, Unapplied>) {
+    ) -> (Layer, BTreeMap<usize, Fault>) {
         let changed = former.and_then(|former| self.view.endpoints_changed_since(former.version));
         // Beyond that, it costs less to look at all clusters than at all changes in the mesh.
         let changed_max = 8 * inputs.clusters.list.len();

@@ -8,7 +8,7 @@ mod route_inputs;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Kind, Kri, Unapplied, UnappliedReason, registry};
+use model::{Fault, FaultReason, Kind, Kri, registry};
 use policy::Rules;
 use policy::backend::{self, Unresolved};
 
@@ -174,7 +174,7 @@ impl ProxyContext<'_> {
     }
 
     /// Listeners and clusters of outbounds, with routes applied.
-    pub(super) fn routed(&self, outbounds: &[OutboundListener], unapplied: &mut Vec<Unapplied>) -> ResourceSet {
+    pub(super) fn routed(&self, outbounds: &[OutboundListener], unapplied: &mut Vec<Fault>) -> ResourceSet {
         let (traits, identity) = (&self.outbound_traits, self.identity.as_ref());
         let inputs = OutboundInputs { outbounds, traits, identity, destinations: self.view };
         let rules_for = |kind: Kind| self.rules.get(&kind).cloned().unwrap_or_else(|| Rules::none(kind));
@@ -198,18 +198,14 @@ impl ProxyContext<'_> {
     }
 
     /// The first backend of each item of a route that would have a destination if it named its namespace and zone.
-    fn unused_backends(&self, routes: &Rules, called: &Kri) -> impl Iterator<Item = Unapplied> {
+    fn unused_backends(&self, routes: &Rules, called: &Kri) -> impl Iterator<Item = Fault> {
         routes.to.compute(called).into_iter().flat_map(|rule| &rule.origin).filter_map(move |item| {
             let referrer = self.view.settings().referrer(&item.policy.kri.namespace, Some(called));
             let (index, why) = (item.rule_index, Unresolved::OnlyElsewhere);
             let backend = backend::list_in_route(&item.policy.spec.to[index].conf)
                 .find(|backend| referrer.resolve(backend, self.view.policies().destinations()).err() == Some(why))?;
             let message = format!("spec.to[{index}]: the backend {:?} is not used: {why}", backend.target.labels?);
-            Some(Unapplied {
-                key: item.policy.resource.key.clone(),
-                reason: UnappliedReason::UnresolvedReference,
-                message,
-            })
+            Some(Fault { key: item.policy.resource.key.clone(), reason: FaultReason::UnresolvedReference, message })
         })
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::labels::NAMESPACE;
-use model::{Unapplied, UnappliedReason};
+use model::{Fault, FaultReason};
 use policy::Shadow;
 use policy::backend::Unresolved;
 
@@ -37,11 +37,8 @@ fn named_outbounds(view: &MeshView, entry: &DataplaneEntry) -> Outbounds {
         let meant = referrer.choose(reference.kind, &reference.labels, view.policies().destinations());
         if let Err(why @ Unresolved::OnlyElsewhere) = meant {
             let message = format!("networking.outbound[{index}].backendRef is not used: {why}");
-            problem = Some(Unapplied {
-                key: entry.resource.key.clone(),
-                reason: UnappliedReason::UnresolvedReference,
-                message,
-            });
+            problem =
+                Some(Fault { key: entry.resource.key.clone(), reason: FaultReason::UnresolvedReference, message });
         }
         let destination = view.destination(&meant.ok()?.kri)?;
         let port = destination.port(reference.section.as_deref().unwrap_or_default())?;
@@ -60,7 +57,7 @@ fn named_outbounds(view: &MeshView, entry: &DataplaneEntry) -> Outbounds {
     let of_repeated = repeated.first().map(|OutboundListener { port, destination, .. }| {
         let message =
             format!("networking.outbound with port {port} is not used: a later outbound leads to {destination} too");
-        Unapplied { key: entry.resource.key.clone(), reason: UnappliedReason::InvalidResource, message }
+        Fault { key: entry.resource.key.clone(), reason: FaultReason::InvalidResource, message }
     });
     Outbounds::new(list, Vec::new(), problem.into_iter().chain(of_repeated).collect())
 }

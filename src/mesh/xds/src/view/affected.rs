@@ -72,7 +72,7 @@ impl PolicyReach {
             touch(view, &BTreeSet::new(), std::slice::from_ref(policy), &mut reach.proxies);
             reach.inbound |= !spec.rules.is_empty() && other.is_none_or(|other| other.rules != spec.rules);
             if key.kind == MESH_PASSTHROUGH {
-                reach.services.insert(traffic::PASSTHROUGH.to_owned());
+                reach.services.insert(call_stats::PASSTHROUGH.to_owned());
             } else if spec.default.is_some() {
                 (reach.inbound, reach.outbound) = (key.kind != MESH_SCOPE, true);
             }

@@ -5,6 +5,7 @@ mod workloads;
 
 use std::sync::{Arc, OnceLock};
 
+use call_stats::{PortSection, WorkloadPort};
 use imbl::{OrdMap, OrdSet};
 use model::kinds::dataplane::{Dataplane, ListenerType, Presence, Registration};
 use model::kinds::target_ref::RefKind;
@@ -15,7 +16,6 @@ use policy::label_index::LabelIndex;
 use policy::policy_spec::PolicySpecError;
 use policy::selection::{Selection, required_labels, select};
 use policy::{Policy, ProxySubject};
-use traffic::{PortSection, WorkloadPort};
 
 pub use self::gateway::{GatewayEntry, find_gateway};
 use super::reachable_backends::ReachableBackends;

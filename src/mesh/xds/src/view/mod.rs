@@ -12,6 +12,7 @@ mod affected;
 mod dataplanes;
 mod destinations;
 mod endpoints;
+mod faults;
 mod fold;
 mod identities;
 mod mesh_view;
@@ -24,7 +25,6 @@ mod staged;
 #[cfg(test)]
 mod tests;
 mod touched;
-mod unapplied;
 mod versions;
 pub(crate) mod vips;
 

@@ -3,11 +3,11 @@
 
 mod authorizers;
 mod cost;
+mod faults;
 mod listed;
 mod reasons;
 mod replicated;
 mod staged;
-mod unapplied;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::Unapplied;
+use model::Fault;
 use model::labels::IS_HEADLESS_SERVICE;
 
 use super::destinations::{Destination, Details, Port};
@@ -20,7 +20,7 @@ pub struct Outbounds {
     /// Those without a listener, because their address has one already. Their DNS names resolve.
     pub names_only: Arc<Vec<OutboundListener>>,
     /// Why outbounds are left out.
-    pub unapplied: Vec<Unapplied>,
+    pub unapplied: Vec<Fault>,
     /// A hash of the fields above.
     pub hash: InputsHash,
     /// A hash of the DNS names of their destinations, for outbounds at virtual addresses.
@@ -28,11 +28,7 @@ pub struct Outbounds {
 }
 
 impl Outbounds {
-    pub(crate) fn new(
-        list: Vec<OutboundListener>,
-        names_only: Vec<OutboundListener>,
-        unapplied: Vec<Unapplied>,
-    ) -> Self {
+    pub(crate) fn new(list: Vec<OutboundListener>, names_only: Vec<OutboundListener>, unapplied: Vec<Fault>) -> Self {
         let hash = digest((&list, &names_only, &unapplied));
         Self { list: Arc::new(list), names_only: Arc::new(names_only), unapplied, hash, hostnames: 0 }
     }

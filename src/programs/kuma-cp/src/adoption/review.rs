@@ -10,7 +10,7 @@ use model::kinds::conditions::ConditionStatus;
 use model::kinds::dataplane::ImportedGrant;
 use model::kinds::mesh_identity::MeshIdentityStatus;
 use model::registry::{DATAPLANE, MESH, MESH_IDENTITY, SECRET};
-use model::{Resource, Timestamp, Unapplied, UnappliedReason};
+use model::{Fault, FaultReason, Resource, Timestamp};
 use settings::keys;
 use store::State;
 use xds::{MeshView, ProxyCache, ProxyInputs, ViewSettings, WorkloadIdentity};
@@ -133,7 +133,7 @@ fn check_views(report: &mut ImportReport, state: &State, settings: &Settings, ba
         keys::POLICIES_ALLOW_LOCAL_ENDPOINTS,
         keys::POLICIES_TRUST_PRODUCERS,
     ];
-    let unapplied = |settings: &Settings| -> BTreeSet<Unapplied> {
+    let unapplied = |settings: &Settings| -> BTreeSet<Fault> {
         let settings = Arc::new(settings.view(base));
         let view =
             |mesh: &str| MeshView::build(mesh, state.iter().filter(|it| MeshView::holds(mesh, &it.key)), &settings);
@@ -154,14 +154,14 @@ fn check_views(report: &mut ImportReport, state: &State, settings: &Settings, ba
             report.error(format!("{}: {}", item.key, item.message), message);
         }
     }
-    for item in items.into_iter().filter(|item| item.reason != UnappliedReason::NoMatch) {
+    for item in items.into_iter().filter(|item| item.reason != FaultReason::NoMatch) {
         let message = format!("`kumactl check` will report {}", item.reason.name());
         report.difference(format!("{}: {}", item.key, item.message), message);
     }
 }
 
 /// What a view reports, and the configurations of its proxies. Of similar instances of a workload, only one is generated.
-fn unapplied_in(state: &State, view: &MeshView) -> Vec<Unapplied> {
+fn unapplied_in(state: &State, view: &MeshView) -> Vec<Fault> {
     let (mut found, mut seen, mut caches) =
         (view.unapplied(), BTreeSet::new(), [(); 2].map(|()| ProxyCache::default()));
     for entry in view.dataplanes() {

@@ -7,7 +7,7 @@ use controllers::mesh_defaults::{DefaultPolicies, build_signing_key, lacks_signi
 use identity::token::{KeyRing, SigningKey, UserClaims, issue_long_lived, latest_signing_key};
 use identity::user::ADMIN;
 use identity::x509::{CertificateSubject as Authority, generate_authority};
-use joining::MemberLedger;
+use join_server::MemberLedger;
 use model::defaults::hostname_generators;
 use model::kinds::config::Config;
 use model::kinds::mesh::Mesh;

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use actors::TokenReviewer;
 use anyhow::{Context, Result};
-use inspection::DirectAdmin;
+use diagnostics::DirectAdmin;
 use kubernetes_client::KubernetesApi;
 use kubernetes_controllers::{GenerationErrors, KubernetesControllerSettings};
 use kubernetes_store::{ElectionSettings, KubernetesStore};
-use model::{Key, Unapplied, UnappliedReason, registry};
+use model::{Fault, FaultReason, Key, registry};
 use settings::keys;
 use status::StatusService;
 use tokio::sync::watch;
@@ -80,21 +80,19 @@ impl Cluster {
         let zone = Key::global(registry::ZONE, status.site.zone().unwrap_or("global"));
         status.unapplied_sources.push(Arc::new(move || errors.unapplied()));
         for (problem, reason) in [
-            (&self.status_problem, UnappliedReason::StatusNotWritten),
-            (&self.definition_problem, UnappliedReason::OutdatedCrd),
+            (&self.status_problem, FaultReason::StatusNotWritten),
+            (&self.definition_problem, FaultReason::OutdatedCrd),
         ] {
             let (problem, key) = (problem.subscribe(), zone.clone());
             status
                 .unapplied_sources
-                .push(Arc::new(move || problem.borrow().iter().map(|why| Unapplied::new(&key, reason, why)).collect()));
+                .push(Arc::new(move || problem.borrow().iter().map(|why| Fault::new(&key, reason, why)).collect()));
         }
         status.unapplied_sources.push(Arc::new(move || {
             let message = store.outage().map(|why| {
                 format!("replica {replica} {why}; its proxies miss changes. Check the Kubernetes API server")
             });
-            Vec::from_iter(
-                message.map(|message| Unapplied::new(&zone, UnappliedReason::KubernetesUnavailable, message)),
-            )
+            Vec::from_iter(message.map(|message| Fault::new(&zone, FaultReason::KubernetesUnavailable, message)))
         }));
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use api_types::UnappliedList;
 use kubernetes_client::{ApiError, KubernetesApi};
 use model::registry::DATAPLANE;
-use model::{Key, Timestamp, UnappliedReason, crd};
+use model::{FaultReason, Key, Timestamp, crd};
 use serde_json::{Value, json};
 use status::StatusService;
 use tokio::time::Instant;
@@ -25,7 +25,7 @@ const REPEAT_AFTER: Duration = Duration::from_secs(30 * 60);
 const NOTE_LEN_MAX: usize = 1024;
 
 /// An object, and why it is not applied.
-type Cause = (Key, UnappliedReason);
+type Cause = (Key, FaultReason);
 
 /// Writes events and conditions. Run it on the leader.
 pub(crate) async fn run(cluster: &Cluster, status: &StatusService) {
@@ -80,7 +80,7 @@ async fn write(
     cluster: &KubernetesApi,
     instance: &str,
     key: &Key,
-    reason: Option<UnappliedReason>,
+    reason: Option<FaultReason>,
     note: &str,
 ) -> Result<(), ApiError> {
     let split = key.name.rsplit_once('.').filter(|_| crd::is_namespaced(key.kind));
@@ -93,7 +93,7 @@ async fn write(
         "metadata": {"generateName": "kuma-"},
         "eventTime": Timestamp::now().strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string(),
         "type": if reason.is_some() { "Warning" } else { "Normal" },
-        "reason": reason.map_or("Applied", UnappliedReason::name),
+        "reason": reason.map_or("Applied", FaultReason::name),
         "action": "Apply",
         "note": &note[..note.floor_char_boundary(NOTE_LEN_MAX)],
         "regarding": {

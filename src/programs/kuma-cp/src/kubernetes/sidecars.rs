@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use inspection::DirectAdmin;
+use diagnostics::DirectAdmin;
 use kubernetes_controllers::{SidecarAway, Sidecars};
 use model::Resource;
 

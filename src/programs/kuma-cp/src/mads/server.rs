@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use access::Permissions;
 use actors::ControlPlane;
 use api::ApiState;
 use axum::Router;
@@ -15,6 +14,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use model::kinds::duration::GoDuration;
 use model::registry::MESH;
+use rbac::Permissions;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use server::http::{Json, ReadBodyError};

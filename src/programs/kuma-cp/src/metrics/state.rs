@@ -9,7 +9,7 @@ use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::zone::Zone;
 use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, KINDS, MESH, ZONE};
 use model::version::VERSION;
-use model::{Key, UnappliedReason};
+use model::{FaultReason, Key};
 use status::StatusService;
 use store::State;
 
@@ -92,7 +92,7 @@ fn add_group(scrape: &mut MetricScrape, status: &StatusService) {
 
 /// A resource counts once for each reason, however many proxies lack it.
 fn add_unapplied(scrape: &mut MetricScrape, list: &UnappliedList) {
-    for reason in UnappliedReason::ALL {
+    for reason in FaultReason::ALL {
         let items = list.items.iter().chain(&list.warnings).filter(|item| item.reason == *reason);
         let resources: BTreeSet<_> = items.map(|item| &item.origins).collect();
         let severity = if reason.is_warning() { "warning" } else { "error" };

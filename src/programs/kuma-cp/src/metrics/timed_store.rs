@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use metrics::{counter, histogram};
-use model::{Key, Unapplied};
+use model::{Fault, Key};
 use store::{
     Atomicity, CommitError, Committed, KindFilter, Leadership, Op, ReadError, ReadPosition, Revision, Snapshot, Store,
     Txn, Watch,
@@ -78,7 +78,7 @@ impl Store for TimedStore {
         self.0.reach(position).await;
     }
 
-    fn ignored(&self) -> Vec<Unapplied> {
+    fn ignored(&self) -> Vec<Fault> {
         self.0.ignored()
     }
 }

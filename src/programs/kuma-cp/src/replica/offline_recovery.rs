@@ -18,7 +18,7 @@ pub(crate) async fn restore(store: &StoreSettings, backup: &Path, is_strict: boo
         if !is_strict {
             return txn;
         }
-        joining::members(state).for_each(|member| println!("revoking {}: {}", member.name, member.grant));
+        join_server::members(state).for_each(|member| println!("revoking {}: {}", member.name, member.grant));
         revoke_all_tokens(txn, state)
     };
     let revision = raft::restore(&settings, backup, amend)

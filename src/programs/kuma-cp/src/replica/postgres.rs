@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use model::labels::Site;
 use model::registry::ZONE;
-use model::{Key, Timestamp, Unapplied, UnappliedReason};
+use model::{Fault, FaultReason, Key, Timestamp};
 use postgres_store::{PostgresSettings, PostgresStore};
 use status::StatusService;
 use store::{Observation, State};
@@ -42,13 +42,13 @@ pub(crate) fn report_to(store: Arc<PostgresStore>, status: &mut StatusService) {
     status.unapplied_sources.push(Arc::new(move || {
         let outage = store.outage().map(|why| {
             let message = format!("replica {replica} {why}; writes fail, and its proxies keep their configuration");
-            Unapplied::new(&zone, UnappliedReason::DatabaseUnavailable, message)
+            Fault::new(&zone, FaultReason::DatabaseUnavailable, message)
         });
         let is_recent = |at: &Timestamp| Timestamp::now().as_second() - at.as_second() < LOSS_REPORTED_S;
         let loss = store.lost_writes().filter(is_recent).map(|at| {
             let message =
                 format!("the database returned to an older state at {at:.0}: repeat the last changes and revocations");
-            Unapplied::new(&zone, UnappliedReason::WritesLost, message)
+            Fault::new(&zone, FaultReason::WritesLost, message)
         });
         outage.into_iter().chain(loss).collect()
     }));

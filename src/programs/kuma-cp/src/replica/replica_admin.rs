@@ -203,7 +203,7 @@ fn belongs_to_others(resource: &Resource, backup: &State, site: &Site) -> bool {
         return true;
     }
     // Old records would make used join tokens and revoked members valid again.
-    if joining::belongs_to_joining(&resource.key) || model::kinds::secret::is_internal(&resource.key) {
+    if join_server::belongs_to_joining(&resource.key) || model::kinds::secret::is_internal(&resource.key) {
         return true;
     }
     // The instances of the backup may be gone, and the services of newer ones must keep their addresses.

@@ -44,7 +44,7 @@ fn is_outdated(state: &State, timeout: Duration, now: Timestamp) -> bool {
 pub(super) fn revoke_all_tokens(txn: Txn, state: &State) -> Txn {
     let is_credential = |key: &Key| {
         [KeyRing::User, KeyRing::Zone, KeyRing::dataplane(&key.mesh)].iter().any(|ring| ring.has(key))
-            || joining::belongs_to_joining(key)
+            || join_server::belongs_to_joining(key)
             || *key == Key::global(GLOBAL_SECRET, ADMIN_USER_TOKEN)
     };
     let revoked = state.iter().filter(|it| is_credential(&it.key) || registering_token(it).is_some());

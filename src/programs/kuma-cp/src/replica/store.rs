@@ -120,7 +120,7 @@ async fn with_group(
     replica: RaftStore,
     data_dir: &Path,
     settings: &Settings,
-    zone_token: Option<&join::JoinToken>,
+    zone_token: Option<&join_client::JoinToken>,
 ) -> Result<OpenStore> {
     let settings = Arc::new(group_settings::adopt(&replica, &settings.tree).await?);
     let settings = zone_join::apply(&replica, settings, zone_token).await?;

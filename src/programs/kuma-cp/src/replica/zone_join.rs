@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use background::Backoff;
-use join::{JoinError, JoinToken};
+use join_client::{JoinError, JoinToken};
 use model::registry::{MESH, ZONE};
 use settings::keys::{self, ZONE_GLOBAL_ADDRESS, ZONE_NAME};
 use store::{CommitError, State, Store, Txn};
@@ -89,7 +89,7 @@ async fn join(store: &dyn Store, settings: &Settings, token: &JoinToken) -> Resu
 
 async fn redeem(settings: &Settings, state: &State, token: &JoinToken, mut stored: ZoneMembership) -> Result<Txn> {
     let meshes = state.list_kind(MESH).map(|mesh| mesh.key.name.to_string()).collect();
-    let membership = join::join_zone(token, meshes, &stored.secret).await?;
+    let membership = join_client::join_zone(token, meshes, &stored.secret).await?;
     stored.used_join_tokens.insert(token.id());
     stored.global_address = membership.urls("grpcs");
     tracing::info!(zone = membership.name, global = stored.global_address, "joined the global control plane");

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use joining::JoinService;
+use join_server::JoinService;
 use model::kinds::config::{ANNOUNCEMENT_FOR_PROXIES, Config};
 use model::registry::CONFIG;
 use model::{Key, Labels, Spec};
@@ -22,7 +22,7 @@ pub(crate) async fn run(store: Arc<dyn Store>, service: Arc<JoinService>) {
     let mut announced = String::new();
     loop {
         if let Some(served) = service.introduce().ok().filter(|served| served.ca_pem != announced)
-            && joining::members(&store.snapshot()).next().is_some()
+            && join_server::members(&store.snapshot()).next().is_some()
         {
             match announce(&*store, &served.ca_pem).await {
                 Ok(()) => announced = served.ca_pem,

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use identity::x509::{CaStage, ServerCa, leading_chain, validity_period};
 use model::kinds::secret::CONTROL_PLANE_CA;
 use model::registry::GLOBAL_SECRET;
-use model::{Expiry, Key, Unapplied, UnappliedReason};
+use model::{Expiry, Fault, FaultReason, Key};
 use server::tls_files::ServedCertificate;
 use status::{StatusService, control_plane_ca};
 
@@ -57,19 +57,19 @@ impl CertificateStatus {
     }
 }
 
-fn unfinished_rotation(ca: &ServerCa) -> Option<Unapplied> {
+fn unfinished_rotation(ca: &ServerCa) -> Option<Fault> {
     let message = format!("the rotation of this CA is not complete: {ROTATE} to resume it");
-    (ca.step.stage != CaStage::Done).then(|| Unapplied::new(&key(), UnappliedReason::WaitingForTrust, message))
+    (ca.step.stage != CaStage::Done).then(|| Fault::new(&key(), FaultReason::WaitingForTrust, message))
 }
 
-fn not_shared(ca: &ServerCa) -> Vec<Unapplied> {
+fn not_shared(ca: &ServerCa) -> Vec<Fault> {
     let inherited = ca.replicas.iter().filter(|(_, replica)| replica.inherited && ca.replicas.len() > 1);
     let warning = |(id, _)| {
         let message = format!(
             "replica {id} serves a certificate from before the group had a CA, so its clients may not trust the other \
              replicas: {ROTATE}"
         );
-        Unapplied::new(&key(), UnappliedReason::CertificateNotShared, message)
+        Fault::new(&key(), FaultReason::CertificateNotShared, message)
     };
     inherited.map(warning).collect()
 }

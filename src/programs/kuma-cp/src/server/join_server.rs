@@ -6,7 +6,7 @@ use std::sync::Arc;
 use api::ApiState;
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
-use joining::JoinServer;
+use join_server::JoinServer;
 use server::interfaces::host_addresses;
 use server::limits::BlockingPool;
 use server::tls_files::ServedCertificate;

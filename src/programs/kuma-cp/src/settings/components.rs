@@ -72,8 +72,8 @@ impl Settings {
         })
     }
 
-    pub(crate) fn traffic_thresholds(&self) -> traffic::TrafficThresholds {
-        traffic::TrafficThresholds {
+    pub(crate) fn traffic_thresholds(&self) -> call_stats::TrafficThresholds {
+        call_stats::TrafficThresholds {
             failure_percent: self.tree.get(keys::TRAFFIC_FAILURE_PERCENT).into(),
             calls_min: self.tree.get(keys::TRAFFIC_MIN_CALLS),
             slow_factor: self.tree.get(keys::TRAFFIC_SLOW_FACTOR).into(),

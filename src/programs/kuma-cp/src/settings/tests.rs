@@ -22,7 +22,7 @@ fn defaults_are_kumas_on_a_durable_store() {
     assert!(warnings.is_empty());
     assert_eq!(settings.mode, Mode::Zone { name: "default".to_owned(), global_address: None });
     assert!(matches!(settings.store, StoreSettings::Raft { .. }));
-    assert_eq!(settings.traffic_thresholds(), traffic::TrafficThresholds::default());
+    assert_eq!(settings.traffic_thresholds(), call_stats::TrafficThresholds::default());
     assert_eq!(settings.dp_server.listener.port, 5678);
     assert_eq!(settings.dp_server.authentication, "dpToken");
     assert_eq!(settings.api.http.as_ref().map(|l| l.port), Some(5681));

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use actors::ControlPlane;
 use anyhow::Result;
+use diagnostics::Inspector;
 use futures::FutureExt;
-use inspection::Inspector;
 use logging::SystemdState;
 use status::StatusService;
 use tokio::sync::watch;
@@ -31,7 +31,7 @@ pub(crate) struct TaskInputs {
     pub(crate) status: Arc<StatusService>,
     pub(crate) inspector: Arc<Inspector>,
     pub(crate) oidc: Arc<oidc::OidcAuthenticator>,
-    pub(crate) joining: Arc<joining::JoinService>,
+    pub(crate) joining: Arc<join_server::JoinService>,
     /// `None` on a global control plane.
     pub(crate) proxies: Option<ControlPlane>,
     pub(crate) readiness: Arc<Readiness>,
@@ -39,7 +39,7 @@ pub(crate) struct TaskInputs {
     pub(crate) default_resources: Part,
     pub(crate) keys: defaults::Keys,
     pub(crate) global_status: watch::Sender<GlobalStatus>,
-    pub(crate) vault_health: watch::Sender<vault_ca::VaultHealth>,
+    pub(crate) vault_health: watch::Sender<vault::VaultHealth>,
     /// The writes that the webhook has allowed; `None` without Kubernetes.
     pub(crate) admitted_writes: Option<Arc<AdmittedWrites>>,
 }
@@ -85,9 +85,7 @@ fn start_leader_tasks(
     // After changes, and at least every minute.
     if proxies.is_some() {
         let input = (Arc::clone(store), settings.controllers()?, vault_health.clone());
-        tasks.on_leader("Vault", input, |(store, settings, health), now| {
-            vault_ca::run(store, settings, now.term, health)
-        });
+        tasks.on_leader("Vault", input, |(store, settings, health), now| vault::run(store, settings, now.term, health));
         // Every 30 seconds for each issuer, unless its policy has another interval.
         tasks.on_leader("issuer keys", Arc::clone(store), |store, now| async move {
             issuer_keys::run(&*store, now.term).await;
@@ -114,7 +112,7 @@ fn start_leader_tasks(
     tasks.on_leader("history", Arc::clone(store), |store, _| async move { history::prune(&*store).await });
     // Every hour.
     tasks.on_leader("expired members", Arc::clone(store), |store, _| async move {
-        joining::delete_expired(&*store).await;
+        join_server::delete_expired(&*store).await;
     });
     Ok(())
 }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use inspection::{Inspector, ZoneResponder};
-use model::{Key, Unapplied, UnappliedReason, registry};
+use diagnostics::{Inspector, ZoneResponder};
+use model::{Fault, FaultReason, Key, registry};
 use status::UnappliedSource;
 use store::Store;
 use tokio::sync::watch;
@@ -32,11 +32,11 @@ pub(crate) fn unapplied(zone: &str, store: Arc<dyn Store>, status: watch::Receiv
                 }
                 None => (zone.clone(), format!("{by} refused a {}; the log has the details", refused.kind)),
             };
-            Unapplied::new(&key, UnappliedReason::RefusedByZoneSync, message)
+            Fault::new(&key, FaultReason::RefusedByZoneSync, message)
         });
         let lost = outage.map(|(since, cause)| {
             let message = format!("not connected to the global control plane since {since:.0}: {cause}");
-            Unapplied::new(&zone, UnappliedReason::ZoneDisconnected, message)
+            Fault::new(&zone, FaultReason::ZoneDisconnected, message)
         });
         refused.chain(lost).collect()
     })

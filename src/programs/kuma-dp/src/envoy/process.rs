@@ -45,7 +45,7 @@ pub(crate) struct Invocation {
 /// Where Envoy writes a line for each call.
 pub(crate) struct CallLog {
     pub(crate) pipe: std::io::PipeWriter,
-    /// The value of [`traffic::LOG_KEY_VARIABLE`].
+    /// The value of [`call_stats::LOG_KEY_VARIABLE`].
     pub(crate) key: String,
 }
 
@@ -92,8 +92,8 @@ impl Invocation {
             .args(["--file-flush-interval-msec", "1000"])
             .env_clear()
             .envs(environment::for_envoy(std::env::vars_os(), &self.further_variables))
-            .env(traffic::LOG_KEY_VARIABLE, call_log.key)
-            // See `traffic::LOG_PATH`.
+            .env(call_stats::LOG_KEY_VARIABLE, call_log.key)
+            // See `call_stats::LOG_PATH`.
             .stdin(call_log.pipe)
             .stdout(if is_socket { Stdio::piped() } else { Stdio::inherit() })
             .stderr(Stdio::piped())

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use caps::Capability::{CAP_NET_BIND_SERVICE, CAP_NET_RAW};
-use join::Membership;
+use join_client::Membership;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use tokio::process::{Child, Command};
@@ -97,7 +97,7 @@ async fn run_generation(state: &StateDir, mut proxy: JoinedProxy, flags: RunFlag
         state.save_membership(&renewed)
     };
     let renew = async |stop: CancellationToken| {
-        let ended = stop.run_until_cancelled(Box::pin(join::keep_renewed(load, save, &outdated))).await;
+        let ended = stop.run_until_cancelled(Box::pin(join_client::keep_renewed(load, save, &outdated))).await;
         ensure!(ended.is_none(), "the task that renews the token has stopped unexpectedly");
         Ok(())
     };

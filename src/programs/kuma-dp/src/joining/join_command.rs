@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use join::{JoinError, JoinToken, Membership};
+use join_client::{JoinError, JoinToken, Membership};
 use nix::unistd::User;
 
 use super::account::act_as;
@@ -136,7 +136,7 @@ async fn obtain_membership(
             };
         }
     }
-    let joined = join::join_machine(token, &proxy.name, &state.secret()?).await?;
+    let joined = join_client::join_machine(token, &proxy.name, &state.secret()?).await?;
     if let Some(zone) = expected_zone {
         ensure!(zone == joined.zone, "this machine has already joined zone {zone:?}: run `kuma-dp leave` first");
     }

@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use join::JoinToken;
+use join_client::JoinToken;
 use nix::unistd::{User, geteuid};
 
 use super::proxy::{JoinedProxy, local};

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use anyhow::{Result, bail, ensure};
-use join::JoinGrant;
+use join_client::JoinGrant;
 use model::labels::{DISPLAY_NAME, GATEWAY, NAMESPACE, ORIGIN, ORIGIN_ZONE, WORKLOAD, ZONE};
 use model::registry::DATAPLANE;
 use model::{Document, Labels};

@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use call_stats::{CallCollector, CallLine, CallReport, CallerLog, ReportEnvelope, ReportRequest};
 use prost::Message;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
-use traffic::{CallCollector, CallLine, CallReport, CallerLog, ReportEnvelope, ReportRequest};
 
 /// A replica takes the time of a report for that of its calls. Older calls are discarded, and the report says so.
-const AGE_MAX: Duration = Duration::from_secs(traffic::REPORT_INTERVAL_MAX_S as u64 + 5);
+const AGE_MAX: Duration = Duration::from_secs(call_stats::REPORT_INTERVAL_MAX_S as u64 + 5);
 /// Envoy writes when it has this much, and once a second.
 const READ_BYTES: usize = 64 << 10;
 
@@ -44,7 +44,7 @@ pub(crate) struct CallReporter {
 }
 
 impl CallReporter {
-    /// Whether Envoy will be able to open [`traffic::LOG_PATH`]. Otherwise it would reject its listeners.
+    /// Whether Envoy will be able to open [`call_stats::LOG_PATH`]. Otherwise it would reject its listeners.
     pub(crate) fn is_supported() -> bool {
         let reopen = |(_reader, writer): (PipeReader, PipeWriter)| {
             std::fs::File::options().append(true).open(format!("/dev/fd/{}", writer.as_raw_fd()))

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use kuma_2::ConversionDifference;
+use convert_kuma_2::ConversionDifference;
 
 #[derive(Debug, Args)]
 pub(crate) struct ConvertFlags {

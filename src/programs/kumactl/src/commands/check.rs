@@ -1,8 +1,8 @@
 //! `kumactl check`: prints `GET /check`, and adds what only the client knows: its connection, user and version.
 
 use anyhow::{Result, ensure};
+use api_types::checks::{CheckFinding, CheckReport, CheckSeverity, CheckedTraffic, UNAUTHENTICATED, codes};
 use api_types::{CheckItem, ControlPlaneIndex, CurrentUser};
-use checks::{CheckFinding, CheckReport, CheckSeverity, CheckedTraffic, UNAUTHENTICATED, codes};
 use model::version::RELEASE;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -39,7 +39,7 @@ struct Facts {
     server: ApiServer,
     index: ControlPlaneIndex,
     user: CurrentUser,
-    /// The settings of the control plane, for the crate `checks`; null if the user may not read them.
+    /// The settings of the control plane, for `api_types::checks`; null if the user may not read them.
     config: Value,
 }
 
@@ -87,7 +87,7 @@ async fn ask(server: &ApiServer, client: &Client) -> Result<(Report, Vec<String>
         format!("the control plane answers at {}", server.url),
         format!("you are {}", model::printable(&facts.user.name)),
     ];
-    if checks::reads_are_open(&facts.config) == Some(false) {
+    if api_types::checks::reads_are_open(&facts.config) == Some(false) {
         passed.push("anonymous clients can read no resources".to_owned());
     }
     if !report.meshes.is_empty() {
@@ -125,7 +125,7 @@ async fn read(client: &Client, facts: &Facts) -> Result<Report> {
         return client.fetch("/check").await;
     }
     let mut report = Report::default();
-    for code in [codes::NOT_CHECKED].into_iter().chain(checks::unsafe_settings(&facts.config)) {
+    for code in [codes::NOT_CHECKED].into_iter().chain(api_types::checks::unsafe_settings(&facts.config)) {
         report.add(code, Item::new(code.meaning));
     }
     Ok(report)
@@ -141,10 +141,10 @@ fn check_client(report: &mut Report, Facts { server, index, user, config }: &Fac
     let has_token = !server.auth_type.is_empty() || crate::client::TokenSource::overriding_variable().is_some();
     let is_in_cluster = ClusterAddress::parse(&server.url).is_some();
     for (code, is_found) in [
-        (codes::NOT_AUTHENTICATED, is_anonymous && checks::writes_are_open(config) == Some(false)),
+        (codes::NOT_AUTHENTICATED, is_anonymous && api_types::checks::writes_are_open(config) == Some(false)),
         (codes::TOKEN_NOT_ENCRYPTED, server.is_unencrypted() && has_token),
         (codes::SERVER_NOT_VERIFIED, server.skip_verify),
-        (codes::PORT_FORWARD_IS_ADMIN, is_in_cluster && checks::localhost_is_admin(config)),
+        (codes::PORT_FORWARD_IS_ADMIN, is_in_cluster && api_types::checks::localhost_is_admin(config)),
     ] {
         if is_found {
             report.add(code, Item::new(code.meaning));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use kuma_2::{Conversion, ConversionNotice};
+use convert_kuma_2::{Conversion, ConversionNotice};
 
 use crate::cli::{ConvertFlags, Subdirectories};
 use crate::{chart, manifests};
@@ -38,13 +38,13 @@ async fn resources(flags: &ConvertFlags) -> Result<Conversion> {
     }
     let has_resource = documents.iter().any(|document| document.get("kind").or(document.get("type")).is_some());
     ensure!(has_resource, "the input has no resources; for Helm values, use --values");
-    Ok(kuma_2::convert_resources(&documents, &flags.system_namespace, &flags.accept))
+    Ok(convert_kuma_2::convert_resources(&documents, &flags.system_namespace, &flags.accept))
 }
 
 async fn values(source: &str) -> Result<Conversion> {
     let values = model::yaml::read_strict(&manifests::read(source).await?).with_context(|| source.to_owned())?;
     ensure!(values.is_object(), "{source}: expected a map of values");
-    let mut conversion = kuma_2::convert_values(values);
+    let mut conversion = convert_kuma_2::convert_values(values);
     for values in &conversion.documents {
         let notice = |message| ConversionNotice { resource: "values".to_owned(), field: String::new(), message };
         conversion.refusals.extend(chart::objections(values)?.into_iter().map(notice));

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
+use api_types::checks::CheckSeverity;
 use api_types::{
     ANY_GATEWAY, Caveat, DataplaneExplanation, EffectiveValue, EndpointGroup, ExplainedProxy, ObservedCalls,
     PolicyField, RequestExplanation, RequestVerdict, ValueSource,
 };
-use checks::CheckSeverity;
 use model::defaults::NO_LIMIT;
 use model::printable;
 use model::registry::MESH_CIRCUIT_BREAKER;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use api_types::{JoinTokenRequest, JoinTokenResponse, RevokeRequest, RevokeResponse};
-use join::{JoinGrant, JoinToken};
+use join_client::{JoinGrant, JoinToken};
 use model::registry::DATAPLANE;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

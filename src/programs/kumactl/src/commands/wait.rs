@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use api_types::{Impact, Outage, PropagationStatus, PropagationTotal, ProxyName};
-use model::{Key, UnappliedReason};
+use model::{FaultReason, Key};
 use reqwest::StatusCode;
 use tokio::time::Instant;
 
@@ -117,7 +117,7 @@ async fn until_everywhere(
         match verdict {
             Verdict::Everywhere(text) => return Ok((text, denies_calls)),
             Verdict::Refused(text) => return Err(NotEverywhere::Refused(text).into()),
-            Verdict::Unapplied(text) => {
+            Verdict::Fault(text) => {
                 if left.is_zero() || unapplied_since.get_or_insert_with(Instant::now).elapsed() >= SETTLE_TIME {
                     return Err(NotEverywhere::Refused(text).into());
                 }
@@ -137,7 +137,7 @@ enum Verdict {
     Everywhere(String),
     Refused(String),
     /// An error that a controller may be about to fix.
-    Unapplied(String),
+    Fault(String),
     NotYet(String),
 }
 
@@ -148,11 +148,11 @@ fn judge(report: &PropagationTotal) -> Verdict {
     match judge_delivery(report) {
         refused @ Verdict::Refused(_) => refused,
         // They wait for a new CA, which can take a while.
-        _ if !unapplied.is_empty() && unapplied.iter().all(|it| it.reason == UnappliedReason::NoCertificate) => {
+        _ if !unapplied.is_empty() && unapplied.iter().all(|it| it.reason == FaultReason::NoCertificate) => {
             Verdict::NotYet(format!("revision {revision} waits for certificates:\n{}", format_faults(unapplied)))
         }
         _ if !unapplied.is_empty() => {
-            Verdict::Unapplied(format!("revision {revision} is not fully applied:\n{}", format_faults(unapplied)))
+            Verdict::Fault(format!("revision {revision} is not fully applied:\n{}", format_faults(unapplied)))
         }
         Verdict::Everywhere(_) if !offline.is_empty() && *online == 0 => {
             Verdict::NotYet(format!("all proxies that revision {revision} affects are offline:\n{}", offline_lines()))
@@ -178,7 +178,7 @@ fn judge(report: &PropagationTotal) -> Verdict {
             }
             Verdict::Everywhere(text)
         }
-        other @ (Verdict::Unapplied(_) | Verdict::NotYet(_)) => other,
+        other @ (Verdict::Fault(_) | Verdict::NotYet(_)) => other,
     }
 }
 
@@ -252,7 +252,7 @@ mod tests {
         let (name, text) = match judge(&report) {
             Verdict::Everywhere(text) => ("success", text),
             Verdict::Refused(text) => ("refused", text),
-            Verdict::Unapplied(text) => ("not applied", text),
+            Verdict::Fault(text) => ("not applied", text),
             Verdict::NotYet(text) => ("not yet", text),
         };
         format!("[{name}] {text}\n")
@@ -284,8 +284,8 @@ mod tests {
                 it.propagation.rejected.push(rejection);
             }),
             verdict(|it| it.unknown.push(replica(""))),
-            verdict(|it| it.impact.unapplied = [fault(UnappliedReason::InvalidConfiguration)].into()),
-            verdict(|it| it.impact.warnings = [fault(UnappliedReason::NoMatch)].into()),
+            verdict(|it| it.impact.unapplied = [fault(FaultReason::InvalidConfiguration)].into()),
+            verdict(|it| it.impact.warnings = [fault(FaultReason::NoMatch)].into()),
             verdict(|it| it.impact.offline = [ProxyName::new("m", "web")].into()),
         ];
         check_text("wait", &verdicts.concat());

@@ -1,7 +1,7 @@
 //! Rates of calls, and their problems, as text.
 
+use api_types::checks::CheckSeverity;
 use api_types::{ProblemDetail, TrafficProblem, TrafficRates};
-use checks::CheckSeverity;
 use jiff::Timestamp;
 
 use super::{ago, clean, date};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::kinds::destination_ports::PORTS_MAX;
-use model::{Labels, UnappliedReason};
+use model::{FaultReason, Labels};
 
 use super::super::excluded_ports::{excludes_callers, retain_redirected};
 use super::super::inbounds::PodPorts;
@@ -23,7 +23,7 @@ const NAMES_MAX: usize = 3;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusedCallers {
     /// The reason of the event, and the code in `kumactl check`.
-    pub reason: UnappliedReason,
+    pub reason: FaultReason,
     /// The message of both.
     pub note: String,
 }
@@ -102,13 +102,10 @@ pub fn service_refusals(
     let (of_ingress, of_api_server): (Vec<_>, Vec<_>) = calls.iter().partition(|call| call.kind == CallerKind::Ingress);
     let notes = [
         // The API server may be among the excluded addresses, and an error that cannot be cleared would fail each check.
-        (
-            UnappliedReason::ApiServerRefused,
-            api_server(&of_api_server, &refused).filter(|_| !excludes_callers(facts.pod)),
-        ),
-        (UnappliedReason::ExternalTrafficRefused, external(service, refusing)),
-        (UnappliedReason::IngressRefused, ingress(&of_ingress, &refused)),
-        (UnappliedReason::ScrapeRefused, scrape(&service.metadata, all, facts)),
+        (FaultReason::ApiServerRefused, api_server(&of_api_server, &refused).filter(|_| !excludes_callers(facts.pod))),
+        (FaultReason::ExternalTrafficRefused, external(service, refusing)),
+        (FaultReason::IngressRefused, ingress(&of_ingress, &refused)),
+        (FaultReason::ScrapeRefused, scrape(&service.metadata, all, facts)),
     ];
     notes.into_iter().filter_map(|(reason, note)| Some(RefusedCallers { reason, note: note? })).collect()
 }
@@ -118,7 +115,7 @@ pub fn pod_refusal(facts: &RefusalFacts<'_>) -> Option<RefusedCallers> {
     let containers = facts.pod.spec.containers.iter().filter(|container| container.name != SIDECAR);
     let declared = containers.flat_map(|it| &it.ports).filter(|port| port.is_tcp()).map(|port| port.container_port);
     let note = scrape(&facts.pod.metadata, declared.collect(), facts)?;
-    Some(RefusedCallers { reason: UnappliedReason::ScrapeRefused, note })
+    Some(RefusedCallers { reason: FaultReason::ScrapeRefused, note })
 }
 
 fn remedy(ports: BTreeSet<u16>) -> Option<String> {

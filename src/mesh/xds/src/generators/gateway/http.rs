@@ -3,11 +3,11 @@
 //!
 //! Envoy drains the connections of a changed connection manager. So it has the same filters with any routes and policies.
 
+use call_stats::PROXY_FAILURE_HEADER;
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutation;
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation as EarlyMutation;
 use model::kinds::mesh_gateway::{ClientValidationMode, GatewayListener};
-use traffic::PROXY_FAILURE_HEADER;
 
 use crate::envoy::core::header_value_option::HeaderAppendAction::OverwriteIfExistsOrAdd;
 use crate::envoy::core::http_protocol_options::HeadersWithUnderscoresAction;

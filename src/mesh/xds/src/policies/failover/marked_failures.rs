@@ -3,7 +3,7 @@
 //! The proxy in front of a server marks its own responses with a header. A caller then treats them like the same failure of
 //! its own connection: it retries an unsent request as a failed connect, and a broken connection as a reset.
 
-use traffic::PROXY_FAILURE_HEADER as FAILURE_HEADER;
+use call_stats::PROXY_FAILURE_HEADER as FAILURE_HEADER;
 
 use crate::envoy::accesslog::access_log_filter::FilterSpecifier;
 use crate::envoy::accesslog::{

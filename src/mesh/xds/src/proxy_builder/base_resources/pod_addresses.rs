@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::Unapplied;
+use model::Fault;
 use model::address::is_ipv6;
 use policy::Shadow;
 
@@ -77,11 +77,11 @@ impl ProxyContext<'_> {
     }
 
     /// Returns why calls to Pods are not diverted, if a patch prevents it.
-    pub(in crate::proxy_builder) fn divert_calls_to_pods(&self, set: &mut ResourceSet) -> Option<Unapplied> {
+    pub(in crate::proxy_builder) fn divert_calls_to_pods(&self, set: &mut ResourceSet) -> Option<Fault> {
         let inputs = self.passthrough.as_ref().filter(|_| self.calls_pods())?;
         let error = tunnel::divert(self.ip_version(), inputs.redirect_port_outbound, set).err()?;
         let patch = self.rules.get(&model::registry::MESH_PROXY_PATCH)?.policies.last()?;
-        Some(Unapplied { key: patch.resource.key.clone(), ..self.problem(error) })
+        Some(Fault { key: patch.resource.key.clone(), ..self.problem(error) })
     }
 }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use envoy_types::pb::envoy::extensions::filters::listener::original_src::v3::OriginalSrc;
 use model::kinds::mesh_metric::MetricConf;
-use model::{Unapplied, registry};
+use model::{Fault, registry};
 
 use crate::envoy::listener::{ListenerFilter, listener_filter::ConfigType};
 use crate::envoy::pack;
@@ -52,7 +52,7 @@ impl ProxyContext<'_> {
     }
 
     /// Reports the inbounds whose application does not see its callers, although the proxy asks for that.
-    pub(super) fn source_address_problems(&self) -> impl Iterator<Item = Unapplied> {
+    pub(super) fn source_address_problems(&self) -> impl Iterator<Item = Fault> {
         self.forwarding_inbounds().filter(|_| self.redirection.preserve_source_address).map(|inbound| {
             self.problem(format_args!(
                 "preserveSourceAddress has no effect on port {}: remove the serviceAddress {} of its inbound, and let the \

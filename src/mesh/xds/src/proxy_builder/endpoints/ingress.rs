@@ -10,7 +10,7 @@ use std::sync::Arc;
 use model::kinds::dataplane::ListenerType;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
-use model::{Kri, Resource, Unapplied, UnappliedReason, registry};
+use model::{Fault, FaultReason, Kri, Resource, registry};
 
 use super::outbound::AddressScope;
 use super::{EndpointSource, Selection};
@@ -63,7 +63,7 @@ impl EndpointSource for UsableAddresses<'_> {
             let Endpoint { address, port, .. } = &all.endpoints[*at];
             let message =
                 format!("the zone ingress does not connect to the address {address}, port {port}, because {why}");
-            Unapplied::new(&service.key, UnappliedReason::UnusableEndpoint, message)
+            Fault::new(&service.key, FaultReason::UnusableEndpoint, message)
         });
         Some(Selection { all, unusable: unusable.into_iter().map(|(at, _)| at).collect(), problem })
     }

@@ -14,7 +14,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use model::address::is_ipv6;
 use model::registry::MESH_LOAD_BALANCING_STRATEGY;
-use model::{Kri, Unapplied, UnappliedReason};
+use model::{Fault, FaultReason, Kri};
 use policy::Rules;
 
 use super::{EndpointSource, Selection};
@@ -142,8 +142,7 @@ impl EndpointSource for UsableEndpoints<'_> {
         let unusable = (0..all.endpoints.len()).filter(|at| !self.is_usable(&all.endpoints[*at], all.are_remote));
         let loses_one = !all.are_remote && !all.endpoints.iter().all(|endpoint| self.is_in_scope(endpoint));
         let service = self.view.destination(port).filter(|_| loses_one);
-        let problem =
-            service.map(|service| Unapplied::new(&service.key, UnappliedReason::UnusableEndpoint, WHY.to_owned()));
+        let problem = service.map(|service| Fault::new(&service.key, FaultReason::UnusableEndpoint, WHY.to_owned()));
         Some(Selection { all, unusable: unusable.collect(), problem })
     }
 }

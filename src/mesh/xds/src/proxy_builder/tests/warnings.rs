@@ -1,6 +1,6 @@
 //! Valid input that matches nothing gets a warning.
 
-use model::{Unapplied, UnappliedReason};
+use model::{Fault, FaultReason};
 use serde_json::{Value, json};
 
 use super::mesh;
@@ -8,8 +8,8 @@ use crate::bootstrap::Feature;
 use crate::proxy_config::ResourceType;
 use crate::test_mesh::{World, dataplane, identity, open_defaults};
 
-fn warnings(found: &[Unapplied]) -> String {
-    assert!(found.iter().all(|item| item.reason == UnappliedReason::NoMatch), "{found:?}");
+fn warnings(found: &[Fault]) -> String {
+    assert!(found.iter().all(|item| item.reason == FaultReason::NoMatch), "{found:?}");
     found.iter().map(|item| format!("{}: {}", item.key.name, item.message)).collect::<Vec<_>>().join("\n")
 }
 

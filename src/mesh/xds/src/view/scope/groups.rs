@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use imbl::{OrdMap, OrdSet};
-use model::{Kri, Labels, Unapplied, UnappliedReason};
+use model::{Fault, FaultReason, Kri, Labels};
 use policy::Shadow;
 use policy::label_index::SelectorIndex;
 use policy::target_ref::includes;
@@ -117,13 +117,13 @@ impl MeshView {
     }
 
     /// The warning for a proxy that needs a scope, if it has none.
-    pub(crate) fn missing_scope(&self, entry: &DataplaneEntry, shadow: Shadow) -> Option<Unapplied> {
+    pub(crate) fn missing_scope(&self, entry: &DataplaneEntry, shadow: Shadow) -> Option<Fault> {
         const WHY: &str =
             "it can call no service: select it with a MeshScope (spec.default.mode: All), or set its reachableBackends";
         self.group_of(entry, shadow)
             .scope
             .is_missing
-            .then(|| Unapplied::new(&entry.resource.key, UnappliedReason::NoMatch, WHY))
+            .then(|| Fault::new(&entry.resource.key, FaultReason::NoMatch, WHY))
     }
 
     /// Whether a proxy is known to need a scope before it connects. The metadata of other proxies can also ask for one.

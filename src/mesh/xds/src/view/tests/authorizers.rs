@@ -1,6 +1,6 @@
 //! A proxy follows its authorization services, which are not in its scope.
 
-use model::UnappliedReason::{NoAuthorizationService, NoMatch};
+use model::FaultReason::{NoAuthorizationService, NoMatch};
 use serde_json::{Value, json};
 
 use crate::proxy_config::ResourceType;

@@ -1,6 +1,6 @@
 //! Reasons that no write through the API provokes at once.
 
-use model::UnappliedReason::{
+use model::FaultReason::{
     ConfinedToNamespace, IssuerKeysNotRefreshed, NoIssuerKeys, OfflineEndpoints, PassthroughBypassed, WaitingForTrust,
 };
 use serde_json::json;

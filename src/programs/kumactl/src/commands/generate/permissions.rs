@@ -2,11 +2,11 @@
 
 use anyhow::{Result, ensure};
 use api_types::{GeneratedPermission, ObservedPeriod, ObservedPermissions, SeenCall};
+use call_stats::ANONYMOUS_CALLERS_MAX;
 use jiff::Timestamp;
 use model::labels::MESH;
 use model::registry::MESH_TRAFFIC_PERMISSION;
 use serde_json::json;
-use traffic::ANONYMOUS_CALLERS_MAX;
 
 use crate::cli::PermissionsFlags;
 use crate::client::{Client, escaped};

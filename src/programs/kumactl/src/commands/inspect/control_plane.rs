@@ -63,7 +63,7 @@ pub(super) fn identity(report: &IdentityReport, format: Format) -> String {
 #[cfg(test)]
 mod tests {
     use api_types::{CredentialGroup, CredentialState, IdentityFault, ReplicaRole, ReplicaSummary, TrustDomainSummary};
-    use model::UnappliedReason;
+    use model::FaultReason;
 
     use super::*;
     use crate::testing::{ADDRESS, NOW, POD, ZONE, check_tables, fault, resource};
@@ -84,7 +84,7 @@ mod tests {
             summary: "No.".to_owned(),
             advice: "Repair replica 2, or remove it and add another one. ".repeat(3),
             items: vec![replica],
-            faults: vec![fault(UnappliedReason::ZoneDisconnected)],
+            faults: vec![fault(FaultReason::ZoneDisconnected)],
         };
         check_tables("replicas", |format| replicas(&report, format));
     }
@@ -111,7 +111,7 @@ mod tests {
                 ..Default::default()
             }],
             rotating_control_plane_ca: false,
-            faults: vec![IdentityFault { total: 2, warning: false, first: fault(UnappliedReason::NoCertificate) }],
+            faults: vec![IdentityFault { total: 2, warning: false, first: fault(FaultReason::NoCertificate) }],
             unknown: Vec::new(),
         };
         check_tables("identity", |format| identity(&report, format));

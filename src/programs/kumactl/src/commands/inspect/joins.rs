@@ -2,7 +2,7 @@
 
 use api_types::{JoinTokenList, JoinedMemberList};
 use jiff::Timestamp;
-use join::JoinGrant;
+use join_client::JoinGrant;
 
 use crate::cli::Format;
 use crate::output::table::Fit::{Always, Optional};

@@ -63,7 +63,7 @@ fn fault_table(list: &UnappliedList, format: Format) -> String {
 
 #[cfg(test)]
 mod tests {
-    use model::UnappliedReason;
+    use model::FaultReason;
 
     use super::*;
     use crate::testing::{check_tables, fault, offline_zone};
@@ -73,9 +73,9 @@ mod tests {
         let rejection = UnappliedStatus {
             origins: Vec::new(),
             envoy_resource: Some("added".to_owned()),
-            ..fault(UnappliedReason::RejectedByEnvoy)
+            ..fault(FaultReason::RejectedByEnvoy)
         };
-        let items = vec![fault(UnappliedReason::InvalidConfiguration), rejection];
+        let items = vec![fault(FaultReason::InvalidConfiguration), rejection];
         let list = UnappliedList { items, unknown: vec![offline_zone("west")], ..UnappliedList::default() };
         check_tables("faults", |format| fault_table(&list, format));
     }

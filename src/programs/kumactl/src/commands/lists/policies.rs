@@ -67,7 +67,7 @@ fn render(policies: &[PolicyStateItem], format: Format) -> String {
 #[cfg(test)]
 mod tests {
     use api_types::{Excerpt, PolicyFaultGroup};
-    use model::UnappliedReason;
+    use model::FaultReason;
 
     use super::*;
     use crate::testing::{POLICY, check_tables, fault, resource};
@@ -80,11 +80,7 @@ mod tests {
             target: "app.kubernetes.io/name=payment-gateway in namespace checkout-production".to_owned(),
             to: Excerpt::new([]),
             modification_time: String::new(),
-            faults: Excerpt::new([PolicyFaultGroup {
-                first: fault(UnappliedReason::NoMatch),
-                count: 1,
-                warning: true,
-            }]),
+            faults: Excerpt::new([PolicyFaultGroup { first: fault(FaultReason::NoMatch), count: 1, warning: true }]),
         };
         check_tables("policies", |format| render(std::slice::from_ref(&policy), format));
     }

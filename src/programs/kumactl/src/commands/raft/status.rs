@@ -1,13 +1,13 @@
 //! `kumactl status`: the replicas of the control plane, its zones, and the number of problems that `kumactl check` finds.
 
 use anyhow::Result;
+use api_types::checks::{CheckReport, CheckSeverity};
 use api_types::{
     CheckItem, IngressReplicaStatus, Latency, RaftStatus, ReplicaVitals, ReplicaVitalsList, UnappliedList,
     UnappliedStatus, ZoneSummaries,
 };
-use checks::{CheckReport, CheckSeverity};
 use jiff::Timestamp;
-use model::UnappliedReason;
+use model::FaultReason;
 
 use crate::cli::Format;
 use crate::client::{Client, DecodeError};
@@ -18,18 +18,18 @@ use crate::output::table::Fit::{Always, Below, Optional};
 use crate::output::table::table;
 
 /// The reasons of faults that are about connections and credentials, and not about resources.
-const CONNECTION_REASONS: [UnappliedReason; 11] = [
-    UnappliedReason::CertificateNotYetValid,
-    UnappliedReason::ClientRefused,
-    UnappliedReason::CredentialExpired,
-    UnappliedReason::CredentialExpiring,
-    UnappliedReason::DatabaseUnavailable,
-    UnappliedReason::DuplicateProxy,
-    UnappliedReason::JoinRefused,
-    UnappliedReason::KubernetesUnavailable,
-    UnappliedReason::LockedOut,
-    UnappliedReason::WaitingForReconnects,
-    UnappliedReason::ZoneDisconnected,
+const CONNECTION_REASONS: [FaultReason; 11] = [
+    FaultReason::CertificateNotYetValid,
+    FaultReason::ClientRefused,
+    FaultReason::CredentialExpired,
+    FaultReason::CredentialExpiring,
+    FaultReason::DatabaseUnavailable,
+    FaultReason::DuplicateProxy,
+    FaultReason::JoinRefused,
+    FaultReason::KubernetesUnavailable,
+    FaultReason::LockedOut,
+    FaultReason::WaitingForReconnects,
+    FaultReason::ZoneDisconnected,
 ];
 
 /// Prints the state of the control plane.
@@ -213,7 +213,8 @@ mod tests {
     #[test]
     fn the_findings_of_the_checks_are_counted() {
         let mut report = CheckReport::<CheckItem>::default();
-        for code in [checks::codes::CONTROL_PLANE_UNREACHABLE, checks::codes::SERVER_NOT_VERIFIED] {
+        for code in [api_types::checks::codes::CONTROL_PLANE_UNREACHABLE, api_types::checks::codes::SERVER_NOT_VERIFIED]
+        {
             report.add(code, CheckItem::new("", ""));
         }
         check_text("status_checks", &check_summary(&report));
@@ -222,8 +223,8 @@ mod tests {
     #[test]
     fn faults_of_connections_come_first() {
         let list = UnappliedList {
-            items: vec![fault(UnappliedReason::RejectedByEnvoy), fault(UnappliedReason::LockedOut)],
-            warnings: vec![fault(UnappliedReason::NoMatch), fault(UnappliedReason::CredentialExpiring)],
+            items: vec![fault(FaultReason::RejectedByEnvoy), fault(FaultReason::LockedOut)],
+            warnings: vec![fault(FaultReason::NoMatch), fault(FaultReason::CredentialExpiring)],
             unknown: vec![offline_zone("west")],
             ..UnappliedList::default()
         };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use api_types::{MeshRotationReport, MeshRotationStart, UnappliedList, UnreachablePeer};
-use model::UnappliedReason::{CaRenewalFailed, IdentityNotReady, MissingTrust, WaitingForTrust};
+use model::FaultReason::{CaRenewalFailed, IdentityNotReady, MissingTrust, WaitingForTrust};
 use model::kinds::mesh_trust::rollout::{TrustStage, fulfills};
 
 use super::progress::{Progress, follow};

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use api_types::{BrokenCalls, ObservedPermissions, PreviewReport, WriteAction, WriteRequest};
+use call_stats::ANONYMOUS_CALLERS_MAX;
 use model::kinds::mesh_trust::rollout::TRUST_ZONES;
 use model::registry::{DATAPLANE, MESH, MESH_GATEWAY, MESH_IDENTITY, MESH_TRAFFIC_PERMISSION, ZONE};
 use model::{Kind, Kri, Labels, Timestamp, labels, spiffe};
 use serde_json::{Value, json};
-use traffic::ANONYMOUS_CALLERS_MAX;
 
 use super::{apply, diff, preview_text, send};
 use crate::cli::MtlsFlags;

@@ -180,7 +180,7 @@ pub(super) fn titled(title: String, lines: Vec<String>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use api_types::{AccessDecision, AccessReason, CallChange, ConfigDifference, MeshEffect, ProxyGroup, ZoneEffects};
-    use model::UnappliedReason;
+    use model::FaultReason;
 
     use super::*;
     use crate::testing::{check_text, fault, offline_zone, resource};
@@ -245,7 +245,7 @@ mod tests {
             complete: false,
             resources: vec![WriteOutcome { fields: Excerpt::new([change]), ..outcome }],
             derived: Excerpt::new([WriteOutcome::new(resource("MeshService", "web"), WriteAction::Deleted)]),
-            effects: ZoneEffects { meshes, warnings: vec![fault(UnappliedReason::NoMatch)], ..ZoneEffects::default() },
+            effects: ZoneEffects { meshes, warnings: vec![fault(FaultReason::NoMatch)], ..ZoneEffects::default() },
             unknown: vec![offline_zone("west")],
         };
         check_text("preview", &describe(&report));

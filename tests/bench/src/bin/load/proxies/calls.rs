@@ -1,6 +1,6 @@
 //! The reports of a busy proxy.
 
-use traffic::{CallReport, CallSide, CallTally, FailureCause, FailureSample, TargetCalls};
+use call_stats::{CallReport, CallSide, CallTally, FailureCause, FailureSample, TargetCalls};
 
 use crate::mesh::{Mesh, PORT, address, outbound};
 

@@ -9,11 +9,11 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use background::Backoff;
 use bytes::Bytes;
+use call_stats::{ReportEnvelope, ReportRequest};
 use envoy_model::{Envoy, Type};
 use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use futures::channel::mpsc::UnboundedSender;
 use tokio::sync::watch;
-use traffic::{ReportEnvelope, ReportRequest};
 
 use super::board::Board;
 use super::calls::build_report;
@@ -191,7 +191,7 @@ async fn send_reports(
     loop {
         is_busy.wait_for(|is_busy| *is_busy).await?;
         tokio::time::sleep(
-            Duration::from_secs(traffic::REPORT_INTERVAL_MAX_S.into()).mul_f64(pod as f64 / mesh.pods as f64),
+            Duration::from_secs(call_stats::REPORT_INTERVAL_MAX_S.into()).mul_f64(pod as f64 / mesh.pods as f64),
         )
         .await;
         let report = encode([ReportEnvelope { report: Some(build_report(mesh, pod)), request: None }].into_iter())?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use traffic::{
+use call_stats::{
     CallRole, CallSide, CallingWorkload, RETENTION_S, ReportedPort, ReportingProxy, SeriesFilter, TrafficQuery,
     TrafficTable,
 };
@@ -17,7 +17,7 @@ use crate::target::Target;
 use crate::usage::Usage;
 
 /// By then every proxy has sent a report, and has got its final interval.
-const WARM_UP: Duration = Duration::from_secs(traffic::REPORT_INTERVAL_MAX_S as u64 + 2);
+const WARM_UP: Duration = Duration::from_secs(call_stats::REPORT_INTERVAL_MAX_S as u64 + 2);
 
 pub(crate) async fn report(target: &Target, fleet: &Fleet, seconds: u16) -> Result<Figures> {
     let (idle, mut figures) = (target.usage()?, Figures::default());
@@ -68,7 +68,7 @@ pub(crate) fn measure_full_table(mesh: Mesh, figures: &mut Figures) -> Result<()
     }
     figures.add("calls: series", table.series() as f64);
     figures.add("calls: table after an hour, MiB", Usage::read(std::process::id())?.rss_mib - before.rss_mib);
-    let (started, series) = (Instant::now(), SeriesFilter::Suspects(traffic::TrafficThresholds::default()));
+    let (started, series) = (Instant::now(), SeriesFilter::Suspects(call_stats::TrafficThresholds::default()));
     table.query(NOW, &TrafficQuery { mesh: None, services: None, series, now: NOW });
     figures.add("calls: search of that table for problems, ms", ms(started.elapsed()));
     Ok(())

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use model::kinds::mesh_gateway::{ClientValidationMode, GatewayListener, GatewayProtocol, GatewayTls, hostname};
 use model::kinds::mesh_http_route::RouteMatch;
-use model::{Key, Unapplied};
+use model::{Fault, Key};
 use policy::selection::gateway_routes::attach_routes;
 use policy::{Policy, RuleOrigin};
 
@@ -49,7 +49,7 @@ struct Section<'a> {
 
 impl<'a> GatewayListeners<'a> {
     /// The listeners and secrets, and the rules that could not be applied.
-    pub(super) fn build(&self) -> (ResourceSet, Vec<Unapplied>) {
+    pub(super) fn build(&self) -> (ResourceSet, Vec<Fault>) {
         let (conf, mut unapplied) = (&self.gateway.spec.conf, UnappliedPolicies::default());
         let outbound_loggers = self.proxy.list_outbound_loggers(&mut unapplied);
         let find = |it: &RuleOrigin| self.routes.get(&it.policy.resource.key)?.items.get(it.rule_index);

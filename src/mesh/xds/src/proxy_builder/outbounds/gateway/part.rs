@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::registry::ROUTES;
-use model::{Unapplied, UnappliedReason};
+use model::{Fault, FaultReason};
 use policy::Policy;
 
 use super::GatewayRoute;
@@ -41,7 +41,7 @@ impl ProxyContext<'_> {
             if !self.inputs.metadata.verifies_tokens_per_route() {
                 set.listeners.clear();
                 let message = "an instance has no listeners, because gateways need Envoy 1.40 or later";
-                unapplied.push(Unapplied::new(&gateway.resource.key, UnappliedReason::InvalidConfiguration, message));
+                unapplied.push(Fault::new(&gateway.resource.key, FaultReason::InvalidConfiguration, message));
             }
             let mut encoded = self.finish(Part::Gateway, &self.traits(), set);
             encoded.problems.unapplied.extend(unapplied);

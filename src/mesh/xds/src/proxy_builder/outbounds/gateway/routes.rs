@@ -8,7 +8,7 @@ use model::kinds::mesh_external_authorization::ExternalAuthorizationConf;
 use model::kinds::mesh_http_route::{MeshHttpRoute, RouteMatch};
 use model::kinds::mesh_tcp_route::MeshTcpRoute;
 use model::registry::MESH_TIMEOUT;
-use model::{Kri, Unapplied, UnappliedReason};
+use model::{Fault, FaultReason, Kri};
 use policy::Policy;
 use policy::backend::list_in_policy;
 
@@ -55,7 +55,7 @@ struct RuleOutbounds<'a> {
     set: ResourceSet,
     /// The index of the item, and the matches. The listener has the position in this list as its name.
     rules: Vec<(usize, &'a [RouteMatch])>,
-    unapplied: Vec<Unapplied>,
+    unapplied: Vec<Fault>,
 }
 
 impl<'a> RuleOutbounds<'a> {
@@ -116,9 +116,9 @@ impl ProxyContext<'_> {
             for rule in &to.rules {
                 let (mut listener, errors) = generate_rule(&inputs, client, &mesh, (rule, &source), &mut all.set);
                 all.unapplied.extend(errors.iter().map(|why| {
-                    Unapplied::new(
+                    Fault::new(
                         &policy.resource.key,
-                        UnappliedReason::InvalidConfiguration,
+                        FaultReason::InvalidConfiguration,
                         format!("spec.to[{item}]: requests fail: {why}"),
                     )
                 }));
@@ -153,11 +153,7 @@ impl ProxyContext<'_> {
             }
             Err(why) => {
                 let message = format!("externalAuth: requests fail: {why}");
-                all.unapplied.push(Unapplied::new(
-                    &policy.resource.key,
-                    UnappliedReason::NoAuthorizationService,
-                    message,
-                ));
+                all.unapplied.push(Fault::new(&policy.resource.key, FaultReason::NoAuthorizationService, message));
                 vec![build_failing_filter()]
             }
         }

@@ -1,6 +1,6 @@
 //! Services that have Pods with and without sidecars.
 
-use model::UnappliedReason::{self, PlaintextEndpoints, PlaintextForbidden};
+use model::FaultReason::{self, PlaintextEndpoints, PlaintextForbidden};
 use serde_json::{Value, json};
 
 use super::PLAINTEXT_TAG;
@@ -50,7 +50,7 @@ fn called(world: &mut World, proxy: &str, cluster: &str) -> Value {
     all.map(|it| (address(it), it.to_string().contains(PLAINTEXT_TAG.0))).collect()
 }
 
-fn reasons(world: &World) -> Vec<UnappliedReason> {
+fn reasons(world: &World) -> Vec<FaultReason> {
     let all = world.view.unapplied();
     all.iter().map(|it| it.reason).filter(|it| [PlaintextEndpoints, PlaintextForbidden].contains(it)).collect()
 }

@@ -1,0 +1,160 @@
+//! One order, from the account to the stored certificate.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use identity::gateway_certificate::GatewayCertificate;
+use identity::token::short_hash;
+use instant_acme::{
+    Account, AuthorizationStatus, ChallengeType, Identifier, NewOrder, Order, OrderStatus, RetryPolicy,
+};
+use model::kinds::mesh_gateway::MeshGatewayStatus;
+use model::kinds::secret::Secret;
+use model::labels::{self, LabelSubject};
+use model::registry::{MESH, SECRET};
+use model::{Key, Labels, Spec, Timestamp};
+use rbac::MeshFilter;
+use rustls_pki_types::PrivateKeyDer;
+use status::{Awaited, StatusService};
+use store::Txn;
+use tokio::time::{Instant, sleep};
+
+use crate::error::OrderError;
+use crate::transport::AcmeTransport;
+use crate::wanted::WantedCertificate;
+
+/// After this time the CA is asked anyway, so that an offline zone blocks no renewal.
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(15);
+/// Envoy's workers apply routes a moment after their acknowledgement.
+const WORKER_DELAY: Duration = Duration::from_secs(1);
+const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(Duration::from_secs(90));
+/// Tokens have about 43 characters. Envoy would reject all routes for a response of 4 KiB.
+const TOKEN_LEN_MAX: usize = 1024;
+
+/// Places orders during one term of the leader.
+pub(crate) struct Orders<'a> {
+    pub(crate) status: &'a StatusService,
+    pub(crate) term: u64,
+}
+
+impl Orders<'_> {
+    /// Leaves the challenges in the status of the gateway.
+    pub(crate) async fn obtain(&self, wanted: &WantedCertificate<'_>) -> Result<(), OrderError> {
+        let state = self.status.store.snapshot();
+        if wanted.is_taken(&state) {
+            return Err(OrderError::ForeignSecret);
+        }
+        let if_unchanged = Txn::new().require_as_in(&state, wanted.secret.clone());
+        // Labels of the operator say which zones may get the key.
+        let mut labels = state.get(&wanted.secret).map(|stored| stored.meta.labels.clone()).unwrap_or_default();
+        labels.extend(wanted.build_labels());
+        drop(state);
+        let names = Vec::from_iter(wanted.hostnames.iter().map(|name| Identifier::Dns((*name).to_owned())));
+        let mut order = self.open_account(wanted).await?.new_order(&NewOrder::new(&names)).await?;
+        let challenges = collect_challenges(&mut order).await?;
+        if !challenges.is_empty() {
+            self.publish(&wanted.gateway.key, challenges).await?;
+        }
+        verify(&mut order).await?;
+        let key = order.finalize().await?;
+        let pem = format!("{}\n{key}", order.poll_certificate(&POLLING).await?);
+        if wanted.choose_renewal_time(&GatewayCertificate::parse(pem.as_bytes())?) <= Timestamp::now() {
+            return Err(OrderError::Unusable);
+        }
+        self.store_secret(if_unchanged, &wanted.secret, labels, pem.into()).await
+    }
+
+    /// Writes nothing if the status stays the same.
+    pub(crate) async fn update_status(
+        &self,
+        gateway: &Key,
+        edit: impl FnOnce(&mut MeshGatewayStatus),
+    ) -> Result<(), OrderError> {
+        let Some(stored) = self.status.store.snapshot().get(gateway).cloned() else { return Ok(()) };
+        let previous = stored.status::<MeshGatewayStatus>().cloned().unwrap_or_default();
+        let mut next = previous.clone();
+        edit(&mut next);
+        if next != previous {
+            let txn = Txn::new().require_term(self.term).put_status(gateway.clone(), Spec::from_typed(next)?);
+            self.status.store.commit(txn).await?;
+        }
+        Ok(())
+    }
+
+    async fn open_account(
+        &self,
+        WantedCertificate { issuer, secret, .. }: &WantedCertificate<'_>,
+    ) -> Result<Account, OrderError> {
+        let contact = issuer.email.as_ref().map(|email| format!("mailto:{email}"));
+        let id = short_hash([issuer.directory(), contact.as_deref().unwrap_or_default()].join(" "));
+        let key = Key::new(SECRET, &secret.mesh, &format!("acme-account-{id}"));
+        let builder = Account::builder_with_http(Box::new(AcmeTransport::new(issuer)?));
+        let stored = self.status.store.snapshot().spec::<Secret>(&key).cloned();
+        // Only the key is stored. The CA answers with its account, and creates one if it has lost it.
+        let der = match stored {
+            Some(secret) => secret.bytes().to_vec(),
+            None => {
+                let der = instant_acme::Key::generate_pkcs8()?.1.secret_pkcs8_der().to_vec();
+                self.store_secret(Txn::new().require_absent(key.clone()), &key, Labels::new(), der.clone()).await?;
+                der
+            }
+        };
+        let pair = (instant_acme::Key::from_pkcs8_der(der.clone().into())?, PrivateKeyDer::Pkcs8(der.into()));
+        let (account, _) = builder.create_from_key(pair, issuer.directory().to_owned()).await?;
+        if let Some(contact) = contact {
+            account.update_contacts(&[&contact]).await?;
+        }
+        Ok(account)
+    }
+
+    /// Returns when the instances answer the challenges.
+    async fn publish(&self, gateway: &Key, challenges: BTreeMap<String, String>) -> Result<(), OrderError> {
+        self.update_status(gateway, |status| status.acme_challenges = challenges).await?;
+        let deadline = Instant::now() + PROPAGATION_TIMEOUT;
+        if let Err(error) = self.status.await_propagation(Awaited::Newest, &MeshFilter::All, deadline, None).await {
+            tracing::warn!(%gateway, %error, "the CA is asked before all instances can answer its challenge");
+        }
+        sleep(WORKER_DELAY).await;
+        Ok(())
+    }
+
+    async fn store_secret(&self, txn: Txn, key: &Key, own: Labels, value: Vec<u8>) -> Result<(), OrderError> {
+        let spec = Spec::from_typed(Secret::new(value))?;
+        let labels = labels::compute(&own, &LabelSubject::new(SECRET, &spec, &key.mesh, &key.name), &self.status.site)
+            .unwrap_or(own);
+        let txn = txn.require_term(self.term).put_owned(key.clone(), labels, spec, Key::global(MESH, &key.mesh));
+        self.status.store.commit(txn).await?;
+        Ok(())
+    }
+}
+
+/// The responses by token, for the hostnames that the CA has not verified recently.
+async fn collect_challenges(order: &mut Order) -> Result<BTreeMap<String, String>, OrderError> {
+    let (mut all, mut responses) = (order.authorizations(), BTreeMap::new());
+    while let Some(mut authorization) = all.next().await.transpose()? {
+        if authorization.status == AuthorizationStatus::Pending {
+            let challenge = authorization.challenge(ChallengeType::Http01).filter(|it| it.token.len() < TOKEN_LEN_MAX);
+            let challenge = challenge.ok_or(OrderError::NoChallenge)?;
+            responses.insert(challenge.token.clone(), challenge.key_authorization().as_str().to_owned());
+        }
+    }
+    Ok(responses)
+}
+
+/// Asks the CA to send its challenges, and waits for the result.
+async fn verify(order: &mut Order) -> Result<(), OrderError> {
+    let mut all = order.authorizations();
+    while let Some(mut authorization) = all.next().await.transpose()? {
+        if authorization.status == AuthorizationStatus::Pending {
+            authorization.challenge(ChallengeType::Http01).ok_or(OrderError::NoChallenge)?.set_ready().await?;
+        }
+    }
+    if order.poll_ready(&POLLING).await? == OrderStatus::Ready {
+        return Ok(());
+    }
+    let (mut all, mut problem) = (order.authorizations(), None);
+    while let Some(mut authorization) = all.next().await.transpose()? {
+        problem = problem.or(authorization.refresh().await?.challenges.iter().find_map(|it| it.error.clone()));
+    }
+    Err(OrderError::Unverified(problem.map(Box::new)))
+}

@@ -1,0 +1,110 @@
+//! What a listener checks before it routes a request.
+
+use api_types::RequestVerdict::{Allowed, Denied, Failed, Redirected, Unknown};
+use api_types::{GatewayStep, RequestVerdict};
+use model::Timestamp;
+use model::kinds::mesh_gateway::{ClientValidationMode, GatewayListener};
+use model::registry::{MESH_FAULT_INJECTION, MESH_RATE_LIMIT};
+use policy::InboundKey;
+use serde_json::Value;
+use xds::generators::gateway::{AMBIGUOUS_PATH, AMBIGUOUS_SPELLING};
+use xds::view::GatewayEntry;
+
+use super::certificates::check_certificates;
+use crate::explain::generated::Configured;
+use crate::explain::matching::{Regexes, SampleRequest};
+use crate::explain::values::collect_for_inbound;
+use crate::permissions::{CallerIdentity, InboundAccess};
+
+pub(in crate::explain) fn build_step(label: &str, verdict: RequestVerdict, message: impl Into<String>) -> GatewayStep {
+    GatewayStep { label: label.to_owned(), message: message.into(), verdict, values: Vec::new() }
+}
+
+fn identify(listener: &GatewayListener) -> InboundKey {
+    InboundKey { address: listener.hostname().into(), port: listener.port.into() }
+}
+
+pub(super) fn describe_listener(proxy: &Configured<'_>, listener: &GatewayListener) -> GatewayStep {
+    let (name, hostname, protocol) = (listener.section_name(), listener.hostname(), &listener.protocol);
+    let condition = if listener.proxy_protocol { ", only with the PROXY protocol" } else { "" };
+    let mut step =
+        build_step("Port", Allowed, format!("the listener {name} accepts {protocol} for {hostname}{condition}"));
+    for kind in [MESH_RATE_LIMIT, MESH_FAULT_INJECTION] {
+        let all = proxy.rules(kind).inbound;
+        let rules = all.get(&identify(listener)).into_iter().flat_map(|it| &it.rules);
+        step.values.extend(collect_for_inbound(kind, rules.filter(|it| it.matched.is_none())));
+    }
+    step
+}
+
+pub(super) fn check_handshake(
+    gateway: &GatewayEntry,
+    listener: &GatewayListener,
+    host: &str,
+    now: Timestamp,
+) -> Vec<GatewayStep> {
+    let Some(tls) = listener.terminated_tls() else {
+        return Vec::from_iter(
+            listener.uses_tls().then(|| build_step("TLS", Allowed, "it is passed through to the application")),
+        );
+    };
+    let of_server = check_certificates(gateway, tls, host, now);
+    let of_client = tls.client_validation.as_ref().and_then(|validation| {
+        let (name, is_required) =
+            (validation.ca.name(), matches!(validation.mode, None | Some(ClientValidationMode::Required)));
+        match gateway.client_cas.get(name)? {
+            Err(why) => Some((Failed, format!("the handshake fails: the Secret {name:?} {why}"))),
+            Ok(_) => is_required
+                .then(|| (Unknown, format!("the client needs a certificate from a CA in the Secret {name:?}"))),
+        }
+    });
+    [of_server].into_iter().chain(of_client).map(|(verdict, message)| build_step("TLS", verdict, message)).collect()
+}
+
+pub(super) fn check_syntax(request: &SampleRequest) -> Option<GatewayStep> {
+    if let Some(name) = request.headers.keys().find(|name| name.contains('_')) {
+        return Some(build_step(
+            "HTTP",
+            Failed,
+            format!("the gateway answers 400: the header {name} has an underscore"),
+        ));
+    }
+    if regex::Regex::new(AMBIGUOUS_PATH).is_ok_and(|it| it.is_match(&request.path)) {
+        return Some(build_step("HTTP", Failed, "the gateway answers 400: a semicolon makes the path ambiguous"));
+    }
+    let has_escaped_slash = ["%2F", "%5C"].iter().any(|it| request.path.to_ascii_uppercase().contains(it));
+    has_escaped_slash.then(|| build_step("HTTP", Redirected, "the gateway redirects to the path without %2F and %5C"))
+}
+
+/// Whether the request is another spelling of one that needs authorization. `filter` is the connection manager for its host.
+pub(super) fn check_spelling(filter: &Value, request: &SampleRequest) -> Option<GatewayStep> {
+    let message =
+        "the gateway answers 400: a server could take the request for one whose rule has another externalAuth";
+    let selected = request.select(filter, &Regexes::default())?;
+    selected.iter().any(|(route, _)| route["name"] == AMBIGUOUS_SPELLING).then(|| build_step("HTTP", Failed, message))
+}
+
+/// Tokens and authorization services; `None` if the listener has neither. It removes the token that the gateway does not forward.
+pub(super) fn check_access(
+    proxy: &Configured<'_>,
+    listener: &GatewayListener,
+    request: &mut SampleRequest,
+) -> Option<GatewayStep> {
+    let access = InboundAccess::all(proxy.view(), proxy.entry).remove(&identify(listener))?;
+    let arriving = request.to_arriving();
+    let decision = access.decide_request(CallerIdentity::default(), Some(&arriving));
+    if !decision.allowed {
+        return Some(build_step("Access", Denied, decision.to_string()));
+    }
+    let mut conditions = Vec::new();
+    if let Some(issuer) = access.find_issuer(&arriving) {
+        conditions.push("the token is accepted if it has a valid signature and has not expired".to_owned());
+        if issuer.forward_original_token != Some(true) {
+            request.headers.remove("authorization");
+            conditions.push("without forwardOriginalToken, the backend does not get it".to_owned());
+        }
+    }
+    conditions.extend(decision.authorizers.iter().map(|rule| format!("the service of {rule} must allow each request")));
+    let verdict = if decision.depends_on_request() { Unknown } else { Allowed };
+    (!conditions.is_empty()).then(|| build_step("Access", verdict, conditions.join("; ")))
+}

@@ -1,0 +1,207 @@
+//! A proxy and the Envoy configuration that is generated for it, as JSON.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use api_types::{Caveat, CaveatReason, ExplainedProxy};
+use model::kri::display_name;
+use model::registry::MESH_PROXY_PATCH;
+use model::{Key, Kind, Kri};
+use policy::{Rules, Shadow};
+use serde_json::Value;
+use xds::bootstrap::{Feature, ProxyMetadata};
+use xds::names::port_of_cluster;
+use xds::view::DataplaneEntry;
+use xds::{MeshView, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, WorkloadIdentity, inspect};
+
+use super::names::ExplainError;
+use crate::json::{list, text};
+use crate::permissions::identity_of;
+use crate::policy_field::namespaced_name;
+
+/// What a zone knows about a mesh and its running proxies.
+#[derive(Clone, Copy)]
+pub struct MeshFacts<'a> {
+    /// The view that proxies are served from.
+    pub view: &'a MeshView,
+    /// The node metadata with which the proxy of a Dataplane last connected.
+    pub metadata: &'a dyn Fn(&Key) -> Arc<ProxyMetadata>,
+    /// Whether that proxy is offline, and what is not in effect on it.
+    pub caveats: &'a dyn Fn(&Key) -> Vec<Caveat>,
+}
+
+impl<'a> MeshFacts<'a> {
+    /// The view with the policies that a proxy runs, which differ during a rollout.
+    pub(super) fn view_for(&self, proxy: &str) -> &'a MeshView {
+        self.view.staged_for(proxy).map_or(self.view, |staged| &staged.view)
+    }
+
+    pub(crate) fn rules(&self, entry: &DataplaneEntry, kind: Kind) -> Rules {
+        let all = self.view_for(entry.name()).policies().rules_for(kind);
+        all.map_or_else(|| Rules::none(kind), |all| all.rules(&entry.subject, Shadow::Excluded))
+    }
+
+    /// Why a proxy may not do what its policies say.
+    pub(super) fn caveats_of(&self, entry: &DataplaneEntry) -> Vec<Caveat> {
+        let (mut caveats, name) = ((self.caveats)(&entry.resource.key), entry.name());
+        if let Some(staged) = self.view.staged() {
+            let version = if staged.members.contains(name) { "runs" } else { "does not yet run" };
+            let message = format!("{name} {version} the policies of rollout {}", display_name(&staged.rollout));
+            caveats.push(Caveat { reason: CaveatReason::Rollout, message });
+        }
+        for patch in self.rules(entry, MESH_PROXY_PATCH).policies.iter() {
+            let patch = namespaced_name(&patch.kri);
+            let message = format!("MeshProxyPatch {patch} selects {name}; filters that it changes are not evaluated");
+            caveats.push(Caveat { reason: CaveatReason::Patched, message });
+        }
+        if self.view.gets_certificate(entry) && WorkloadIdentity::named(self.view, entry).is_none() {
+            let message = format!("the MeshIdentity of {name} is not ready, so it may have no or a former certificate");
+            caveats.push(Caveat { reason: CaveatReason::Fault, message });
+        }
+        caveats
+    }
+}
+
+/// A proxy with its configuration.
+pub(super) struct Configured<'a> {
+    pub(super) facts: MeshFacts<'a>,
+    pub(super) entry: &'a DataplaneEntry,
+    metadata: Arc<ProxyMetadata>,
+    config: Arc<ProxyConfig>,
+    /// The configuration without its MeshProxyPatches, if it has any.
+    unpatched: Option<Arc<ProxyConfig>>,
+}
+
+impl<'a> Configured<'a> {
+    pub(super) fn new(facts: MeshFacts<'a>, name: &str) -> Result<Self, ExplainError> {
+        let invalid = || ExplainError::Invalid(format!("the Dataplane {name:?} is not in effect: see kumactl check"));
+        let entry = facts.view.dataplane(name).ok_or_else(invalid)?;
+        let metadata = (facts.metadata)(&entry.resource.key);
+        let generate = |view: &MeshView| {
+            if view.gets_certificate(entry) {
+                return inspect::config(view, name, &metadata, Shadow::Excluded);
+            }
+            xds::generate(view, &ProxyInputs::new(name, Arc::clone(&metadata)), &mut ProxyCache::default())
+        };
+        let patches = facts.rules(entry, MESH_PROXY_PATCH).policies;
+        let patches: BTreeSet<_> = patches.iter().map(|patch| patch.resource.key.clone()).collect();
+        let unpatched = (!patches.is_empty()).then(|| generate(&facts.view_for(name).without(&patches))).flatten();
+        Ok(Self { facts, entry, config: generate(facts.view_for(name)).ok_or_else(invalid)?, unpatched, metadata })
+    }
+
+    pub(super) fn view(&self) -> &'a MeshView {
+        self.facts.view_for(self.entry.name())
+    }
+
+    pub(super) fn summary(&self) -> ExplainedProxy {
+        ExplainedProxy {
+            name: self.entry.name().to_string(),
+            kri: Kri::from_resource(&self.entry.resource).to_string(),
+            zone: self.facts.view.settings().zone.to_string(),
+            spiffe_id: identity_of(self.facts.view, self.entry),
+        }
+    }
+
+    pub(super) fn rules(&self, kind: Kind) -> Rules {
+        self.facts.rules(self.entry, kind)
+    }
+
+    pub(super) fn has_listener(&self, name: &str) -> bool {
+        self.config.get(ResourceType::Listener, name).is_some()
+    }
+
+    /// The name of the listener with one of these addresses, unless it is an outbound.
+    pub(super) fn listener_at(&self, addresses: &[&str]) -> Option<&str> {
+        let mut all =
+            self.config.resources(ResourceType::Listener).iter().filter(|it| Kri::parse(&it.resource.name).is_none());
+        let found =
+            all.find(|it| inspect::resource_json(*it).is_some_and(|json| addresses.contains(&&*address_of(&json))));
+        found.map(|it| &*it.resource.name)
+    }
+
+    /// The name of a cluster for this port, if the proxy is a gateway with a route to it.
+    pub(super) fn find_gateway_cluster(&self, port: &Kri) -> Option<&str> {
+        let port = self.entry.gateway.as_ref().map(|_| port.to_string())?;
+        let mut names = self.config.resources(ResourceType::Cluster).iter().map(|it| &*it.resource.name);
+        names.find(|name| port_of_cluster(name) == port)
+    }
+
+    pub(super) fn is_transparent(&self) -> bool {
+        self.has_listener(&xds::names::passthrough_outbound(4))
+    }
+
+    /// Whether it listens on the virtual addresses of the services in its scope.
+    pub(super) fn uses_scope(&self) -> bool {
+        self.is_transparent() || self.metadata.has(Feature::BindOutbounds)
+    }
+
+    /// A resource; null if the proxy does not get it.
+    pub(super) fn resource(&self, ty: ResourceType, name: &str) -> Result<Fragment, ExplainError> {
+        let read = |config: &ProxyConfig| {
+            let json = config.get(ty, name).map_or(Some(Value::Null), inspect::resource_json);
+            json.ok_or_else(|| {
+                ExplainError::Invalid(format!("the configuration of {name} is too large to be explained"))
+            })
+        };
+        Ok(Fragment { json: read(&self.config)?, unpatched: self.unpatched.as_deref().map(read).transpose()? })
+    }
+}
+
+/// A part of the configuration of a proxy. It may contain secrets, so only single fields are shown.
+#[derive(Clone)]
+pub(super) struct Fragment {
+    pub(super) json: Value,
+    /// The same part without MeshProxyPatches, if the proxy has any.
+    pub(super) unpatched: Option<Value>,
+}
+
+impl Fragment {
+    fn part(&self, find: impl Fn(&Value) -> Option<&Value>) -> Self {
+        let part = |whole: &Value| find(whole).cloned().unwrap_or_default();
+        Self { json: part(&self.json), unpatched: self.unpatched.as_ref().map(part) }
+    }
+
+    /// The HTTP connection manager or TCP proxy of a listener. The last chain of an inbound is that for sidecars.
+    pub(super) fn terminal_filter(&self) -> Self {
+        self.part(|listener| terminal_filter(list(&listener["filterChains"]).last()?))
+    }
+
+    /// One of the [`routes`] of a connection manager.
+    pub(super) fn route(&self, route: &Value) -> Self {
+        self.part(|filter| {
+            routes(filter).iter().find(|it| it["match"] == route["match"] && it["name"] == route["name"])
+        })
+    }
+}
+
+/// The last filter of a chain.
+pub(super) fn terminal_filter(chain: &Value) -> Option<&Value> {
+    list(&chain["filters"]).last()?.get("typedConfig")
+}
+
+/// The routes of a connection manager.
+pub(super) fn routes(filter: &Value) -> &[Value] {
+    list(&filter["routeConfig"]["virtualHosts"][0]["routes"])
+}
+
+pub(super) fn is_http(filter: &Value) -> bool {
+    text(&filter["@type"]).ends_with(".HttpConnectionManager")
+}
+
+/// `host:port`, with brackets around an IPv6 address.
+pub fn host_port(host: &str, port: impl std::fmt::Display) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+/// The address of a listener or an endpoint.
+pub(super) fn address_of(owner: &Value) -> String {
+    let socket = &owner["address"]["socketAddress"];
+    host_port(text(&socket["address"]), &socket["portValue"])
+}
+
+/// The clusters of a route action or a TCP proxy, with their weights.
+pub(super) fn clusters(action: &Value) -> Vec<(&str, f64)> {
+    let weighted = list(&action["weightedClusters"]["clusters"]).iter();
+    let weighted = weighted.filter_map(|it| Some((text(&it["name"]), it["weight"].as_f64().filter(|it| *it > 0.0)?)));
+    action["cluster"].as_str().map(|name| (name, 1.0)).into_iter().chain(weighted).collect()
+}

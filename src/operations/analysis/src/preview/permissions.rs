@@ -1,0 +1,285 @@
+//! Finds the calls for which the policies of servers decide differently in two views.
+//!
+//! Each distinct caller is checked once against each distinct set of rules. Pairs are in the order before and after.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use api_types::{AccessDecision, AccessReason, CallChange, Excerpt};
+use model::kinds::dataplane::ListenerType;
+use model::kinds::matches::SpiffeMatchType;
+use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
+use model::registry::{DATAPLANE, KINDS, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TLS};
+use model::{Change, Kri, sni};
+use xds::generators::dataplane::zone_listeners;
+use xds::generators::transparent_proxy::NO_SERVICE_PORT;
+use xds::view::Details;
+use xds::{MeshView, Touched};
+
+use super::wording;
+use crate::callers::{WITHOUT_PROXY, is_zone_proxy, matches, named_ids, workload};
+use crate::permissions::{CallerIdentity, InboundAccess, identity_of, make_samples};
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Caller {
+    /// Whether it is not a proxy of this zone.
+    pub(super) is_foreign: bool,
+    pub(super) name: String,
+    pub(super) ids: [Option<String>; 2],
+}
+
+impl Caller {
+    pub(super) fn without_proxy() -> Self {
+        Self { is_foreign: true, name: WITHOUT_PROXY.to_owned(), ids: [None, None] }
+    }
+}
+
+/// Inbounds that decide alike.
+struct Servers {
+    access: [InboundAccess; 2],
+    server_name: Option<String>,
+    names: BTreeSet<String>,
+    /// Whether they are listeners of gateways, whose clients have no identity.
+    are_gateways: bool,
+}
+
+/// A new decision, with examples of its requests unless it is for all of them.
+type NewDecision = (AccessDecision, Vec<String>);
+
+const EXAMPLES_MAX: usize = 4;
+
+/// The calls that become denied, and those that become allowed.
+pub(super) fn compare(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> [Excerpt<CallChange>; 2] {
+    let (callers, servers) = candidates(views, changes, touched);
+    let mut found = BTreeMap::<_, BTreeSet<String>>::new();
+    for servers in servers {
+        for (decision, callers) in servers.new_decisions(&callers) {
+            found.entry((callers, decision)).or_default().extend(servers.names.iter().cloned());
+        }
+    }
+    let (allowed, denied): (Vec<_>, Vec<_>) = found.into_iter().partition(|((_, (decision, _)), _)| decision.allowed);
+    [denied, allowed].map(|list| {
+        Excerpt::new(list.into_iter().map(|((callers, (decision, requests)), servers)| CallChange {
+            callers: Excerpt::new(callers.into_iter().map(|(_, name)| name.to_owned())),
+            servers: Excerpt::new(servers),
+            partial: !requests.is_empty() || decision.reason == AccessReason::AllowedInPart,
+            message: if requests.is_empty() {
+                decision.to_string()
+            } else {
+                format!("for requests such as {}: {decision}", requests.join(", "))
+            },
+            decision,
+        }))
+    })
+}
+
+/// Whether a call is allowed in the first view and denied in the second. They differ by `changes`, which affect `touched`.
+pub fn denies_calls(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> bool {
+    let (callers, servers) = candidates(views, changes, touched);
+    servers.iter().any(|servers| servers.new_decisions(&callers).keys().any(|(decision, _)| !decision.allowed))
+}
+
+/// The callers and servers between which a decision can change.
+fn candidates(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> (BTreeSet<Caller>, Vec<Servers>) {
+    let has = |kind: model::Kind| changes.iter().any(|change| change.key.kind == kind);
+    // Identities and policies select a Dataplane by its labels, and by its inbounds and listeners.
+    let keeps_access = |name: &str| {
+        let [Some(old), Some(new)] = views.map(|view| view.dataplane(name)) else { return true };
+        old.labels == new.labels
+            && old.spec.inbounds() == new.spec.inbounds()
+            && !new.spec.has_listener(ListenerType::ZoneEgress)
+    };
+    let may_change_ids =
+        has(MESH_IDENTITY) || changes.iter().any(|it| it.key.kind == DATAPLANE && !keeps_access(&it.key.name));
+    if !may_change_ids && !KINDS.iter().copied().filter(|kind| kind.fails_closed).chain([MESH_TLS]).any(has) {
+        return Default::default();
+    }
+    let callers = callers(views, changes);
+    let has_new_id = callers.iter().any(|caller| caller.ids[0] != caller.ids[1]);
+    (callers, servers(views, if has_new_id { &Touched::All } else { touched }))
+}
+
+impl Servers {
+    fn new_decisions<'a>(&self, callers: &'a BTreeSet<Caller>) -> BTreeMap<NewDecision, BTreeSet<(bool, &'a str)>> {
+        let mut found = BTreeMap::<_, BTreeSet<_>>::new();
+        let permissions: Vec<_> = self.access.iter().flat_map(InboundAccess::list_permissions).collect();
+        let entries = || permissions.iter().flat_map(|conf| conf.entries());
+        let reads_requests = entries().any(PermissionEntry::is_conditional)
+            || self.access.iter().any(|access| access.list_authentications().next().is_some());
+        let mut compared = BTreeMap::new();
+        // Without mTLS on one side, callers with certificates from elsewhere have nothing to compare.
+        let has_mtls = self.access.iter().all(|access| access.class().0);
+        for caller in callers.iter().filter(|caller| has_mtls || !caller.is_foreign || caller.ids[0].is_none()) {
+            if self.are_gateways && caller.name != WITHOUT_PROXY {
+                continue;
+            }
+            let server_name = self.server_name.as_deref();
+            let [old, new] = caller.ids.each_ref().map(|id| CallerIdentity { spiffe_id: id.as_deref(), server_name });
+            let decisions = match [self.access[0].accepts(old), self.access[1].accepts(new)] {
+                [true, false] | [false, true] => vec![(self.access[1].decide(new), Vec::new())],
+                [true, true] if reads_requests => {
+                    // Callers that match the same entries get the same decisions.
+                    let matched = Vec::from_iter(entries().map(|it| [old, new].map(|id| id.matches(it.callers()))));
+                    let known = compared.entry((matched, [old, new].map(|id| id.spiffe_id.is_some())));
+                    known.or_insert_with(|| self.compare_requests([old, new], entries())).clone()
+                }
+                [true, true] => self.compare_authorizers(new),
+                [false, false] => continue,
+            };
+            for decision in decisions {
+                found.entry(decision).or_default().insert((caller.is_foreign, caller.name.as_str()));
+            }
+        }
+        found
+    }
+
+    fn compare_requests<'a>(
+        &self,
+        caller: [CallerIdentity<'_>; 2],
+        entries: impl Iterator<Item = &'a PermissionEntry>,
+    ) -> Vec<NewDecision> {
+        let own = entries.filter(|entry| caller.iter().any(|id| id.matches(entry.callers()) != Some(false)));
+        let authentications: Vec<_> = self.access.iter().flat_map(InboundAccess::list_authentications).collect();
+        let issuers: Vec<_> = authentications.iter().flat_map(|conf| &conf.jwt_rules).collect();
+        let mut found = BTreeMap::<_, Vec<_>>::new();
+        for (request, text) in make_samples(&Vec::from_iter(own.map(|entry| &entry.request)), &issuers) {
+            let [old, new] = [0, 1].map(|at| self.access[at].decide_request(caller[at], Some(&request)));
+            if old.allowed != new.allowed {
+                let examples = found.entry(new).or_default();
+                examples.extend((examples.len() < EXAMPLES_MAX).then_some(text));
+            }
+        }
+        found.into_iter().chain(self.compare_authorizers(caller[1])).collect()
+    }
+
+    /// A new authorization service may deny any request, and a removed one may have.
+    fn compare_authorizers(&self, caller: CallerIdentity<'_>) -> Vec<NewDecision> {
+        let [before, after] = &self.access;
+        let added = after.find_additional_authorizer(before).map(|rule| {
+            let (reason, rule) = (AccessReason::Denied, Some(rule.clone()));
+            let denial = AccessDecision { allowed: false, reason, rule, authorizers: Vec::new() };
+            (denial, vec!["those that the authorization service denies".to_owned()])
+        });
+        let removed = before
+            .find_additional_authorizer(after)
+            .map(|rule| (after.decide(caller), vec![format!("those that {} {} denies", rule.kind, rule.name)]));
+        added.into_iter().chain(removed).collect()
+    }
+}
+
+/// The workloads of the zone, the services of other zones, the identities in permissions, and clients without a proxy.
+/// Some that the changes cannot affect are left out.
+pub(super) fn callers(views @ [before, after]: [&MeshView; 2], changes: &[Change]) -> BTreeSet<Caller> {
+    let changes_identities = changes.iter().any(|it| it.key.kind == MESH_IDENTITY);
+    let written = changes.iter().filter(|it| it.key.kind == DATAPLANE).map(|it| Arc::clone(&it.key.name));
+    let changed = if changes_identities { Touched::All } else { Touched::Some(written.collect()) };
+    let (mut callers, only) = (BTreeSet::new(), list_changed_ids(views, changes));
+    for entry in after.sample_workloads(|entry| !changed.contains(entry.name()) && !is_zone_proxy(entry)) {
+        let id = identity_of(after, entry);
+        if only.as_ref().is_none_or(|only| id.as_ref().is_some_and(|id| only.contains(id))) {
+            callers.insert(Caller { is_foreign: false, name: workload(entry), ids: [id.clone(), id] });
+        }
+    }
+    for old in before.list_touched(&changed).into_iter().filter(|entry| !is_zone_proxy(entry)) {
+        let Some(new) = after.dataplane(old.name()) else { continue };
+        callers.insert(Caller {
+            is_foreign: false,
+            name: workload(new),
+            ids: [identity_of(before, old), identity_of(after, new)],
+        });
+    }
+    let mut others = only.unwrap_or_else(|| list_other_ids(views));
+    for id in callers.iter().flat_map(|caller| &caller.ids).flatten() {
+        others.remove(id);
+    }
+    callers.extend(others.into_iter().map(|id| Caller {
+        is_foreign: true,
+        ids: [Some(id.clone()), Some(id.clone())],
+        name: id,
+    }));
+    callers.insert(Caller::without_proxy());
+    callers
+}
+
+/// The SPIFFE IDs of the services of other zones, and those in permissions.
+fn list_other_ids(views: [&MeshView; 2]) -> BTreeSet<String> {
+    let mut ids: BTreeSet<_> = named_ids(views).collect();
+    for service in views[1].destinations().filter(|service| !service.is_local) {
+        if let Details::Service { spiffe_ids, .. } = &service.details {
+            ids.extend(spiffe_ids.iter().cloned());
+        }
+    }
+    ids
+}
+
+/// The SPIFFE IDs in the changed permissions; `None` if the changes can affect other callers too.
+fn list_changed_ids(views: [&MeshView; 2], changes: &[Change]) -> Option<BTreeSet<String>> {
+    let mut ids = BTreeSet::new();
+    for view in views {
+        // A server that may not call its authorization service refuses all callers. So does one with an invalid permission.
+        if view.policies().for_kind(MESH_EXTERNAL_AUTHORIZATION).is_some() || view.policies().invalid().next().is_some()
+        {
+            return None;
+        }
+        for resource in changes.iter().filter_map(|change| view.resource(&change.key)) {
+            for wanted in resource.spec::<MeshTrafficPermission>()?.entries().map(PermissionEntry::callers) {
+                let id =
+                    wanted.spiffe_id.as_ref().filter(|id| id.kind == SpiffeMatchType::Exact && wanted.sni.is_none())?;
+                ids.insert(id.value.clone());
+            }
+        }
+    }
+    Some(ids)
+}
+
+/// The inbounds and egress listeners that these proxies have in both views.
+fn servers(views @ [before, after]: [&MeshView; 2], touched: &Touched) -> Vec<Servers> {
+    let external = after.destinations().filter(|it| it.key.kind == MESH_EXTERNAL_SERVICE);
+    let external: Vec<_> = external.flat_map(|it| it.ports.iter().map(|port| Some(it.port_kri(port)))).collect();
+    let (by_inbound, mut classes) = (services_by_inbound(views), BTreeMap::new());
+    for old in before.list_touched(touched) {
+        let Some(new) = after.dataplane(old.name()) else { continue };
+        let (former, egresses) = (InboundAccess::all(before, old), zone_listeners(&new.spec, ListenerType::ZoneEgress));
+        for (inbound, access) in InboundAccess::all(after, new) {
+            let moved = || {
+                former
+                    .iter()
+                    .find(|(key, _)| key.port == inbound.port && new.gateway.is_none())
+                    .map(|(_, access)| access)
+            };
+            let Some(former) = former.get(&inbound).or_else(moved) else { continue };
+            let is_egress = egresses.iter().any(|egress| u32::from(egress.port) == inbound.port);
+            let services = if is_egress { Some(&external) } else { by_inbound.get(&(&**new.name(), inbound.port)) };
+            for service in services.map_or(&[None][..], Vec::as_slice) {
+                let server_name = service.as_ref().and_then(|kri| sni::server_name(kri).ok());
+                let through =
+                    service.as_ref().map(|kri| format!("{} through ", wording::service(kri))).unwrap_or_default();
+                let details = service.as_ref().and_then(|kri| after.destination(kri)).map(|it| &it.details);
+                let [former, access] = [former, &access].map(|it| it.clone().for_service(details));
+                let are_gateways = new.gateway.is_some();
+                let class = classes.entry((are_gateways, former.class(), access.class(), server_name.clone()));
+                let first = || Servers { access: [former, access], server_name, names: BTreeSet::new(), are_gateways };
+                let port =
+                    if inbound.port == u32::from(NO_SERVICE_PORT) { "*".to_owned() } else { inbound.port.to_string() };
+                class.or_insert_with(first).names.insert(format!("{through}{}:{port}", workload(new)));
+            }
+        }
+    }
+    classes.into_values().collect()
+}
+
+/// The ports of services, by Dataplane and inbound port; empty unless a permission tells them apart.
+fn services_by_inbound(views @ [_, view]: [&MeshView; 2]) -> BTreeMap<(&str, u32), Vec<Option<Kri>>> {
+    let mut found = BTreeMap::<_, Vec<_>>::new();
+    if matches(views).flat_map(|wanted| &wanted.sni).any(|name| !sni::is_external(&name.value)) {
+        for (service, port) in view.destinations().flat_map(|it| it.ports.iter().map(move |port| (it, port))) {
+            for (entry, endpoint) in view.instances_of(service, port) {
+                found
+                    .entry((&**entry.name(), u32::from(endpoint.port)))
+                    .or_default()
+                    .push(Some(service.port_kri(port)));
+            }
+        }
+    }
+    found
+}

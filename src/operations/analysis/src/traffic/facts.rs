@@ -1,0 +1,161 @@
+//! Combines the answers of zones. A zone speaks only for its own callers and instances.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use call_stats::{
+    CallTally, FailureCause, PortSnapshot, REPORT_INTERVAL_MAX_S, RecordedFailure, ReportedPort, SeriesSubject,
+    Timeline, TrafficThresholds, bucket_length_s, window_start,
+};
+use model::registry::{MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_SERVICE};
+use model::{Kri, Timestamp};
+
+use super::directory::MeshDirectory;
+
+/// The present, by the clock of the table and by the system clock.
+#[derive(Clone, Copy, Debug)]
+pub struct TrafficClock {
+    pub now: u32,
+    pub system: Timestamp,
+}
+
+impl TrafficClock {
+    /// Converts a time of the table.
+    pub fn to_timestamp(self, time: u32) -> Timestamp {
+        let now = Timestamp::from_second(self.system.as_second()).unwrap_or(self.system);
+        now.checked_sub(Duration::from_secs(self.now.saturating_sub(time).into())).unwrap_or(now)
+    }
+
+    /// The start of a window that ends now.
+    pub fn start_of(self, window_s: u32) -> u32 {
+        window_start(self.now, window_s)
+    }
+}
+
+/// A series, and the zone of the proxies that reported it.
+#[derive(Debug)]
+pub(super) struct ZoneSeries {
+    pub(super) zone: Arc<str>,
+    pub(super) subject: SeriesSubject,
+    pub(super) timeline: Timeline,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct PortFacts {
+    pub(super) series: Vec<ZoneSeries>,
+    /// With their zones, oldest first.
+    pub(super) failures: Vec<(Arc<str>, RecordedFailure)>,
+}
+
+/// The reported calls to some services of a mesh.
+#[derive(Debug)]
+pub struct TrafficFacts<'a> {
+    pub(super) directory: &'a MeshDirectory,
+    pub(super) thresholds: TrafficThresholds,
+    pub(super) clock: TrafficClock,
+    pub(super) ports: BTreeMap<Arc<ReportedPort>, PortFacts>,
+}
+
+impl<'a> TrafficFacts<'a> {
+    /// `reported` has each port at most once for each zone.
+    pub fn new(
+        directory: &'a MeshDirectory,
+        thresholds: TrafficThresholds,
+        clock: TrafficClock,
+        reported: Vec<(Arc<str>, PortSnapshot)>,
+    ) -> Self {
+        let mut ports = BTreeMap::<_, PortFacts>::new();
+        for (zone, mut snapshot) in reported {
+            if directory.zone.is_none() {
+                keep_own(&zone, &mut snapshot);
+            }
+            let PortFacts { series, failures } = ports.entry(snapshot.port).or_default();
+            let in_zone = |(subject, timeline)| ZoneSeries { zone: Arc::clone(&zone), subject, timeline };
+            series.extend(snapshot.series.into_iter().map(in_zone));
+            let sanitize =
+                |it: RecordedFailure| (Arc::clone(&zone), RecordedFailure { sample: it.sample.sanitize(), ..it });
+            failures.extend(snapshot.failures.into_iter().map(sanitize));
+            failures.sort_by_key(|(_, failure)| failure.time);
+        }
+        let mut facts = Self { directory, thresholds, clock, ports };
+        facts.attribute_refusals();
+        facts
+    }
+
+    /// The ports of a service.
+    pub(super) fn ports_of(&self, service: &str) -> impl Iterator<Item = (&ReportedPort, &PortFacts)> + use<'_> {
+        let first = ReportedPort { service: service.to_owned(), section: "".into(), mesh: "".into() };
+        let later = self.ports.range::<ReportedPort, _>(&first..).map(|(port, facts)| (&**port, facts));
+        later.take_while(move |(port, _)| port.service == first.service)
+    }
+
+    /// The ports at which the calls to this one arrive: itself, and those of its members.
+    pub(super) fn list_serving(&self, port: &ReportedPort) -> Vec<(&ReportedPort, &PortFacts)> {
+        self.directory
+            .with_members(&port.service)
+            .flat_map(|service| self.ports_of(service))
+            .filter(|(it, _)| {
+                *it.section == *self.directory.find_section(&it.service, &port.section).unwrap_or(&port.section)
+            })
+            .collect()
+    }
+
+    /// The proxy of a server can refuse a TCP connection after the caller has counted it as open. So connections that ended
+    /// without an answer count as failed, as far as the servers reported failures at that time.
+    fn attribute_refusals(&mut self) {
+        let collect_received = |port: &Arc<ReportedPort>| {
+            let series = self.list_serving(port).into_iter().flat_map(|(_, facts)| &facts.series);
+            let buckets = series.filter(|it| it.subject == SeriesSubject::Received).flat_map(|it| &it.timeline.0);
+            Timeline::regroup(buckets.filter(|it| it.tally.requests == 0 && !it.tally.failures.is_empty()), |it| it)
+        };
+        let received: Vec<_> = self.ports.keys().map(collect_received).collect();
+        for (facts, refused) in self.ports.values_mut().zip(received) {
+            for series in facts.series.iter_mut().filter(|_| !refused.0.is_empty()) {
+                blame_refusals(&mut series.timeline, &refused, self.clock.now);
+            }
+        }
+    }
+}
+
+fn blame_refusals(timeline: &mut Timeline, refused: &Timeline, now: u32) {
+    // Scanners fail TLS handshakes all the time.
+    let is_meant = |cause| cause != FailureCause::Tls;
+    let (mut blamed, mut others) = (Vec::new(), CallTally::default());
+    for bucket in &mut timeline.0 {
+        // The two ends of a connection report it at different times.
+        let end = bucket.start.saturating_add(bucket_length_s(now, bucket.start) + REPORT_INTERVAL_MAX_S);
+        let near =
+            refused.since(bucket.start.saturating_sub(REPORT_INTERVAL_MAX_S)).iter().take_while(|it| it.start < end);
+        let near = CallTally::sum(near.map(|it| &it.tally));
+        match near.main_cause(is_meant) {
+            Some(cause) => blamed.push((&mut bucket.tally, cause, near.failed(is_meant) as u64)),
+            None => others.add(&bucket.tally),
+        }
+    }
+    // A client that only writes never gets an answer.
+    if others.unanswered <= others.connections / 2 {
+        for (tally, cause, refusals) in blamed {
+            let count = tally.unanswered.min(refusals);
+            tally.unanswered -= count;
+            tally.add_failures(cause, count);
+        }
+    }
+}
+
+/// Removes what a zone claims about the instances and workloads of others.
+fn keep_own(zone: &str, PortSnapshot { port, series, failures, .. }: &mut PortSnapshot) {
+    let can_serve = |service: &String| {
+        let kri = Kri::parse(service);
+        kri.is_some_and(|it| {
+            it.kind == MESH_EXTERNAL_SERVICE
+                || ([MESH_SERVICE, MESH_GATEWAY].contains(&it.kind) && ["", zone].contains(&&*it.zone))
+        })
+    };
+    let is_served = can_serve(&port.service);
+    failures.retain(|failure| is_served || failure.caller.is_some());
+    series.retain(|(subject, _)| match subject {
+        SeriesSubject::Received | SeriesSubject::Instance(_) => is_served,
+        _ => subject.workload().is_none_or(|caller| caller.services.iter().all(can_serve)),
+    });
+}

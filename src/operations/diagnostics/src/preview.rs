@@ -1,0 +1,161 @@
+//! The effects of a draft in one zone: what the controllers derive, and what changes for proxies.
+//!
+//! The node metadata of all proxies is in their insights, so one replica answers for those of all replicas.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use analysis::observed::list_newly_denied;
+use analysis::preview::{MeshComparison, compare, omit_active_callers, rank_by_rate};
+use api_types::{MeshPreview, NamedResource, UnappliedStatus, ZoneEffects};
+use model::registry::{DATAPLANE, MESH, MESH_TRUST};
+use model::{Change, FaultReason, KdsFlags, Key, Resource, Timestamp};
+use serde::{Deserialize, Serialize};
+use status::{GlobalNames, Question};
+use store::{DraftState, GuardFailure, State};
+use xds::MeshView;
+use zones::flow::{ZoneIdentity, ZonePeer, to_global, to_zone};
+use zones::link::{ProposedCopies, RefusedResource};
+
+use crate::config::read_metadata;
+use crate::inspector::Inspector;
+
+/// `kumactl apply` waits five seconds for a preview, and a warning without rates is better than none.
+const RATES_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// Asks a zone what these changes of its copies would do to its proxies.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PreviewQuestion(pub ProposedCopies);
+
+impl Question for PreviewQuestion {
+    type Answer = ZoneEffects;
+    const NAME: &'static str = "preview";
+    /// A zone may have to generate the configuration of all its proxies.
+    const TIMEOUT: Duration = Duration::from_secs(20);
+}
+
+/// Why the effects are unknown.
+#[derive(Debug, thiserror::Error)]
+pub enum EffectsError {
+    #[error(transparent)]
+    Write(#[from] GuardFailure),
+    #[error(transparent)]
+    Decode(#[from] xds::json::JsonError),
+}
+
+impl Inspector {
+    /// Adds the writes of the controllers to a draft, and compares the proxies of this zone. Complete the result with
+    /// [`Self::add_call_rates`].
+    ///
+    /// # Errors
+    /// If a write of the controllers fails, or a generated resource cannot be read.
+    pub fn preview_draft(&self, draft: &mut DraftState) -> Result<ZoneEffects, EffectsError> {
+        let mut effects = ZoneEffects::default();
+        if let Some(settings) = &self.controllers
+            && !controllers::forecast(draft, settings, &self.controller_index)?
+        {
+            effects.not_covered.push("some derived resources: preview fewer MeshIdentities at a time".to_owned());
+        }
+        let Some(zone) = self.status.site.zone() else { return Ok(effects) };
+        let mut changes = draft.changes();
+        if self.status.site.is_federated_zone() {
+            let kinds: BTreeSet<_> =
+                changes.iter().filter(|it| reaches_other_zones(it, zone)).map(|it| it.key.kind).collect();
+            effects
+                .not_covered
+                .extend(kinds.iter().map(|kind| format!("the effect of a changed {kind} on other zones")));
+        }
+        changes.retain(|change| {
+            let Some(host) = change.after.as_deref().and_then(actors::host_name_of) else { return true };
+            effects.not_covered.push(format!("the effect of {}: the host name {host} is not resolved", change.key));
+            false
+        });
+        let meshes: BTreeSet<_> =
+            changes.iter().map(|Change { key, .. }| if key.kind == MESH { &key.name } else { &key.mesh }).collect();
+        for mesh in meshes {
+            if changes.iter().any(|change| MeshView::holds(mesh, &change.key)) {
+                self.add_mesh(draft.base(), mesh, &changes, &mut effects)?;
+            }
+        }
+        Ok(effects)
+    }
+
+    /// Adds the current rates to the broken calls of this zone, and keeps the busiest.
+    pub async fn add_call_rates(&self, effects: &mut ZoneEffects) {
+        let deadline = tokio::time::Instant::now() + RATES_TIMEOUT;
+        for MeshPreview { mesh, effect, .. } in effects.meshes.iter_mut().filter(|it| it.effect.broken_calls.total > 0)
+        {
+            let services = effect.broken_calls.items.iter().map(|calls| calls.service_kri.clone()).collect();
+            let rates = tokio::time::timeout_at(deadline, self.collect_call_rates(mesh, services)).await;
+            rank_by_rate(&mut effect.broken_calls, rates.ok().flatten().as_ref());
+        }
+        effects.meshes.iter_mut().for_each(|preview| omit_active_callers(&mut preview.effect));
+    }
+
+    fn add_mesh(
+        &self,
+        state: &State,
+        mesh: &str,
+        changes: &[Change],
+        effects: &mut ZoneEffects,
+    ) -> Result<(), EffectsError> {
+        let metadata = |name: &str| read_metadata(state, &Key::new(DATAPLANE, mesh, name)).unwrap_or_default();
+        let is_connected = |name: &str| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name));
+        let view = self.mesh_view(state, mesh);
+        let MeshComparison { mut effect, unapplied, distrusted, after, servers } =
+            compare(&view, changes, metadata, is_connected)?;
+        if effect.denied_calls.total > 0 {
+            effect.denied_callers =
+                list_newly_denied([&view, &after], &servers, |is_wanted| self.status.read_callers(mesh, is_wanted));
+        }
+        for (item, proxy) in unapplied {
+            let status = UnappliedStatus::from(&item);
+            let list = if item.reason.is_warning() { &mut effects.warnings } else { &mut effects.unapplied };
+            list.push(UnappliedStatus { dataplane: proxy.unwrap_or(status.dataplane), ..status });
+        }
+        let failing =
+            distrusted.iter().map(|domain| format!("calls that fail because a CA of {domain} is no longer trusted"));
+        effects.not_covered.extend(failing.chain(effect.unchecked_calls.iter().cloned()));
+        let offline_proxies = effect.changed_proxies.iter().filter(|name| !is_connected(name)).count();
+        effects.meshes.push(MeshPreview { zone: String::new(), mesh: mesh.to_owned(), offline_proxies, effect });
+        Ok(())
+    }
+
+    /// The effects in this zone of writes at its global control plane.
+    pub(crate) async fn preview_copies(&self, copies: ProposedCopies) -> Result<ZoneEffects, EffectsError> {
+        let mut draft = DraftState::new(self.status.store.snapshot(), Timestamp::now());
+        let (txn, refused) = copies.receive(draft.base(), self.status.store.namespace_of_copies());
+        draft.apply(&txn)?;
+        let mut effects = self.preview_draft(&mut draft)?;
+        self.add_call_rates(&mut effects).await;
+        let names = GlobalNames { state: draft.state(), status: &self.status };
+        for item in effects.unapplied.iter_mut().chain(&mut effects.warnings) {
+            *item = names.replace_item(std::mem::take(item));
+        }
+        effects.unapplied.extend(refused.into_iter().map(|RefusedResource { kind, mesh, name, reason }| {
+            UnappliedStatus {
+                origins: vec![NamedResource { kind, mesh: mesh.clone(), name }],
+                mesh,
+                reason: FaultReason::RefusedByZoneSync,
+                message: format!("the zone would refuse it: {reason}"),
+                ..UnappliedStatus::default()
+            }
+        }));
+        Ok(effects)
+    }
+}
+
+/// Whether the global control plane would pass a change of this zone on to others.
+fn reaches_other_zones(change: &Change, zone: &str) -> bool {
+    let kind = change.key.kind;
+    let in_other_zone = |resource: Option<&Resource>| {
+        let copy = to_global(resource?, &ZoneIdentity::new(zone))?;
+        if kind == MESH_TRUST {
+            return Some(copy);
+        }
+        let meta = model::Meta { labels: copy.labels, ..resource?.meta.clone() };
+        to_zone(&Resource { key: copy.key, meta, spec: copy.spec, status: copy.status }, &ZonePeer::new(""))
+    };
+    (kind == MESH_TRUST || kind.kds.has(KdsFlags::SYNCED_ACROSS_ZONES))
+        && in_other_zone(change.before.as_deref()) != in_other_zone(change.after.as_deref())
+}

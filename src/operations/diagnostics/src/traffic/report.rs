@@ -1,0 +1,193 @@
+//! The rates for `top`, the web interface, explanations and previews.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use analysis::explain::{ExplainError, find_dataplane};
+use analysis::preview::CallRates;
+use analysis::traffic::{MeshDirectory, TrafficFilter, is_about_other_requests};
+use api_types::{ObservedCalls, RequestExplanation, TrafficReport};
+use call_stats::{CURRENT_S, RETENTION_S, ReportedPort, SeriesFilter};
+use model::Kri;
+use model::registry::DATAPLANE;
+use store::State;
+
+use super::collect::TrafficCollector;
+use crate::inspector::Inspector;
+
+/// The window of the rates in previews.
+const PREVIEW_WINDOW_S: u32 = 300;
+
+/// What a report about traffic contains.
+#[derive(Clone, Copy, Debug)]
+pub struct TrafficOptions {
+    /// At most [`Self::WINDOW_MAX_S`].
+    pub window_s: u32,
+    pub with_history: bool,
+    /// Whether a list of services has their callers.
+    pub with_edges: bool,
+}
+
+impl TrafficOptions {
+    /// Older calls are not kept.
+    pub const WINDOW_MAX_S: u32 = RETENTION_S;
+}
+
+impl Inspector {
+    /// One page of the services that match, the worst first.
+    pub async fn list_traffic(
+        &self,
+        state: &State,
+        mesh: &str,
+        filter: &TrafficFilter<'_>,
+        page: Range<usize>,
+        options: TrafficOptions,
+    ) -> TrafficReport {
+        let (directory, mut collector) = (self.read_directory(state, mesh), self.start_collecting());
+        let (selected, window_s) = (directory.select(filter), options.window_s);
+        let ports = collector
+            .query(Some(mesh), Some(&selected), SeriesFilter::Sums { window_s, with_callers: options.with_edges })
+            .await;
+        let facts = collector.combine(&directory, ports);
+        let (all, callers) = (facts.list_services(&selected, window_s), facts.list_callers(&selected, window_s));
+        let (total, mut services) = (all.len(), Vec::from_iter(all.into_iter().take(page.end).skip(page.start)));
+        if options.with_history {
+            let shown = services.iter().map(|row| row.service.kri.clone()).collect();
+            let ports = collector.query(Some(mesh), Some(&shown), SeriesFilter::History).await;
+            let facts = collector.combine(&directory, ports);
+            services.iter_mut().for_each(|row| row.history = facts.list_minutes(&row.service.kri));
+        }
+        let report =
+            TrafficReport { total, services, callers, ..self.describe_limits(state, mesh, collector, options) };
+        self.add_audit(state, mesh, (*filter != TrafficFilter::default()).then_some(selected), report).await
+    }
+
+    /// Everything about the calls of the services with this name.
+    ///
+    /// # Errors
+    /// If there is none.
+    pub async fn report_traffic(
+        &self,
+        state: &State,
+        mesh: &str,
+        name: &str,
+        options: TrafficOptions,
+    ) -> Result<TrafficReport, ExplainError> {
+        let (directory, mut collector) = (self.read_directory(state, mesh), self.start_collecting());
+        let (selected, window_s) = (directory.find_services(name)?, options.window_s);
+        let related = directory.add_related(&selected);
+        let ports = collector.query(Some(mesh), Some(&related), SeriesFilter::Details { with_outgoing: true }).await;
+        let facts = collector.combine(&directory, ports);
+        let changes = if options.with_history { Some(self.list_changes(state, mesh).await) } else { None };
+        let problems = self.diagnose(state, mesh, &facts, facts.find_problems(), changes.clone()).await;
+        let (mut services, mut changes) = (facts.list_services(&selected, window_s), changes.unwrap_or_default());
+        if options.with_history {
+            services.iter_mut().for_each(|row| row.history = facts.list_minutes(&row.service.kri));
+            changes.extend(selected.iter().flat_map(|service| facts.list_new_instances(service)));
+            changes.sort_by_key(|change| std::cmp::Reverse(change.time));
+            changes.dedup_by(|a, b| (a.time, &a.resource) == (b.time, &b.resource));
+        }
+        let report = TrafficReport {
+            total: services.len(),
+            services,
+            callers: facts.list_callers(&related, window_s),
+            outgoing: facts.list_outgoing(&selected, window_s),
+            instances: facts.list_instances(&selected, window_s),
+            problems: problems.into_iter().map(|(_, problem)| problem).collect(),
+            failed_calls: facts.list_failed_calls(&related),
+            changes,
+            ..self.describe_limits(state, mesh, collector, options)
+        };
+        Ok(self.add_audit(state, mesh, Some(selected), report).await)
+    }
+
+    /// A report without traffic.
+    fn describe_limits(
+        &self,
+        state: &State,
+        mesh: &str,
+        collector: TrafficCollector<'_>,
+        options: TrafficOptions,
+    ) -> TrafficReport {
+        let proxies = collector.count_proxies(state, Some(mesh));
+        let mut notes =
+            collector.describe_gaps(if options.with_history { RETENTION_S } else { options.window_s }, proxies);
+        if self.status.site.is_federated_zone() {
+            notes.push(
+                "Only the proxies of this zone are included. Ask the global control plane for all zones.".to_owned(),
+            );
+        }
+        let partial = !notes.is_empty();
+        notes.extend((proxies.offline > 0).then(|| format!("Offline proxies report no calls: {}.", proxies.offline)));
+        TrafficReport {
+            window_seconds: options.window_s,
+            partial,
+            notes,
+            proxies,
+            unknown: collector.unreachable,
+            ..TrafficReport::default()
+        }
+    }
+
+    /// What happened to the calls of the workload in an explanation; `None` if it calls no service.
+    pub async fn observe_calls(
+        &self,
+        state: &State,
+        mesh: &str,
+        explanation: &RequestExplanation,
+    ) -> Option<ObservedCalls> {
+        let RequestExplanation { from, to, routes, .. } = explanation;
+        let to_port = |kri: &str| {
+            let kri = Kri::parse(kri)?;
+            Some(ReportedPort { service: kri.with_section("").to_string(), section: kri.section, mesh: mesh.into() })
+        };
+
+        let backends = routes.iter().flat_map(|route| &route.backends).filter_map(|it| to_port(&it.service.kri));
+        // A gateway reports its calls by backend.
+        let called = if explanation.gateway.is_empty() { to_port(&to.kri) } else { backends.clone().next() }?;
+        let ports: Vec<_> = backends.chain([called.clone()]).collect();
+        let all: Vec<_> = state.in_mesh(DATAPLANE, mesh).collect();
+        let dataplane = find_dataplane(&all, &from.kri, |_| true).ok()?;
+        let caller = xds::view::name_workload(&dataplane.meta.labels, &from.name);
+
+        let (directory, mut collector) = (self.read_directory(state, mesh), self.start_collecting());
+        let related = directory.add_related(&ports.iter().map(|port| port.service.clone()).collect());
+        let reported = collector.query(Some(mesh), Some(&related), SeriesFilter::Details { with_outgoing: true }).await;
+        let facts = collector.combine(&directory, reported);
+        let mut problems = facts.find_problems();
+        problems.retain(|problem| ports.contains(problem.port) && problem.affects(&from.zone, &caller));
+        Some(ObservedCalls {
+            window_seconds: CURRENT_S,
+            traffic: facts.sum_calls(&from.zone, &caller, &called, CURRENT_S),
+            problems: self
+                .diagnose(state, mesh, &facts, problems, None)
+                .await
+                .into_iter()
+                .map(|(_, problem)| problem)
+                .filter(|problem| !is_about_other_requests(problem, explanation))
+                .collect(),
+            notes: collector.describe_gaps(CURRENT_S, collector.count_proxies(state, Some(mesh))),
+        })
+    }
+
+    /// Calls per second in this zone, by the workload of the caller and the identifier of the service that it calls. A pair
+    /// without calls is left out. `None` if calls are missing.
+    pub(crate) async fn collect_call_rates(&self, mesh: &str, services: BTreeSet<String>) -> Option<CallRates> {
+        // The resources of the mesh only add names and outcomes to the calls.
+        let (directory, mut collector) =
+            (MeshDirectory::new(self.status.site.zone(), std::iter::empty()), self.start_collecting());
+        let mut rates = CallRates::new();
+        // The current rate replaces the average, where there is one.
+        for window_s in [PREVIEW_WINDOW_S, CURRENT_S / 2] {
+            let ports =
+                collector.query(Some(mesh), Some(&services), SeriesFilter::Sums { window_s, with_callers: true }).await;
+            let mut of_window = CallRates::new();
+            for edge in collector.combine(&directory, ports).list_callers(&services, window_s) {
+                *of_window.entry((edge.caller, edge.routed_from.unwrap_or(edge.service).kri)).or_default() +=
+                    edge.traffic.calls();
+            }
+            rates.extend(of_window);
+        }
+        collector.is_complete(&self.status.store.snapshot(), mesh, PREVIEW_WINDOW_S).then_some(rates)
+    }
+}

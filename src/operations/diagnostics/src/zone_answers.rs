@@ -1,0 +1,137 @@
+//! The questions that a zone answers for its global control plane.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use model::Key;
+use model::kinds::dataplane_insight::DataplaneInsight;
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
+use status::{
+    AdminPageQuestion, Dispatcher, FilteredZoneFaultsQuestion, GatewayCallsQuestion, GatewayDenialsQuestion,
+    ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion, ZoneTrafficQuestion,
+};
+use zones::zone::{LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
+
+use crate::admin_pages::AdminPageError;
+use crate::config::{ConfigOptions, ProxyConfigError};
+use crate::explain::{ArrivalTopic, DataplaneTopic, ExplainQuestion, RequestTopic};
+use crate::history_questions::{ChangeQuestion, HistoryQuestion};
+use crate::inspector::Inspector;
+use crate::neighbors::{DecisionsQuestion, ParticipantsQuestion};
+use crate::preview::PreviewQuestion;
+use crate::rollouts::{CandidatesQuestion, StageQuestion};
+use crate::search::SearchQuestion;
+use crate::traffic::callers::{AuditQuestion, CallersQuestion};
+
+/// The timeout of one wait for proxies that have not answered. After it the wait is repeated.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// Each question with its handler.
+fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatcher<'a> {
+    let (status, state) = (&*zone.status, || zone.status.store.snapshot());
+    dispatcher
+        .on(|_: ZoneFaultsQuestion| status.report_faults_to_global(None))
+        .on(|FilteredZoneFaultsQuestion(filter)| status.report_faults_to_global(Some(filter)))
+        .try_on(|question: ZonePropagationQuestion| async move {
+            status.report_propagation_to_global(question).await.map(Some)
+        })
+        .on(|question: GatewayCallsQuestion| ready(status.report_gateway_calls(&question)))
+        .on(|question: GatewayDenialsQuestion| ready(status.report_gateway_denials(&question)))
+        .try_on(|question: AdminPageQuestion| read_admin_page(zone, question))
+        .try_on(|question: ProxyConfigQuestion| ready(generate_config(zone, question)))
+        .on(|question: ExplainQuestion<DataplaneTopic>| zone.explain(question))
+        .on(|question: ExplainQuestion<RequestTopic>| zone.explain(question))
+        .on(|question: ExplainQuestion<ArrivalTopic>| zone.explain(question))
+        .try_on(|question: ParticipantsQuestion| ready(zone.list_participants(&question)))
+        .try_on(|question: DecisionsQuestion| ready(zone.decide_calls(&question)))
+        .on(|SearchQuestion(text)| ready(zone.search(&text, &|resource| Some(status.name_at_global(resource)))))
+        .on(|ZoneTrafficQuestion(query)| status.collect_zone_traffic(query))
+        .on(|question: CallersQuestion| zone.review_own_callers(question))
+        .on(|question: AuditQuestion| zone.audit_own_callers(question))
+        .on(|HistoryQuestion(filter)| ready(zone.history.page(&state(), &filter)))
+        .on(|ChangeQuestion { revision, filter }| ready(zone.history.change(&state(), revision, &filter)))
+        .try_on(|question: CandidatesQuestion| zone.list_own_candidates(question))
+        .try_on(|StageQuestion(request)| zone.observe_own_stage(request))
+        .try_on(|PreviewQuestion(copies)| zone.preview_copies(copies))
+}
+
+async fn read_admin_page(zone: &Inspector, question: AdminPageQuestion) -> Result<String, AdminPageError> {
+    let (state, key) = (zone.status.store.snapshot(), Key::new(DATAPLANE, &question.mesh, &question.dataplane));
+    zone.read_admin_page(&state, &key, question.request).await.map(status::to_text)
+}
+
+fn generate_config(zone: &Inspector, question: ProxyConfigQuestion) -> Result<String, ProxyConfigError> {
+    let ProxyConfigQuestion { mesh, dataplane, shadow, diff } = question;
+    let (state, key) = (zone.status.store.snapshot(), Key::new(DATAPLANE, &mesh, &dataplane));
+    let config = zone.generate_config(&state, &key, ConfigOptions { shadow, diff });
+    if let Err(error @ (ProxyConfigError::Failed(_) | ProxyConfigError::UnreadableDataplane)) = &config {
+        tracing::error!(?error, dataplane = %key, "could not generate a configuration for the global control plane");
+    }
+    config
+}
+
+/// Serves the link of this zone to its global control plane.
+pub struct ZoneResponder(pub Arc<Inspector>);
+
+impl ZoneAnswers for ZoneResponder {
+    fn answer(&self, question: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+        let zone = Arc::clone(&self.0);
+        async move { Ok(status::answer_global(question, |dispatcher| add_handlers(&zone, dispatcher)).await?) }.boxed()
+    }
+
+    fn settled(&self) -> BoxFuture<'static, ()> {
+        let status = Arc::clone(&self.0.status);
+        async move { while !status.settle(SETTLE_TIMEOUT).await {} }.boxed()
+    }
+
+    fn facts(&self) -> ZoneFacts {
+        let (status, count) = (&self.0.status, |count: usize| u32::try_from(count).unwrap_or(u32::MAX));
+        let replicas = status.peers.as_ref().map_or(1, |peers| peers.members().len().max(1));
+        let state = status.store.snapshot();
+        let insights = state.list_kind(DATAPLANE_INSIGHT).filter_map(|insight| insight.spec::<DataplaneInsight>());
+        ZoneFacts { replicas: count(replicas), proxies: count(insights.filter(|insight| insight.is_online()).count()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api_types::StoreType;
+    use history::HistoryReader;
+    use model::labels::Site;
+    use status::StatusService;
+    use store::{MemoryStore, Store};
+
+    use super::*;
+
+    /// Global control planes of older releases send these texts.
+    #[tokio::test]
+    async fn queries_keep_the_form_of_the_first_release() {
+        let store: Arc<dyn Store> = Arc::new(MemoryStore::new());
+        let status =
+            StatusService::new(Arc::clone(&store), StoreType::Memory, Site::universal_zone("east"), String::new());
+        let zone = ZoneResponder(Arc::new(Inspector::new(Arc::new(status), HistoryReader::new(store, false))));
+        let participants = serde_json::to_string(&analysis::neighbors::Participants::default()).unwrap();
+        let neighbors = |participants| {
+            format!(r#"{{"neighbors":{{"service":"kri_msvc_m_east__web_","participants":{participants}}}}}"#)
+        };
+        for (query, expected) in [
+            (r#"{"explain":{"mesh":"m","question":{"dataplane":{"name":"web","to":null}}}}"#, r#"{"Err":{"Invalid":"#),
+            (&neighbors("null"), r#""workloads":"#),
+            (&neighbors(&participants), r#""callees":[]"#),
+            (r#"{"search":"web"}"#, "[]"),
+            (r#"{"calls":{"series":"history","now":1}}"#, r#""ports":[]"#),
+            (r#"{"history":{"count":1}}"#, r#""total":0"#),
+            (r#"{"change":{"revision":1}}"#, "null"),
+            (r#"{"preview":[]}"#, r#""notCovered":[]"#),
+            (r#"{"filteredFaults":{"mesh":"m","services":["web"]}}"#, r#""items":[]"#),
+            (r#"{"newer":{}}"#, "this zone does not know the question: upgrade it"),
+        ] {
+            let answer = zone.answer(LinkQuestion::Query(query.to_owned())).await;
+            let answer = answer.map_or_else(|error| error.to_string(), |json| String::from_utf8(json).unwrap());
+            assert!(answer.contains(expected), "{query}: {answer}");
+        }
+    }
+}

@@ -1,0 +1,265 @@
+//! Decides whether the calls of a stage are worse than before the rollout, and also worse than at the other proxies.
+//!
+//! Each workload and port is compared by itself, so that a busy one hides no other. With thousands of comparisons every second,
+//! some differ by chance. So a difference must be large enough to matter, and pass a likelihood-ratio test (G-test) whose limit
+//! grows with the number of comparisons.
+
+use std::collections::BTreeMap;
+
+use call_stats::FailureCause::{self, AuthorizationSkipped, AuthorizationUnavailable, NoRoute};
+use call_stats::{CallTally, CallViewpoint, ComparedCalls, ReportedPort, StageTraffic, TrafficThresholds};
+use model::Kri;
+use model::kinds::mesh_rollout::{CallCounts, StageCounts};
+use xds::view::PolicyReach;
+
+/// So many calls must succeed before a stage or a policy counts as tested.
+pub(crate) const EVIDENCE_CALLS: u64 = 20;
+/// Fewer calls are not compared with.
+const REFERENCE_CALLS_MIN: f64 = 10.0;
+/// One comparison exceeds this log-likelihood ratio by chance about once in 250,000.
+const LOG_RATIO_MIN: f64 = 10.0;
+
+/// The calls of one workload or zone to one port.
+#[derive(Clone, Copy)]
+pub(crate) struct CallRow<'a> {
+    pub(crate) port: &'a ReportedPort,
+    pub(crate) viewpoint: CallViewpoint,
+    pub(crate) group: &'a str,
+    pub(crate) calls: &'a ComparedCalls,
+    /// The other proxies of the same workload, or else of other workloads.
+    others: &'a CallTally,
+}
+
+/// The rows of the proxies of a stage, by group.
+pub(crate) fn list_rows(traffic: &StageTraffic) -> BTreeMap<&str, Vec<CallRow<'_>>> {
+    let mut rows = BTreeMap::<_, Vec<_>>::new();
+    for (port, viewpoints) in &traffic.ports {
+        for (&viewpoint, groups) in viewpoints {
+            for (group, calls) in groups.iter().filter(|(group, _)| !group.is_empty()) {
+                let rest =
+                    groups.get("").filter(|it| calls.others.calls() < it.others.calls().min(REFERENCE_CALLS_MIN));
+                let others = &rest.unwrap_or(calls).others;
+                rows.entry(&**group).or_default().push(CallRow { port, viewpoint, group, calls, others });
+            }
+        }
+    }
+    rows
+}
+
+pub(crate) fn count_successes(tally: &CallTally) -> u64 {
+    (tally.calls() - tally.failed(|_| true)) as u64
+}
+
+pub(crate) fn add_counts(sum: &mut StageCounts, StageCounts { staged, before, others }: StageCounts) {
+    for (sum, added) in [(&mut sum.staged, staged), (&mut sum.before, before), (&mut sum.others, others)] {
+        (sum.total, sum.failed) = (sum.total.saturating_add(added.total), sum.failed.saturating_add(added.failed));
+    }
+}
+
+/// What can be wrong with a call.
+#[derive(Clone, Copy)]
+enum Measure {
+    Failed,
+    /// A gateway fails it with this cause. One port has all routes, so even a small share counts.
+    FailedAtGateway(FailureCause),
+    Waiting,
+    Unreachable,
+    Unanswered,
+    ClientError,
+    /// The response takes longer than so many milliseconds.
+    Slow(f64),
+}
+
+#[derive(Clone, Copy)]
+struct Sample {
+    bad: f64,
+    all: f64,
+}
+
+impl Measure {
+    fn count(self, tally: &CallTally) -> Sample {
+        let (bad, all) = match self {
+            Self::Failed => (tally.failed(|_| true), tally.calls() + tally.streaming as f64),
+            Self::FailedAtGateway(cause) => (tally.failed(|it| it == cause), tally.calls()),
+            Self::Waiting => (tally.waiting as f64, tally.calls() + tally.waiting as f64 + tally.streaming as f64),
+            Self::Unreachable => (tally.failed_connects as f64, tally.calls() + tally.failed_connects as f64),
+            Self::Unanswered => (tally.unanswered as f64, tally.calls()),
+            Self::ClientError => (tally.client_errors as f64, tally.calls()),
+            Self::Slow(limit_ms) => (tally.responses_after(limit_ms), tally.responses()),
+        };
+        Sample { bad, all: all.max(bad) }
+    }
+
+    /// By how much its share must rise. Real traffic varies more than independent calls would, and failures vary least.
+    fn rise_min(self) -> f64 {
+        match self {
+            Self::FailedAtGateway(_) => 0.0,
+            Self::Failed => 0.02,
+            _ => 0.2,
+        }
+    }
+
+    fn describe(self, tally: &CallTally) -> String {
+        match self {
+            Self::Failed => format!("fail ({})", tally.main_cause(|_| true).unwrap_or_default().label()),
+            Self::FailedAtGateway(cause) => format!("fail ({})", cause.label()),
+            Self::Waiting => "wait for a response".to_owned(),
+            Self::Unreachable => "cannot connect at first".to_owned(),
+            Self::Unanswered => "end without a byte from the server".to_owned(),
+            Self::ClientError => "get a client error".to_owned(),
+            Self::Slow(limit_ms) => format!("are slow (over {limit_ms:.0}ms)"),
+        }
+    }
+}
+
+impl Sample {
+    fn share(self) -> f64 {
+        self.bad / self.all
+    }
+
+    fn format_percent(self) -> String {
+        let percent = 100.0 * self.share();
+        format!("{percent:.*}%", if percent > 0.0 && percent < 1.0 { 2 } else { 0 })
+    }
+
+    fn log_likelihood(self) -> f64 {
+        [self.bad, self.all - self.bad].into_iter().filter(|it| *it > 0.0).map(|it| it * (it / self.all).ln()).sum()
+    }
+
+    /// How much better two shares explain both samples than one.
+    fn log_ratio(self, other: Self) -> f64 {
+        let both = Self { bad: self.bad + other.bad, all: self.all + other.all };
+        self.log_likelihood() + other.log_likelihood() - both.log_likelihood()
+    }
+}
+
+/// Whether a port has clearly less than half of its earlier share of the calls that a workload makes.
+fn has_abandoned_backend(group: &[CallRow<'_>]) -> bool {
+    let sent = || group.iter().filter(|row| row.viewpoint == CallViewpoint::Sent).map(|row| row.calls);
+    let (all_staged, all_before) = (sent().map(|it| it.staged.calls()).sum(), sent().map(|it| it.before.calls()).sum());
+    sent().any(|calls| {
+        let staged = Sample { bad: calls.staged.calls(), all: all_staged };
+        let before = Sample { bad: calls.before.calls(), all: all_before };
+        2.0 * staged.share() < before.share() && staged.log_ratio(before) > LOG_RATIO_MIN
+    })
+}
+
+/// Calls that are worse in a stage.
+pub(crate) struct Regression {
+    pub(crate) message: String,
+    /// Otherwise more calls must show whether it is chance.
+    pub(crate) is_certain: bool,
+}
+
+impl CallRow<'_> {
+    /// Whether a change of a policy applies to these calls, if it applies to their proxies.
+    pub(crate) fn is_reached_by(&self, reach: &PolicyReach) -> bool {
+        match self.viewpoint {
+            CallViewpoint::Sent => reach.outbound || reach.services.contains(&self.port.service),
+            // A zone egress applies the rules for an external service to the calls that it receives.
+            CallViewpoint::Received => {
+                let is_external = || {
+                    Kri::parse(&self.port.service).is_some_and(|it| it.kind == model::registry::MESH_EXTERNAL_SERVICE)
+                };
+                reach.inbound || (reach.services.contains(&self.port.service) && is_external())
+            }
+            CallViewpoint::Reached | CallViewpoint::ReachedZone => false,
+        }
+    }
+
+    pub(crate) fn count(&self) -> StageCounts {
+        let [staged, before, others] = [&self.calls.staged, &self.calls.before, self.others]
+            .map(|it| Measure::Failed.count(it))
+            .map(|it| CallCounts { total: it.all as u64, failed: it.bad as u64 });
+        StageCounts { staged, before, others }
+    }
+
+    /// Whether these are all requests to a port of a gateway.
+    pub(crate) fn is_of_gateway(&self) -> bool {
+        self.viewpoint == CallViewpoint::Received
+            && Kri::parse(&self.port.service).is_some_and(|it| it.kind == model::registry::MESH_GATEWAY)
+    }
+
+    /// The requests of a gateway that no row of a backend has, because they have no route.
+    pub(crate) fn count_unrouted(&self) -> StageCounts {
+        let [staged, before, others] = [&self.calls.staged, &self.calls.before, self.others]
+            .map(|it| it.failed(|cause| cause == NoRoute) as u64)
+            .map(|failed| CallCounts { total: failed, failed });
+        StageCounts { staged, before, others }
+    }
+
+    /// Scanners cause 404s in bursts. So a few more count only at a port that had none, or if a backend has lost its requests.
+    fn list_gateway_measures(&self, group: &[Self]) -> impl Iterator<Item = Measure> {
+        let is_suspicious = self.count_unrouted().before.failed == 0 || has_abandoned_backend(group);
+        [AuthorizationUnavailable, AuthorizationSkipped]
+            .into_iter()
+            .chain(is_suspicious.then_some(NoRoute))
+            .map(Measure::FailedAtGateway)
+    }
+
+    /// `group` has all rows of its group, and `rows` is the number of rows that are judged at the same time.
+    pub(crate) fn find_regression(
+        &self,
+        group: &[Self],
+        thresholds: &TrafficThresholds,
+        rows: usize,
+    ) -> Option<Regression> {
+        let usual = [&self.calls.before, self.others].into_iter().filter(|it| it.responses() >= REFERENCE_CALLS_MIN);
+        let usual_ms = usual.filter_map(|it| it.latency_ms(0.9)).reduce(f64::max);
+        let slow = usual_ms.map(|usual_ms| Measure::Slow(thresholds.slow_limit_ms(usual_ms)));
+        let measures =
+            [Measure::Failed, Measure::Waiting, Measure::Unreachable, Measure::Unanswered, Measure::ClientError];
+        let of_gateway = self.is_of_gateway().then(|| self.list_gateway_measures(group)).into_iter().flatten();
+        let found = measures
+            .into_iter()
+            .chain(slow)
+            .chain(of_gateway)
+            .filter_map(|measure| self.compare(measure, thresholds, rows));
+        found.min_by_key(|regression| !regression.is_certain)
+    }
+
+    fn compare(&self, measure: Measure, thresholds: &TrafficThresholds, rows: usize) -> Option<Regression> {
+        let staged = Some(measure.count(&self.calls.staged)).filter(|it| it.bad > 0.0)?;
+        let mut others = measure.count(self.others);
+        // Another workload that is always denied does not explain timeouts.
+        if matches!(measure, Measure::Failed) {
+            others.bad = self.others.failed(|cause| self.calls.staged.failed(|own| own == cause) > 0.0);
+        }
+        let mut references = vec![("before", measure.count(&self.calls.before)), ("at other proxies", others)];
+        let is_better = |reference: &Sample| staged.share() >= 1.1 * reference.share() + measure.rise_min();
+        // Even a few calls can show that the change may not be the cause.
+        let is_alone = references.iter().all(|(_, sample)| sample.all == 0.0 || is_better(sample));
+        references.retain(|(_, sample)| sample.all >= REFERENCE_CALLS_MIN);
+        if references.is_empty() && matches!(measure, Measure::Failed) {
+            references.push(("tolerated", Sample { bad: thresholds.failure_percent * 100.0, all: 10_000.0 }));
+        }
+        let weigh = |(_, reference): &(_, Sample)| {
+            if is_better(reference) { staged.log_ratio(*reference) - (rows as f64).ln() } else { 0.0 }
+        };
+        let log_ratio = references.iter().map(weigh).reduce(f64::min).filter(|it| *it > LOG_RATIO_MIN / 2.0)?;
+        let compared = references.iter().map(|(name, it)| format!("{} {name}", it.format_percent()));
+        Some(Regression {
+            message: format!(
+                "{} of {} {}: {} of {}, against {}",
+                staged.format_percent(),
+                self.describe(),
+                measure.describe(&self.calls.staged),
+                staged.bad,
+                staged.all,
+                Vec::from_iter(compared).join(" and ")
+            ),
+            is_certain: is_alone && log_ratio > LOG_RATIO_MIN && staged.bad >= f64::from(thresholds.calls_min),
+        })
+    }
+
+    fn describe(&self) -> String {
+        let (ReportedPort { service, section, .. }, group) = (self.port, self.group);
+        let port = Kri::parse(service).map(|kri| format!("{}:{section}", analysis::namespaced_name(&kri)));
+        let port = port.as_deref().unwrap_or("addresses that are no service");
+        match self.viewpoint {
+            CallViewpoint::Sent => format!("the calls from {group} to {port}"),
+            CallViewpoint::Received | CallViewpoint::Reached => format!("the calls to {port} at the staged proxies"),
+            CallViewpoint::ReachedZone => format!("the calls to {port} in zone {group}"),
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Checks of proxies and services.
+
+use analysis::observed::has_audit_rules;
+use api_types::checks::{CheckCode, codes};
+use api_types::{CheckItem, Impact, PendingProxyStatus};
+use model::kinds::dataplane::{Dataplane, Inbound, InboundState};
+use model::kinds::dataplane_insight::DataplaneInsight;
+use model::kinds::mesh_identity;
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH, MESH_IDENTITY, MESH_SERVICE, MESH_TRAFFIC_PERMISSION};
+use model::{Kind, Resource};
+use rbac::MeshFilter;
+use store::State;
+
+use super::item::Report;
+use super::versions::describe_outdated;
+
+/// A proxy that has not acknowledged its configuration for longer is an error. Warming clusters takes less.
+const STUCK_MS: u64 = 60_000;
+
+/// Proxies that are offline or stuck, and services without a ready instance.
+pub(super) fn check_connections(report: &mut Report, impact: &Impact, pending: &[PendingProxyStatus]) {
+    report.connected_proxies = impact.online;
+    let mut add = |code: CheckCode, kind: Kind, [zone, mesh, name]: [&str; 3]| {
+        report.add(code, CheckItem::new(zone, code.meaning).about(kind, mesh, name));
+    };
+    for proxy in &impact.disconnected_pods {
+        add(codes::SIDECAR_DISCONNECTED, DATAPLANE, [&proxy.zone, &proxy.mesh, &proxy.name]);
+    }
+    for proxy in impact.offline.difference(&impact.disconnected_pods) {
+        let code = if impact.online == 0 { codes::ALL_PROXIES_OFFLINE } else { codes::PROXY_OFFLINE };
+        add(code, DATAPLANE, [&proxy.zone, &proxy.mesh, &proxy.name]);
+    }
+    // Its remedy would be wrong for Pods that run.
+    for outage in impact.outages.offline_meshes.iter().filter(|_| impact.disconnected_pods.is_empty()) {
+        add(codes::MESH_OFFLINE, MESH, [&outage.zone, "", &outage.mesh]);
+    }
+    for service in &impact.outages.unavailable_services {
+        let code = if service.has_instances { codes::SERVICE_UNAVAILABLE } else { codes::SERVICE_EMPTY };
+        add(code, MESH_SERVICE, [&service.zone, &service.mesh, &service.name]);
+    }
+    for proxy in pending.iter().filter(|proxy| proxy.for_ms > STUCK_MS) {
+        let since = model::Timestamp::now().checked_sub(std::time::Duration::from_millis(proxy.for_ms)).ok();
+        let item = CheckItem::new(&proxy.zone, codes::PROXY_STUCK.meaning).about(DATAPLANE, &proxy.mesh, &proxy.name);
+        report.add(codes::PROXY_STUCK, CheckItem { since, ..item });
+    }
+}
+
+/// Proxies without mTLS, a ready application or a supported version. A global control plane has copies of all that this reads.
+pub(super) fn check_stored(report: &mut Report, state: &State, meshes: &MeshFilter) {
+    for mesh in state.list_kind(MESH).map(|mesh| &*mesh.key.name).filter(|mesh| meshes.contains(mesh)) {
+        let mut plaintext = state.in_mesh(DATAPLANE, mesh).filter(|dataplane| !has_identity(state, dataplane));
+        if let Some(first) = plaintext.next() {
+            let message =
+                format!("{} ({}, such as {:?})", codes::NO_MTLS.meaning, plaintext.count() + 1, first.key.name);
+            report.add(codes::NO_MTLS, CheckItem::new("", message).about(MESH, "", mesh));
+        }
+        for policy in state.in_mesh(MESH_TRAFFIC_PERMISSION, mesh).filter(|it| has_audit_rules(it)) {
+            let item = CheckItem::new("", "it is in audit mode: the callers in allowWithShadowDeny are still allowed");
+            report.add(codes::AUDIT_MODE, item.about(MESH_TRAFFIC_PERMISSION, mesh, &policy.key.name));
+        }
+    }
+    for insight in state.list_kind(DATAPLANE_INSIGHT).filter(|insight| meshes.contains(&insight.key.mesh)) {
+        if let Some(item) = unready_instance(state, insight) {
+            report.add(codes::INSTANCE_NOT_READY, item);
+        }
+        if let Some(version) = incompatible_version(insight) {
+            let item = CheckItem::new("", format!("its control plane does not support kuma-dp {version}"));
+            report.add(codes::INCOMPATIBLE_PROXY, item.about(DATAPLANE, &insight.key.mesh, &insight.key.name));
+        } else if let Some(message) = insight.spec().and_then(describe_outdated) {
+            let item = CheckItem::new("", message).about(DATAPLANE, &insight.key.mesh, &insight.key.name);
+            report.add(codes::OUTDATED_PROXY, item);
+        }
+    }
+}
+
+/// An offline proxy has its own code.
+fn unready_instance(state: &State, insight: &Resource) -> Option<CheckItem> {
+    insight.spec::<DataplaneInsight>().filter(|it| it.is_online())?;
+    let dataplane = state.get(&model::Key { kind: DATAPLANE, ..insight.key.clone() })?;
+    unready_inbound(dataplane.spec::<Dataplane>()?)?;
+    let item = CheckItem::new("", "the proxy is online, but its application is not ready");
+    Some(item.about(DATAPLANE, &dataplane.key.mesh, &dataplane.key.name))
+}
+
+/// The first inbound that should get calls, but is not ready.
+pub(crate) fn unready_inbound(dataplane: &Dataplane) -> Option<&Inbound> {
+    dataplane.inbounds().iter().find(|it| it.state != InboundState::Ignored && !it.is_ready())
+}
+
+pub(crate) fn has_identity(state: &State, dataplane: &Resource) -> bool {
+    mesh_identity::has_identity(state.in_mesh(MESH_IDENTITY, &dataplane.key.mesh), dataplane)
+}
+
+fn incompatible_version(insight: &Resource) -> Option<&str> {
+    let stream = insight.spec::<DataplaneInsight>()?.last_subscription().filter(|stream| stream.is_online())?;
+    let agent = stream.version.as_ref()?.kuma_dp.as_ref()?;
+    (!agent.kuma_cp_compatible && !agent.version.is_empty()).then_some(agent.version.as_str())
+}

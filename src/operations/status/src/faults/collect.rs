@@ -1,0 +1,175 @@
+//! Asks all replicas and zones what is not in effect.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use api_types::{UnappliedList, UnappliedStatus};
+use futures::future::join_all;
+use model::labels::{GATEWAY, ZONE};
+use model::registry::DATAPLANE;
+use model::{FaultReason, Key};
+use policy::selection::{Selection, select};
+use policy::{Policy, ProxySubject};
+use serde::{Deserialize, Serialize};
+use store::State;
+use tokio::time::Instant;
+
+use super::features::list_ignored;
+use crate::ask::time_limit;
+use crate::questions::filter::StatusFilter;
+use crate::questions::peers::ReplicaAddress;
+use crate::questions::question::{Gathered, NoAnswer, Question};
+use crate::questions::zone_questions::ZoneFaultsQuestion;
+use crate::service::{StatusError, StatusService};
+
+/// Asks a replica for [`StatusService::own_faults`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ReplicaFaultsQuestion;
+
+impl Question for ReplicaFaultsQuestion {
+    type Answer = UnappliedList;
+    const NAME: &'static str = "unapplied";
+    const TIMEOUT: Duration = Duration::from_secs(2);
+}
+
+/// Asks a replica for some of its faults. One that does not know the question answers `null`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct FilteredReplicaFaultsQuestion(pub(crate) StatusFilter);
+
+impl Question for FilteredReplicaFaultsQuestion {
+    type Answer = Option<UnappliedList>;
+    const NAME: &'static str = "filteredUnapplied";
+    const TIMEOUT: Duration = ReplicaFaultsQuestion::TIMEOUT;
+}
+
+/// Asks a zone for some of its faults.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct FilteredZoneFaultsQuestion(pub StatusFilter);
+
+impl Question for FilteredZoneFaultsQuestion {
+    type Answer = UnappliedList;
+    const NAME: &'static str = "filteredFaults";
+    const TIMEOUT: Duration = ZoneFaultsQuestion::TIMEOUT;
+}
+
+impl StatusService {
+    /// What the replicas of this control plane know.
+    pub async fn collect_replica_faults(&self) -> UnappliedList {
+        self.collect_replica_faults_for(None).await
+    }
+
+    /// The same, but it may lack what does not match the filter.
+    pub async fn collect_replica_faults_for(&self, filter: Option<&StatusFilter>) -> UnappliedList {
+        let Gathered { answers, unreachable } = self.ask_replicas_for_faults(filter).await;
+        let mut list = UnappliedList { unknown: unreachable, ..self.list_own_faults(filter) };
+        for (peer, mut other) in answers {
+            other.replicas.iter_mut().for_each(|replica| replica.peer = Some(peer.clone()));
+            list.append(other);
+        }
+        list.items.extend(list_ignored(&self.store.snapshot(), &list.replicas).iter().map(UnappliedStatus::from));
+        if filter.is_none_or(|filter| !filter.proxies.is_empty()) {
+            list.items.extend(self.list_denied_routes(&self.store.snapshot(), &[]));
+        }
+        // Every replica reports the stored resources.
+        for items in [&mut list.items, &mut list.warnings] {
+            items.sort();
+            items.dedup();
+        }
+        UnappliedList { total: list.items.len(), ..list }
+    }
+
+    /// What all replicas and the zones in `state` know. If `key` is a Dataplane, only its zone is asked.
+    ///
+    /// # Errors
+    /// If this process has neither proxies nor zones.
+    pub async fn collect_faults(
+        &self,
+        state: &State,
+        key: Option<&Key>,
+        filter: Option<&StatusFilter>,
+    ) -> Result<UnappliedList, StatusError> {
+        if self.running.is_none() && self.zones.is_none() {
+            return Err(StatusError::NoProxies);
+        }
+        let dataplane = key.filter(|key| key.kind == DATAPLANE && self.zones.is_some());
+        let zones = match dataplane.and_then(|key| state.get(key)?.label(ZONE)) {
+            Some(zone) => vec![zone.to_owned()],
+            None => self.zone_names(state),
+        };
+        let asked = join_all(zones.iter().map(|zone| self.ask_zone_for_faults(zone, filter)));
+        let (mut list, answers) = futures::join!(self.collect_replica_faults_for(filter), asked);
+        for (zone, answer) in zones.iter().zip(answers) {
+            match answer {
+                Ok(answer) => list.append(set_zone(answer, zone)),
+                Err(why) => list.unknown.push(why.for_zone(zone)),
+            }
+        }
+        let is_gateway = |key: &Key| state.get(key).is_some_and(|it| it.label(GATEWAY).is_some());
+        if dataplane.map_or(filter.is_none(), is_gateway) {
+            let mut denied = self.collect_denied_routes(state, &[], &list.unknown).await;
+            // Zones have reported the denials of their own backends, and several zones can serve one backend.
+            let mut known = BTreeSet::from_iter(&list.items);
+            denied.items = denied.items.iter().filter(|item| known.insert(item)).cloned().collect();
+            list.append(denied);
+        }
+        list.unknown.sort_by(|a, b| a.zone().cmp(b.zone()));
+        Ok(list)
+    }
+
+    /// Asks for all faults if a replica cannot filter them.
+    async fn ask_replicas_for_faults(&self, filter: Option<&StatusFilter>) -> Gathered<UnappliedList, ReplicaAddress> {
+        if let Some(filter) = filter {
+            let Gathered { answers, unreachable } =
+                self.ask_replicas(&FilteredReplicaFaultsQuestion(filter.clone())).await;
+            if let Some(answers) = answers.into_iter().map(|(peer, list)| Some((peer, list?))).collect() {
+                return Gathered { answers, unreachable };
+            }
+        }
+        self.ask_replicas(&ReplicaFaultsQuestion).await
+    }
+
+    /// For a question that release 0.1 lacks. Such a zone refuses it at once, without a code that tells why.
+    pub(super) async fn ask_zone_of_any_release<Q: Question>(
+        &self,
+        zone: &str,
+        question: &Q,
+    ) -> Result<Q::Answer, NoAnswer> {
+        let deadline = Instant::now() + time_limit(question);
+        self.ask_zone(zone, question).await.map_err(|why| match why {
+            NoAnswer::Failed(why) if Instant::now() < deadline => NoAnswer::Unsupported(why),
+            other => other,
+        })
+    }
+
+    /// Asks for all faults if the zone refuses to filter them. After a timeout it is not asked again.
+    async fn ask_zone_for_faults(&self, zone: &str, filter: Option<&StatusFilter>) -> Result<UnappliedList, NoAnswer> {
+        if let Some(question) = filter.cloned().map(FilteredZoneFaultsQuestion) {
+            match self.ask_zone_of_any_release(zone, &question).await {
+                Err(NoAnswer::Unsupported(_)) => {}
+                result => return result,
+            }
+        }
+        self.ask_zone(zone, &ZoneFaultsQuestion).await
+    }
+}
+
+/// The list of a zone as the global control plane shows it.
+fn set_zone(mut list: UnappliedList, zone: &str) -> UnappliedList {
+    // The global control plane lists these itself.
+    list.retain(|item| item.reason != FaultReason::RefusedByZoneSync);
+    list.all_mut().for_each(|item| zone.clone_into(&mut item.zone));
+    list.replicas.iter_mut().for_each(|replica| zone.clone_into(&mut replica.zone));
+    list.unknown = list.unknown.into_iter().map(|peer| peer.in_zone(zone)).collect();
+    list
+}
+
+/// Whether an item names the proxy, or is about a policy that selects it.
+pub fn is_on_proxy(state: &State, dataplane: &Key, item: &UnappliedStatus) -> bool {
+    let selects = || {
+        let key = item.origins.first()?.key().filter(|key| key.kind.is_policy)?;
+        let (policy, subject) = (Policy::read(state.get(&key)?).ok()?, ProxySubject::read(state.get(dataplane)?).ok()?);
+        Some(select(&policy, &subject) != Selection::None)
+    };
+    item.mesh == *dataplane.mesh
+        && (item.dataplane == *dataplane.name || item.dataplane.is_empty() && selects() == Some(true))
+}

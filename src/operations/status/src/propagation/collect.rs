@@ -1,0 +1,101 @@
+//! Whether a write is in effect, on all replicas, or in all zones of a global control plane. Who does not answer is listed, and
+//! the result is then never complete.
+
+use std::time::Duration;
+
+use api_types::PropagationTotal;
+use model::Key;
+use rbac::MeshFilter;
+use tokio::time::{Instant, timeout_at};
+
+use super::joining_endpoints::until_joined;
+use super::own::{Awaited, until_revision};
+use super::total::conclude;
+use super::{replicas, written, zones};
+use crate::questions::filter::StatusFilter;
+use crate::questions::timeout::with_timeout;
+use crate::service::{StatusError, StatusService};
+use crate::visibility::restrict_propagation;
+
+impl StatusService {
+    /// Which proxies run the newest configuration now.
+    ///
+    /// # Errors
+    /// If this process has neither proxies nor zones.
+    pub async fn collect_propagation(&self) -> Result<PropagationTotal, StatusError> {
+        collect(self, &Awaited::Newest, Duration::ZERO, None).await
+    }
+
+    /// The same, but it may lack the proxies that do not match the filter.
+    ///
+    /// # Errors
+    /// If this process has neither proxies nor zones.
+    pub async fn collect_propagation_for(&self, filter: Option<StatusFilter>) -> Result<PropagationTotal, StatusError> {
+        collect(self, &Awaited::Newest, Duration::ZERO, filter).await
+    }
+
+    /// Which proxies of some meshes run a write. Returns as soon as nothing is pending or something was rejected, and at the latest at the
+    /// deadline. After that, replicas and zones have `answer_timeout` to answer.
+    ///
+    /// # Errors
+    /// If this process has neither proxies nor zones, does not get the revision in time, or has lost it.
+    pub async fn await_propagation(
+        &self,
+        mut awaited: Awaited,
+        meshes: &MeshFilter,
+        deadline: Instant,
+        answer_timeout: Option<Duration>,
+    ) -> Result<PropagationTotal, StatusError> {
+        let has_joined = timeout_at(deadline, until_joined(self, &mut awaited)).await.is_ok();
+        if let Some(revision) = awaited.revision()
+            && timeout_at(deadline, until_revision(&*self.store, revision)).await.is_err()
+        {
+            return Err(StatusError::UnknownRevision { revision, newest: self.store.snapshot().revision() });
+        }
+        if let Awaited::Revision(revision) = awaited
+            && self.store.epoch().is_none()
+            && !written::is_known(&self.store.snapshot(), revision)
+        {
+            return Err(StatusError::LostRevision(revision));
+        }
+        let wait = deadline.saturating_duration_since(Instant::now());
+        let timeout = answer_timeout.map(|timeout| timeout.saturating_add(wait));
+        let mut total = with_timeout(timeout, collect(self, &awaited, wait, None)).await?;
+        total.propagation.folded &= has_joined;
+        let (keys, _) = awaited.resolve(&*self.store);
+        if awaited != Awaited::Newest {
+            with_timeout(answer_timeout, add_gateway_faults(self, &mut total, &keys)).await;
+        }
+        restrict_propagation(&mut total, meshes, &self.store.snapshot());
+        total = conclude(total);
+        total.complete &= awaited == Awaited::Newest || total.impact.is_applied();
+        for proxy in total.propagation.rejected.iter_mut().filter(|it| !keys.is_empty() && !it.origins.is_empty()) {
+            proxy.other_cause = !proxy.origins.iter().any(|origin| keys.iter().any(|key| origin.is(key)));
+        }
+        Ok(total)
+    }
+}
+
+/// Adds what no proxy reports about the written resources; without any, about all.
+async fn add_gateway_faults(status: &StatusService, total: &mut PropagationTotal, keys: &[Key]) {
+    let state = status.store.snapshot();
+    let in_zones = status.collect_denied_routes(&state, keys, &total.unknown).await;
+    let unattached = status.list_unattached_policies(&state, |key| keys.is_empty() || keys.contains(key));
+    // `check` names the zones that cannot tell. Waiting for them would never end.
+    total.unknown.extend(in_zones.unknown.into_iter().filter(|peer| peer.is_cut_off(peer.zone())));
+    total.impact.unapplied.extend(in_zones.items.into_iter().chain(status.list_denied_routes(&state, keys)));
+    total.impact.unapplied.extend(unattached.iter().map(Into::into));
+}
+
+async fn collect(
+    status: &StatusService,
+    awaited: &Awaited,
+    wait: Duration,
+    filter: Option<StatusFilter>,
+) -> Result<PropagationTotal, StatusError> {
+    match (&status.running, &status.zones) {
+        (Some(running), _) => Ok(replicas::collect(status, &**running, awaited, wait, filter).await),
+        (None, Some(_)) => Ok(zones::collect(status, awaited, wait, filter).await),
+        (None, None) => Err(StatusError::NoProxies),
+    }
+}

@@ -1,0 +1,161 @@
+//! The impact of a write beyond acknowledgements: affected proxies that are offline, and what it leaves unapplied.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api_types::{Impact, ProxyName, UnappliedStatus};
+use model::kinds::dataplane::{Dataplane, Inbound};
+use model::{Change, FaultReason, Key, registry};
+use xds::{MeshView, Touched};
+
+use super::{outages, written};
+use crate::components::running::RunningControlPlane;
+use crate::questions::filter::StatusFilter;
+use crate::service::StatusService;
+
+fn is_ready_pod(state: &store::State, proxy: &ProxyName) -> bool {
+    let dataplane = state.get(&Key::new(registry::DATAPLANE, &proxy.mesh, &proxy.name));
+    let in_pod = dataplane.filter(|dataplane| dataplane.label(model::labels::SERVICE_ACCOUNT).is_some());
+    in_pod.and_then(|it| it.spec::<Dataplane>()).is_some_and(|spec| spec.inbounds().iter().any(Inbound::is_ready))
+}
+
+/// The impact on this replica of the last changes of these resources; without any, of all resources.
+pub(super) fn measure(
+    status: &StatusService,
+    running: &dyn RunningControlPlane,
+    keys: &[Key],
+    connected: &BTreeSet<ProxyName>,
+) -> Impact {
+    let (state, mut list) = (status.store.snapshot(), status.own_faults());
+    let undo = written::undo_last_changes(&state, keys);
+    let (mut affected, mut caused) = (BTreeSet::new(), BTreeSet::new());
+    let mut denies_calls = false;
+    for (view, _) in state.list_kind(registry::MESH).filter_map(|mesh| running.view(&mesh.key.name)) {
+        let mut touched = if keys.is_empty() { Touched::All } else { Touched::None };
+        if undo.iter().any(|change| MeshView::holds(view.mesh(), &change.key)) {
+            let before;
+            (before, touched) = view.fold(&undo);
+            denies_calls = denies_calls || has_denied_calls(&state, &view, &undo);
+            if !list.items.is_empty() {
+                caused.extend(new_errors(&before, &view));
+            }
+        }
+        let names = view.dataplanes().map(|entry| entry.name()).filter(|name| touched.contains(name));
+        affected.extend(names.map(|name| ProxyName::new(view.mesh(), name)));
+    }
+    list.retain(|item| {
+        let is_affected = || affected.contains(&ProxyName::new(&item.mesh, &item.dataplane));
+        keys.is_empty() || names_any(item, keys) || caused.contains(item) || is_affected() && obstructs(item, keys)
+    });
+    // A MeshGateway is created before its instances, so that write must not fail.
+    list.warnings.extend(list.items.extract_if(.., |item| item.reason == FaultReason::NoGatewayInstance));
+    let online = connected.iter().filter(|it| affected.remove(*it)).count();
+    let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());
+    let outages = outages::find(&state, &connected.iter().map(|it| &*it.mesh).collect(), keys);
+    let disconnected_pods = affected.iter().filter(|proxy| is_ready_pod(&state, proxy)).cloned().collect();
+    Impact {
+        online,
+        offline: affected,
+        disconnected_pods,
+        outages,
+        unapplied,
+        warnings,
+        denies_calls,
+        unfiltered: keys.is_empty(),
+    }
+}
+
+/// The faults of some proxies, and which of them are not connected to this replica.
+pub(super) fn measure_proxies(
+    status: &StatusService,
+    running: &dyn RunningControlPlane,
+    filter: &StatusFilter,
+    connected: &BTreeSet<ProxyName>,
+) -> Impact {
+    let (list, view) = (status.list_own_faults(Some(filter)), running.view(&filter.mesh));
+    let stored =
+        filter.proxies.iter().filter(|name| view.as_ref().is_some_and(|(view, _)| view.dataplane(name).is_some()));
+    let mut offline: BTreeSet<_> = stored.map(|name| ProxyName::new(&filter.mesh, name)).collect();
+    let online = connected.iter().filter(|it| offline.remove(*it)).count();
+    let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());
+    Impact { online, offline, unapplied, warnings, ..Impact::default() }
+}
+
+/// Adds the report of another replica. A proxy is offline if it is connected to none.
+pub(super) fn add_replica(sum: &mut Impact, other: Impact) {
+    sum.online = sum.online.saturating_add(other.online);
+    sum.denies_calls |= other.denies_calls;
+    sum.offline.retain(|proxy| other.offline.contains(proxy));
+    sum.disconnected_pods.retain(|proxy| other.offline.contains(proxy));
+    outages::add_replica(&mut sum.outages, &other.outages);
+    sum.unapplied.extend(other.unapplied);
+    sum.warnings.extend(other.warnings);
+}
+
+/// Adds the report of a zone.
+pub(super) fn add_zone(sum: &mut Impact, zone: &str, other: Impact) {
+    let in_zone = |item| UnappliedStatus { zone: zone.to_owned(), ..item };
+    sum.online = sum.online.saturating_add(other.online);
+    sum.denies_calls |= other.denies_calls;
+    let proxy_in_zone = |proxy| ProxyName { zone: zone.to_owned(), ..proxy };
+    sum.offline.extend(other.offline.into_iter().map(proxy_in_zone));
+    sum.disconnected_pods.extend(other.disconnected_pods.into_iter().map(proxy_in_zone));
+    outages::add_zone(&mut sum.outages, zone, other.outages);
+    sum.unapplied.extend(other.unapplied.into_iter().map(in_zone));
+    sum.warnings.extend(other.warnings.into_iter().map(in_zone));
+}
+
+/// Keeps what concerns these resources, if a zone has reported on all of its own.
+pub(super) fn narrow_to(sum: &mut Impact, keys: &[Key]) {
+    if sum.unfiltered && !keys.is_empty() {
+        outages::narrow_to(&mut sum.outages, keys);
+        sum.unapplied.retain(|item| names_any(item, keys) || obstructs(item, keys));
+        sum.warnings.retain(|item| names_any(item, keys));
+    }
+}
+
+fn has_denied_calls(state: &store::State, view: &MeshView, undo: &[Change]) -> bool {
+    let undo = undo_later_permissions(state, view, undo);
+    let (before, touched) = view.fold(&undo);
+    analysis::preview::denies_calls([&before, view], &undo, &touched)
+}
+
+/// Adds the permissions of the same and later revisions: of two that deny the same call, neither makes a difference alone.
+pub(crate) fn undo_later_permissions(state: &store::State, view: &MeshView, undo: &[Change]) -> Vec<Change> {
+    let is_permission = |it: &&Change| [registry::MESH_TRAFFIC_PERMISSION, registry::MESH_TLS].contains(&it.key.kind);
+    let own = undo.iter().filter(is_permission).filter_map(|it| written::last_change(state, &it.key, state.revision()));
+    let first = own.map(|(revision, _)| revision).min();
+    let later = state
+        .recent_batches()
+        .take_while(|batch| first.is_some_and(|first| batch.revision >= first))
+        .flat_map(|batch| batch.changes.iter());
+    let mut former = BTreeMap::new();
+    // The newest change comes first, so the oldest version stays.
+    former.extend(later.filter(is_permission).map(|it| (&it.key, &it.before)));
+    former.extend(undo.iter().map(|it| (&it.key, &it.after)));
+    let undo = former.into_iter().map(|(key, it)| Change {
+        key: key.clone(),
+        before: view.resource(key).cloned(),
+        after: it.clone(),
+    });
+    undo.collect()
+}
+
+/// The errors of a view whose resource did not have that reason before.
+fn new_errors(before: &MeshView, after: &MeshView) -> impl Iterator<Item = UnappliedStatus> + use<> {
+    let [old, new] = after.compare_unapplied(before);
+    let known: BTreeSet<_> = old.into_iter().map(|item| (item.key, item.reason)).collect();
+    let errors = new.into_iter().filter(|item| !item.reason.is_warning());
+    errors.filter(move |item| !known.contains(&(item.key.clone(), item.reason))).map(|item| (&item).into())
+}
+
+fn names_any(item: &UnappliedStatus, keys: &[Key]) -> bool {
+    item.origins.iter().any(|origin| keys.iter().any(|key| origin.is(key)))
+}
+
+/// Whether an error of a proxy may keep these resources from it. Policies of a kind are merged, and only one of them is named
+/// if the result is invalid. If the Dataplane is named, a listener or cluster is missing for an unknown policy.
+pub(crate) fn obstructs(item: &UnappliedStatus, keys: &[Key]) -> bool {
+    let is_related = |kind: &str| kind == registry::DATAPLANE.name || keys.iter().any(|key| key.kind.name == kind);
+    item.reason.blocks_proxy()
+        || item.reason == FaultReason::InvalidConfiguration && item.origins.iter().any(|it| is_related(&it.kind))
+}

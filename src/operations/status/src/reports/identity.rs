@@ -1,0 +1,103 @@
+//! What expires when in a mesh, and who trusts whom.
+
+use std::collections::BTreeMap;
+
+use api_types::{CredentialGroup, IdentityFault, IdentityReport, TrustDomainSummary, UnappliedList, UnreachablePeer};
+use identity::x509::{CaStage, validity_period};
+use model::kinds::mesh_trust::MeshTrust;
+use model::kinds::mesh_trust::rollout::TrustStage;
+use model::labels::ZONE;
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH_TRUST};
+use model::{Expiry, FaultReason, Key, Resource, Timestamp};
+use store::State;
+
+use crate::check::proxies::has_identity;
+use crate::faults::credentials;
+use crate::service::StatusService;
+
+const REASONS: [FaultReason; 9] = [
+    FaultReason::CaAboutToExpire,
+    FaultReason::NoIdentity,
+    FaultReason::IdentityNotReady,
+    FaultReason::MissingTrust,
+    FaultReason::NoCertificate,
+    FaultReason::CertificateNotRenewed,
+    FaultReason::LockedOut,
+    FaultReason::CaRenewalFailed,
+    FaultReason::WaitingForTrust,
+];
+
+impl StatusService {
+    /// The credentials and trust domains of a mesh. `list` is from [`Self::collect_faults`].
+    pub fn report_identity(&self, mesh: &str, mut list: UnappliedList) -> IdentityReport {
+        let (state, now, is_global) = (self.store.snapshot(), Timestamp::now(), self.zones.is_some());
+        let dataplanes = || state.in_mesh(DATAPLANE, mesh);
+        // A zone that is cut off renews certificates without reporting it.
+        let is_cut_off = |zone: &str| list.unknown.iter().any(|peer| peer.is_cut_off(zone));
+        let reported = dataplanes().filter(|dataplane| !dataplane.label(ZONE).is_some_and(is_cut_off));
+        let certificate = |dataplane: &Resource| {
+            credentials::read_workload_certificate(
+                state.get(&Key { kind: DATAPLANE_INSIGHT, ..dataplane.key.clone() })?,
+            )
+        };
+        let certificates = reported.filter_map(|dataplane| Some((dataplane, certificate(dataplane)?)));
+        let trusted = state.in_mesh(MESH_TRUST, mesh).filter_map(|trust| Some((trust, trusted_ca(trust)?)));
+        let stored = certificates.chain(trusted).map(|(resource, expiry)| CredentialGroup {
+            zone: resource.label(ZONE).filter(|_| is_global).unwrap_or_default().to_owned(),
+            ..credentials::describe(&expiry, now)
+        });
+        let mut credentials: Vec<_> = stored.collect();
+        for replica in list.replicas {
+            let zone = replica.zone;
+            if let Some(groups) = replica.credentials {
+                let relevant = groups.into_iter().filter(|group| ["", mesh].contains(&group.resource.mesh.as_str()));
+                credentials.extend(relevant.map(|group| CredentialGroup { zone: zone.clone(), ..group }));
+            } else {
+                let (id, address) = replica.peer.unwrap_or((0, replica.instance));
+                list.unknown.push(UnreachablePeer::Replica {
+                    zone,
+                    id,
+                    address,
+                    why: "its release is too old".to_owned(),
+                });
+            }
+        }
+        let faults = REASONS.into_iter().filter_map(|reason| {
+            let mut all =
+                list.items.iter().chain(&list.warnings).filter(|item| item.reason == reason && item.mesh == mesh);
+            Some(IdentityFault { first: all.next()?.clone(), total: all.count() + 1, warning: reason.is_warning() })
+        });
+        let server_ca = crate::control_plane_ca::read(&state).ok().flatten();
+        IdentityReport {
+            proxies: dataplanes().count(),
+            without_identity: dataplanes().filter(|dataplane| !has_identity(&state, dataplane)).count(),
+            credentials: credentials::merge(credentials.into_iter()),
+            trust_domains: summarize_trust_domains(&state, mesh, is_global),
+            rotating_control_plane_ca: server_ca.is_some_and(|ca| ca.step.stage != CaStage::Done),
+            faults: faults.collect(),
+            unknown: list.unknown,
+        }
+    }
+}
+
+/// The CA of a MeshTrust that is valid for the longest time.
+fn trusted_ca(trust: &Resource) -> Option<Expiry> {
+    let (issued, expires) = trust.spec::<MeshTrust>()?.pems().filter_map(validity_period).max_by_key(|it| it.1)?;
+    let remedy = "replace the CA where it was created; if you wrote the MeshTrust, add the new CA to it";
+    Some(Expiry { key: trust.key.clone(), credential: "trusted CA", not_before: Some(issued), issued, expires, remedy })
+}
+
+fn summarize_trust_domains(state: &State, mesh: &str, is_global: bool) -> Vec<TrustDomainSummary> {
+    let mut domains = BTreeMap::new();
+    for trust in state.in_mesh(MESH_TRUST, mesh) {
+        let Some(name) = trust.spec::<MeshTrust>().map(|spec| spec.trust_domain.as_str()) else { continue };
+        let domain =
+            domains.entry(name).or_insert_with(|| TrustDomainSummary { name: name.to_owned(), ..Default::default() });
+        let zone = trust.label(ZONE).filter(|_| is_global && trust.is_local());
+        domain.trusts.push(trust.key.name.to_string());
+        domain.everywhere |= zone.is_none();
+        domain.zones.extend(zone.map(str::to_owned));
+        domain.stage = domain.stage.into_iter().chain(TrustStage::from_trust(trust)).min();
+    }
+    domains.into_values().collect()
+}

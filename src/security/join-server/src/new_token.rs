@@ -1,0 +1,185 @@
+//! Creates a join token in three steps: check the request, make a draft, and finish it.
+//!
+//! Before the draft, the caller creates a missing signing key. Before it finishes the draft, it can add hosts to the
+//! certificates of the replicas.
+
+use api_types::{JoinTokenCreator, JoinTokenRequest};
+use jiff::SignedDuration;
+use join_client::{JoinGrant, JoinRefusal, JoinToken, TrustAnchors};
+use model::kri::display_name;
+use model::names::dns_1035_label;
+use model::registry::{MESH, MESH_GATEWAY, ZONE};
+use model::{Key, Timestamp, Violations};
+use store::{State, Txn};
+
+use crate::addresses::{self, JoinAddressError, TokenAddresses};
+use crate::records::{self, JoinTokenRecord};
+use crate::service::{JoinServer, JoinService};
+use crate::signing::find_issuer_key;
+
+/// Members ask at most once a second, so a shorter lifetime leaves no time for a retry. It is refused.
+const LIFETIME_MIN_S: u32 = 10;
+
+const NO_ROOT: &str = "the certificate file of the server has no root CA, so members are locked out when its last \
+    certificate is replaced: append the root CA to that file";
+
+/// Why no join token was created.
+#[derive(Debug, thiserror::Error)]
+pub enum JoinTokenError {
+    #[error(transparent)]
+    Invalid(#[from] Violations),
+    /// Nobody could join with it.
+    #[error(transparent)]
+    Unusable(#[from] JoinRefusal),
+    #[error(transparent)]
+    Address(#[from] JoinAddressError),
+}
+
+/// A join token whose addresses are chosen.
+pub struct JoinTokenDraft<'a> {
+    server: &'a dyn JoinServer,
+    request: &'a JoinTokenRequest,
+    addresses: TokenAddresses,
+}
+
+/// A join token that can be used when its transaction is committed.
+pub struct NewJoinToken {
+    pub token: JoinToken,
+    pub warnings: Vec<String>,
+    /// The key of its record, which `txn` writes.
+    pub key: Key,
+    pub txn: Txn,
+}
+
+impl JoinService {
+    /// Checks a request before anything is written for it.
+    ///
+    /// # Errors
+    /// [`JoinTokenError::Invalid`], also if only another control plane can issue such a token.
+    pub fn check_token_request(&self, state: &State, request: &JoinTokenRequest) -> Result<(), JoinTokenError> {
+        Ok(find_violations(request, self.zone.as_deref(), state).into_result()?)
+    }
+
+    /// Chooses the addresses for a checked request. `replica_count` includes this replica.
+    ///
+    /// # Errors
+    /// If the server cannot issue the tokens of members, or there is no usable address.
+    pub fn draft_token<'a>(
+        &'a self,
+        state: &State,
+        request: &'a JoinTokenRequest,
+        replica_hosts: Vec<String>,
+        replica_count: usize,
+    ) -> Result<JoinTokenDraft<'a>, JoinTokenError> {
+        let server = self.server()?;
+        find_issuer_key(server, state, &request.grant)?;
+        // The replicas on Kubernetes, whose store has an epoch, share the address of their Service.
+        let has_other_replicas = self.store.epoch().is_none() && replica_count > 1;
+        let addresses = match request.addresses.as_slice() {
+            [] => addresses::choose_default(server, replica_hosts, has_other_replicas)?,
+            chosen => addresses::parse_chosen(server, chosen)?,
+        };
+        Ok(JoinTokenDraft { server, request, addresses })
+    }
+}
+
+impl JoinTokenDraft<'_> {
+    /// The chosen hosts for which the certificate of this replica is not valid.
+    pub fn uncovered_hosts(&self) -> &[String] {
+        &self.addresses.uncovered_hosts
+    }
+
+    /// Notes that these hosts were added to the certificates of all replicas.
+    pub fn mark_hosts_covered(&mut self) {
+        self.addresses.uncovered_hosts.clear();
+    }
+
+    /// Generates the token.
+    ///
+    /// # Errors
+    /// If the certificate is valid for none of its addresses.
+    pub fn finish(
+        self,
+        state: &State,
+        creator: JoinTokenCreator,
+        now: Timestamp,
+    ) -> Result<NewJoinToken, JoinTokenError> {
+        let Self { server, request, addresses } = self;
+        let anchors = TrustAnchors::from_pem(&server.certificates_pem());
+        let warnings = [
+            request.grant.zone().and_then(|zone| warn_of_existing_zone(state, zone)),
+            addresses.check_coverage()?.or(addresses.warning),
+            (!anchors.are_roots()).then(|| NO_ROOT.to_owned()),
+        ];
+        let expires = now + SignedDuration::from_secs(request.valid_for_seconds.into());
+        let token = JoinToken::generate(addresses.addresses, request.grant.clone(), &anchors, expires);
+        let record = JoinTokenRecord {
+            uses: request.uses,
+            used: 0,
+            expires,
+            lifetime_s: request.credential_valid_for_seconds,
+            follows_replicas: request.addresses.is_empty(),
+            grant: Some(request.grant.clone()),
+            pins: Some(token.pins.clone()),
+            creator: Some(creator),
+        };
+        let key = JoinTokenRecord::key(&token.id());
+        let txn = records::put(Txn::new(), state, key.clone(), &record)?;
+        Ok(NewJoinToken { token, warnings: warnings.into_iter().flatten().collect(), key, txn })
+    }
+}
+
+fn find_violations(request: &JoinTokenRequest, own_zone: Option<&str>, state: &State) -> Violations {
+    let (grant, mut violations) = (&request.grant, Violations::new());
+    let of_proxy = (grant.gateway().map_or("workload", |_| "gateway"), grant.workload());
+    let (field, name) = grant.zone().map_or(of_proxy, |zone| ("zone", zone));
+    for message in dns_1035_label(name) {
+        violations.add(field, message);
+    }
+    match (grant, own_zone) {
+        (JoinGrant::Zone { .. }, Some(own)) => {
+            violations.add("zone", format!("this is the control plane of zone {own:?}: ask the global control plane"));
+        }
+        (JoinGrant::Zone { .. }, None) if request.uses > 1 => {
+            violations.add("uses", "must be 1 for a zone: all its replicas share that use");
+        }
+        (JoinGrant::Zone { .. }, None) => {}
+        (_, None) => {
+            violations.add("grant", "this is a global control plane: ask that of the zone which the proxy joins")
+        }
+        (_, Some(_)) if state.get(&Key::global(MESH, grant.mesh())).is_none() => {
+            violations.add("mesh", format!("this zone has no mesh {:?}: see `kumactl get meshes`", grant.mesh()));
+        }
+        (JoinGrant::Gateway { mesh, gateway }, Some(_))
+            if state.in_mesh(MESH_GATEWAY, mesh).all(|it| display_name(it) != gateway) =>
+        {
+            violations.add(
+                "gateway",
+                format!("this zone has no MeshGateway {gateway:?}: create it, or see `kumactl get meshgateways`"),
+            );
+        }
+        (_, Some(_)) => {}
+    }
+    for (field, value, min) in [
+        ("uses", request.uses, 1),
+        ("validForSeconds", request.valid_for_seconds, 1),
+        ("credentialValidForSeconds", request.credential_valid_for_seconds, LIFETIME_MIN_S),
+    ] {
+        if value < min {
+            violations.add(field, format!("must be at least {min}"));
+        }
+    }
+    violations
+}
+
+fn warn_of_existing_zone(state: &State, zone: &str) -> Option<String> {
+    if records::member(state, "", zone).is_some() {
+        return Some(format!(
+            "zone {zone:?} has already joined: to replace its control plane, run `kumactl revoke zone {zone}` first"
+        ));
+    }
+    let exists = state.get(&Key::global(ZONE, zone)).is_some();
+    exists.then(|| {
+        format!("zone {zone:?} already exists: while it is offline, whoever joins with this token takes its place")
+    })
+}

@@ -1,0 +1,182 @@
+//! The records of join tokens and members. They are Configs, so the API does not serve them and zones do not get them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use api_types::JoinTokenCreator;
+use identity::token::{JoinGrant, JoinedMember};
+use jiff::SignedDuration;
+use join_client::JoinRefusal;
+use model::kinds::config::Config;
+use model::kinds::dataplane::registering_token;
+use model::registry::{CONFIG, DATAPLANE};
+use model::{Key, Labels, Resource, Spec, Timestamp};
+use serde::{Deserialize, Serialize};
+use store::{ExpiredRecords, State, Store, Txn};
+
+use crate::ledger::MemberLedger;
+
+const PREFIX: &str = "join-token-";
+
+/// How often the leader deletes expired records.
+const DELETE_INTERVAL: Duration = Duration::from_hours(1);
+/// How long the record of an expired member is kept. Its open stream lasts up to this long by default.
+const MEMBER_KEPT: SignedDuration = SignedDuration::from_hours(7 * 24);
+
+/// The record of a join token. Its name contains the hash of the token, which covers the grant.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct JoinTokenRecord {
+    pub(crate) uses: u32,
+    pub(crate) used: u32,
+    pub(crate) expires: Timestamp,
+    /// See [`JoinedMember`].
+    pub(crate) lifetime_s: u32,
+    pub(crate) follows_replicas: bool,
+    /// This and the following fields are only for lists. Release 0.1.0 did not record them.
+    pub(crate) grant: Option<JoinGrant>,
+    pub(crate) pins: Option<Vec<String>>,
+    pub(crate) creator: Option<JoinTokenCreator>,
+}
+
+impl JoinTokenRecord {
+    pub(crate) fn key(id: &str) -> Key {
+        Key::global(CONFIG, &format!("{PREFIX}{id}"))
+    }
+
+    pub(crate) fn find(state: &State, id: &str) -> Option<Self> {
+        Self::read(state.get(&Self::key(id))?)
+    }
+
+    /// All records, each with the id of its token and its creation time.
+    pub(crate) fn list(state: &State) -> impl Iterator<Item = (&str, Timestamp, Self)> {
+        state.list_kind(CONFIG).filter_map(|stored| {
+            Some((stored.key.name.strip_prefix(PREFIX)?, stored.meta.creation_time, Self::read(stored)?))
+        })
+    }
+
+    fn read(resource: &Resource) -> Option<Self> {
+        let config = resource.spec::<Config>().filter(|_| resource.key.name.starts_with(PREFIX))?;
+        serde_json::from_str(&config.config).ok()
+    }
+}
+
+/// Whether it is the key of the ledger, or of the record of a join token or a member.
+pub fn belongs_to_joining(key: &Key) -> bool {
+    key.kind == CONFIG && (JoinedMember::is_key(key) || key.name.starts_with(PREFIX) || *key == MemberLedger::key())
+}
+
+/// All machines and zones that have joined and were not revoked, including those whose tokens have expired.
+pub fn members(state: &State) -> impl Iterator<Item = JoinedMember> {
+    state.list_kind(CONFIG).filter_map(|record| JoinedMember::read(record))
+}
+
+/// The same, with the times at which they joined.
+pub(crate) fn members_with_join_times(state: &State) -> impl Iterator<Item = (Timestamp, JoinedMember)> {
+    state.list_kind(CONFIG).filter_map(|record| {
+        JoinedMember::read(record).map(|member| (member.joined.unwrap_or(record.meta.creation_time), member))
+    })
+}
+
+/// The members whose records were written in or after the second of `time`. The others are not parsed.
+pub(crate) fn members_written_since(state: &State, time: Timestamp) -> impl Iterator<Item = JoinedMember> {
+    let recent = state.list_kind(CONFIG).filter(move |it| it.meta.modification_time.as_second() >= time.as_second());
+    recent.filter_map(|record| JoinedMember::read(record))
+}
+
+/// The members that are zone ingresses.
+pub fn ingress_members(state: &State) -> impl Iterator<Item = JoinedMember> {
+    find_members(state, r#""zoneIngress":"#)
+}
+
+/// The members that are instances of gateways.
+pub fn gateway_members(state: &State) -> impl Iterator<Item = JoinedMember> {
+    find_members(state, r#""gateway":"#)
+}
+
+/// It parses only records that name the grant, so it is cheap with many machines.
+fn find_members(state: &State, grant: &'static str) -> impl Iterator<Item = JoinedMember> {
+    let candidates = state.list_kind(CONFIG).filter(move |record| {
+        JoinedMember::is_key(&record.key) && record.spec::<Config>().is_some_and(|it| it.config.contains(grant))
+    });
+    candidates.filter_map(|record| JoinedMember::read(record))
+}
+
+/// The member with this name. `mesh` is empty for a zone.
+pub(crate) fn member(state: &State, mesh: &str, name: &str) -> Option<JoinedMember> {
+    JoinedMember::read(state.get(&JoinedMember::key(mesh, name))?)
+}
+
+/// Adds the write of a record, which must not have changed since `state`.
+pub(crate) fn put(txn: Txn, state: &State, key: Key, record: &impl Serialize) -> Result<Txn, JoinRefusal> {
+    let config = serde_json::to_string(record).map_err(unavailable)?;
+    let spec = Spec::from_typed(Config { config }).map_err(unavailable)?;
+    Ok(txn.require_as_in(state, key.clone()).put(key, Labels::new(), spec))
+}
+
+pub(crate) fn unavailable(error: impl std::fmt::Display) -> JoinRefusal {
+    JoinRefusal::Unavailable(error.to_string())
+}
+
+/// Whether a member has registered this Dataplane, and no user has written it since.
+fn is_registered_by(dataplane: &Resource, member: &JoinedMember) -> bool {
+    registering_token(dataplane) == Some(&member.token_id)
+}
+
+/// Makes room for the Dataplane of a new member: deletes the one that the `previous` member with its name has registered.
+pub(crate) fn free_dataplane(
+    txn: Txn,
+    state: &State,
+    mesh: &str,
+    name: &str,
+    previous: Option<&JoinedMember>,
+) -> Result<Txn, JoinRefusal> {
+    let key = Key::new(DATAPLANE, mesh, name);
+    match state.get(&key) {
+        None => Ok(txn.require_absent(key)),
+        Some(stored) if previous.is_some_and(|previous| is_registered_by(stored, previous)) => Ok(txn.delete(key)),
+        // A token with its name would be granted all of its labels.
+        Some(_) => Err(JoinRefusal::DataplaneExists { mesh: mesh.to_owned(), name: name.to_owned() }),
+    }
+}
+
+/// Revokes a member, and deletes the Dataplane that it has registered.
+pub(crate) fn removal(state: &State, member: &JoinedMember) -> Txn {
+    let (mesh, name) = (member.grant.mesh(), &member.name);
+    let (record, dataplane) = (JoinedMember::key(mesh, name), Key::new(DATAPLANE, mesh, name));
+    // No guard on a version that the member can change: it could keep its revocation from being committed.
+    let txn = Txn::new().require_present(record.clone()).delete(record);
+    match state.get(&dataplane) {
+        _ if member.grant.zone().is_some() => txn,
+        Some(stored) if !is_registered_by(stored, member) => txn.require_as_in(state, dataplane),
+        Some(_) => txn.delete(dataplane),
+        None => txn.require_absent(dataplane),
+    }
+}
+
+/// Deletes the records of expired join tokens and members once an hour. Run it on the leader. It never returns.
+pub async fn delete_expired(store: &dyn Store) {
+    let mut records = ExpiredRecords::default();
+    loop {
+        // Not at the start: after a restore, members first show that they have newer tokens than their records say.
+        tokio::time::sleep(DELETE_INTERVAL).await;
+        let state = store.snapshot();
+        for txn in records.confirm(&state, expired(&state, Timestamp::now())) {
+            if let Err(error) = store.commit(txn).await {
+                tracing::warn!(%error, "could not delete expired records of join tokens and members, will try again");
+                break;
+            }
+        }
+    }
+}
+
+pub(crate) fn expired(state: &State, now: Timestamp) -> Vec<(Key, Txn)> {
+    let deletion = |record: &Arc<Resource>| {
+        let txn = match JoinedMember::read(record) {
+            Some(member) => (now.duration_since(member.expires) > MEMBER_KEPT).then(|| removal(state, &member))?,
+            None => (JoinTokenRecord::read(record)?.expires <= now).then(|| Txn::new().delete(record.key.clone()))?,
+        };
+        Some((record.key.clone(), txn.require_as_in(state, record.key.clone())))
+    };
+    state.list_kind(CONFIG).filter_map(deletion).collect()
+}

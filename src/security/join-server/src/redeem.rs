@@ -1,0 +1,118 @@
+//! Decides whether a machine or zone may join. Pure, except for the random id of a new member.
+
+use std::net::IpAddr;
+
+use identity::token::JoinedMember;
+use jiff::SignedDuration;
+use join_client::messages::RedeemRequest;
+use join_client::{JoinRefusal, TrustAnchors};
+use model::kinds::zone_insight::ZoneInsight;
+use model::names::{DISPLAY_NAME_LEN_MAX, check_name};
+use model::registry::MESH;
+use model::{Key, Timestamp};
+use store::{State, Txn};
+
+use crate::ledger::MemberLedger;
+use crate::name_reuse::check_name_is_free;
+use crate::records::{self, JoinTokenRecord};
+
+/// What the server knows about a join request, besides its body.
+pub(crate) struct JoinAttempt<'a> {
+    /// The source address.
+    pub(crate) address: IpAddr,
+    pub(crate) now: Timestamp,
+    /// The current CAs of the server.
+    pub(crate) anchors: &'a TrustAnchors,
+    /// The series of the ledger in which to count the member.
+    pub(crate) series: &'a str,
+}
+
+/// The member, and the transaction that counts the use and stores it. That is empty for a repeated request.
+pub(crate) fn redeem(
+    state: &State,
+    request: &RedeemRequest,
+    attempt: &JoinAttempt<'_>,
+) -> Result<(JoinedMember, Txn), JoinRefusal> {
+    let (grant, join_token_id, secret_hash) = (&request.token.grant, request.token.id(), request.secret.hash());
+    let now = attempt.now;
+    if request.token.expires <= now {
+        return Err(JoinRefusal::Expired(request.token.expires));
+    }
+    let mut record = JoinTokenRecord::find(state, &join_token_id).ok_or(JoinRefusal::UnknownToken)?;
+    // An honest client has checked this, but a thief skips it.
+    if attempt.anchors.select_pinned(&request.token.pins).is_none() {
+        return Err(JoinRefusal::CaReplaced);
+    }
+    let (mesh, name) = (grant.mesh(), grant.zone().unwrap_or(&request.name));
+    check_meshes(state, request)?;
+    let previous = records::member(state, mesh, name);
+    let own = previous.as_ref().filter(|previous| previous.secret_hash == secret_hash);
+    if let Some(own) = own.filter(|own| own.join_token_id == join_token_id) {
+        return Ok((own.clone(), Txn::new()));
+    }
+    if record.used >= record.uses {
+        return Err(JoinRefusal::Used(record.uses));
+    }
+    record.used += 1;
+    // The use comes first, for stores that write one resource after the other.
+    let mut txn = records::put(Txn::new(), state, JoinTokenRecord::key(&join_token_id), &record)?;
+    let other = previous.as_ref().filter(|_| own.is_none());
+    // A member that joins again for the same purpose keeps its id, and so its connection.
+    let kept = own.filter(|own| own.grant == *grant);
+    if grant.zone().is_some() {
+        if other.is_some_and(|other| other.expires > now) {
+            return Err(JoinRefusal::ZoneTaken(name.to_owned()));
+        }
+        if own.is_none() && state.spec(&ZoneInsight::key(name)).is_some_and(ZoneInsight::is_online) {
+            return Err(JoinRefusal::ZoneOnline(name.to_owned()));
+        }
+    } else if kept.is_none() {
+        check_machine_name(name)?;
+        other.map(|holder| check_name_is_free(state, holder, grant, attempt.address, now)).transpose()?;
+        txn = records::free_dataplane(txn, state, mesh, name, previous.as_ref())?;
+    }
+    let key = JoinedMember::key(mesh, name);
+    let (token_id, serial) = if let Some(kept) = kept {
+        (kept.token_id.clone(), kept.serial.clone())
+    } else {
+        let mut ledger = MemberLedger::find(state).unwrap_or_else(MemberLedger::generate);
+        let serial = ledger.count_new(attempt.series);
+        txn = records::put(txn, state, MemberLedger::key(), &ledger)?;
+        (JoinedMember::new_token_id(&key), Some(serial))
+    };
+    let member = JoinedMember {
+        name: name.to_owned(),
+        grant: grant.clone(),
+        token_id,
+        join_token_id,
+        secret_hash,
+        lifetime_s: record.lifetime_s,
+        expires: now + SignedDuration::from_secs(record.lifetime_s.into()),
+        follows_replicas: record.follows_replicas,
+        joined: Some(now),
+        address: Some(attempt.address),
+        serial,
+    };
+    let txn = records::put(txn, state, key, &member)?;
+    Ok((member, txn))
+}
+
+fn check_meshes(state: &State, request: &RedeemRequest) -> Result<(), JoinRefusal> {
+    let is_missing = |mesh: &str| state.get(&Key::global(MESH, mesh)).is_none();
+    let mesh = request.token.grant.mesh();
+    if !mesh.is_empty() && is_missing(mesh) {
+        return Err(JoinRefusal::Invalid(format!("the join token is for mesh {mesh:?}, which was deleted")));
+    }
+    let missing: Vec<_> = request.meshes.iter().filter(|mesh| is_missing(mesh)).cloned().collect();
+    if missing.is_empty() { Ok(()) } else { Err(JoinRefusal::MeshesMissing(missing)) }
+}
+
+/// The global control plane refuses a Dataplane with a longer name.
+pub(crate) fn check_machine_name(name: &str) -> Result<(), JoinRefusal> {
+    if name.len() <= DISPLAY_NAME_LEN_MAX && check_name(name).into_result().is_ok() {
+        return Ok(());
+    }
+    Err(JoinRefusal::Invalid(format!(
+        "--name: expected a DNS name in lower case, of at most {DISPLAY_NAME_LEN_MAX} characters"
+    )))
+}

@@ -1,0 +1,208 @@
+//! Decides how to revoke a member, a join token, or any other token.
+
+use api_types::{RevokeRequest, RevokeResponse};
+use identity::token::{JoinGrant, JoinedMember, JwtError, KeyRing, TokenError, claimed_ring, secret_data, token_id};
+use join_client::JoinRefusal;
+use model::kinds::mesh_trust::rollout::{TRUSTED_ZONE, is_managed_copy};
+use model::kinds::references::explain_foreign_origin;
+use model::kinds::secret::Secret;
+use model::labels::{self, LabelSubject, Site};
+use model::registry::{MESH, MESH_TRUST};
+use model::{Key, Labels, Spec, Timestamp};
+use store::{Put, State, StatusChange, Txn};
+
+use crate::ledger::MemberLedger;
+use crate::readmit::LostMember;
+use crate::records::{self, JoinTokenRecord};
+use crate::signing::validate_with_secrets;
+
+/// Why nothing can be revoked.
+#[derive(Debug, thiserror::Error)]
+pub enum RevokeError {
+    #[error("a machine needs the name of its mesh")]
+    NoMesh,
+    #[error("run the command on the control plane of the machine's zone")]
+    MachineAtGlobal,
+    /// `mesh` is empty for a zone.
+    #[error(
+        "{} has not joined this control plane, or was revoked before. If it did not use a join token, run \
+         `kumactl revoke token FILE`",
+        describe(.mesh, .name)
+    )]
+    UnknownMember { mesh: String, name: String },
+    #[error("the join token has expired, was revoked before, or belongs to another control plane")]
+    UnknownJoinToken,
+    #[error("this is not a user, zone or dataplane token with a mesh")]
+    NotAToken,
+    #[error("the token was revoked before, or belongs to another control plane")]
+    UnknownMemberToken,
+    #[error("the token has no usable id (jti): delete its signing key instead")]
+    NoTokenId,
+    #[error("no key of this control plane has signed the token: revoke it where it was issued")]
+    ForeignToken,
+    /// The list of revoked tokens belongs to another control plane. The text says where to change it.
+    #[error("{0}")]
+    ForeignList(String),
+    /// A record or the list of revoked tokens cannot be built.
+    #[error("{0}")]
+    Internal(Box<dyn std::error::Error + Send + Sync>),
+}
+
+impl From<JoinRefusal> for RevokeError {
+    fn from(error: JoinRefusal) -> Self {
+        Self::Internal(error.into())
+    }
+}
+
+type Revocation = Result<(RevokeResponse, Txn), RevokeError>;
+
+/// The response to a request, and the transaction that makes it true. That is empty if there is nothing left to revoke.
+///
+/// `has_offline_keys` tells whether the settings list public keys for a ring, which may have signed a token instead of a
+/// stored key.
+///
+/// # Errors
+/// If this control plane does not know the member or the token, or cannot revoke it.
+pub fn plan_revocation(
+    state: &State,
+    request: &RevokeRequest,
+    site: &Site,
+    has_offline_keys: impl Fn(&KeyRing) -> bool,
+) -> Result<(RevokeResponse, Txn), RevokeError> {
+    match request {
+        RevokeRequest::Zone(zone) => revoke_by_name(state, "", zone),
+        RevokeRequest::Machine { mesh, .. } if mesh.is_empty() => Err(RevokeError::NoMesh),
+        RevokeRequest::Machine { .. } if *site == Site::Global => Err(RevokeError::MachineAtGlobal),
+        RevokeRequest::Machine { mesh, name } => revoke_by_name(state, mesh, name),
+        RevokeRequest::JoinToken(id) => revoke_join_token(state, id),
+        RevokeRequest::Joins { within_seconds } => revoke_joins(state, *within_seconds, Timestamp::now()),
+        RevokeRequest::Token(text) => revoke_token(state, text.trim(), site, has_offline_keys),
+    }
+}
+
+fn describe(mesh: &str, name: &str) -> String {
+    if mesh.is_empty() { format!("zone {name:?}") } else { format!("machine {name:?} of mesh {mesh:?}") }
+}
+
+fn revoke_by_name(state: &State, mesh: &str, name: &str) -> Revocation {
+    let unknown = || RevokeError::UnknownMember { mesh: mesh.to_owned(), name: name.to_owned() };
+    Ok(revoke_member(state, &records::member(state, mesh, name).ok_or_else(unknown)?))
+}
+
+fn revoke_member(state: &State, member: &JoinedMember) -> (RevokeResponse, Txn) {
+    let id = &member.join_token_id;
+    let record = JoinTokenRecord::find(state, id);
+    let is_usable = record.is_some_and(|record| record.used < record.uses && record.expires > Timestamp::now());
+    let warning = is_usable.then(|| format!("it can join again until you run `kumactl revoke join-token {id}`"));
+    let is_trusted = |zone: &&str| {
+        state.list_kind(MESH_TRUST).any(|trust| is_managed_copy(trust) && trust.label(TRUSTED_ZONE) == Some(*zone))
+    };
+    let trusted = member.grant.zone().filter(is_trusted).map(|zone| {
+        format!("other zones trust the CAs that it has published until you run `kumactl delete zone {zone}`")
+    });
+    let certified = matches!(member.grant, JoinGrant::Workload { .. } | JoinGrant::Gateway { .. }).then(|| {
+        let remedy = format!("kumactl rotate mesh-ca --mesh {}", member.grant.mesh());
+        format!("it can make calls until its certificate expires: if it was stolen, also run `{remedy}`")
+    });
+    let of_gateway = matches!(member.grant, JoinGrant::Gateway { .. }).then(|| {
+        "its disk has the private keys of the gateway: if it was stolen, replace and revoke these certificates"
+            .to_owned()
+    });
+    let revoked = describe(member.grant.mesh(), &member.name);
+    let warnings = warning.into_iter().chain(trusted).chain(certified).chain(of_gateway).collect();
+    (RevokeResponse { revoked, warnings }, records::removal(state, member))
+}
+
+fn revoke_join_token(state: &State, id: &str) -> Revocation {
+    let key = JoinTokenRecord::key(id);
+    let warnings: Vec<_> = records::members(state)
+        .filter(|member| member.join_token_id == id)
+        .map(|member| format!("{} has joined with it, and stays", describe(member.grant.mesh(), &member.name)))
+        .collect();
+    let txn = if state.get(&key).is_some() { Txn::new().delete(key) } else { Txn::new() };
+    if txn.is_empty() && warnings.is_empty() {
+        return Err(RevokeError::UnknownJoinToken);
+    }
+    Ok((RevokeResponse { revoked: format!("join token {id}"), warnings }, txn))
+}
+
+/// The new ledger keeps out the members that could still return, and those that a thief of the signing key would forge.
+///
+/// The transaction has no guards, with which a thief who keeps joining could make it fail. So it misses a member that joins before
+/// it is committed, and must be planned and committed twice.
+pub(crate) fn revoke_joins(state: &State, within_seconds: u64, now: Timestamp) -> Revocation {
+    let tokens: Vec<_> = JoinTokenRecord::list(state).map(|(id, ..)| JoinTokenRecord::key(id)).collect();
+    let since = now.as_second().saturating_sub_unsigned(within_seconds);
+    let (recent, older): (Vec<_>, Vec<_>) =
+        records::members_with_join_times(state).partition(|(joined, _)| joined.as_second() >= since);
+    let revoked = format!("{} join token(s) and {} member(s)", tokens.len(), recent.len());
+    let txn = tokens.into_iter().fold(Txn::new(), Txn::delete);
+    let mut txn = records::put(txn, state, MemberLedger::key(), &MemberLedger::generate())?;
+    txn.guards.clear();
+    txn.ops.extend(recent.iter().flat_map(|(_, member)| records::removal(state, member).ops));
+    let certified = "revoked members can make calls until you run `kumactl rotate mesh-ca` and restart the proxies";
+    let warnings = [
+        (!recent.is_empty()).then(|| certified.to_owned()),
+        (!older.is_empty())
+            .then(|| format!("members that joined earlier stay ({}): see `kumactl get members`", older.len())),
+    ];
+    let named =
+        recent.iter().map(|(_, it)| format!("{} must join again if it is yours", describe(it.grant.mesh(), &it.name)));
+    Ok((RevokeResponse { revoked, warnings: named.chain(warnings.into_iter().flatten()).collect() }, txn))
+}
+
+fn revoke_token(state: &State, text: &str, site: &Site, has_offline_keys: impl Fn(&KeyRing) -> bool) -> Revocation {
+    let (ring, id) = (claimed_ring(text).ok_or(RevokeError::NotAToken)?, token_id(text));
+    if let Some(lost) = LostMember::find(state, text) {
+        return Ok((revoke_member(state, &lost.member).0, lost.count(state)?));
+    }
+    if JoinedMember::key_of_token(&id).is_some() {
+        let member = JoinedMember::find_by_token(&id, |key| state.get(key)).ok_or(RevokeError::UnknownMemberToken)?;
+        return Ok(revoke_member(state, &member));
+    }
+    if id.is_empty() || id.contains(|c: char| c == ',' || c.is_whitespace()) {
+        return Err(RevokeError::NoTokenId);
+    }
+    let mut response = RevokeResponse { revoked: format!("token {id}"), warnings: Vec::new() };
+    if ring.has_revoked(&id, &|key| secret_data(state.get(key)?)) {
+        return Ok((response, Txn::new()));
+    }
+    let is_for_proxy = matches!(ring, KeyRing::Dataplane { .. });
+    // A global control plane sends its list to the zones, whose keys it does not know.
+    let has_unknown_keys = is_for_proxy && *site == Site::Global || has_offline_keys(&ring);
+    if !has_unknown_keys && is_signed_elsewhere(state, &ring, text) {
+        return Err(RevokeError::ForeignToken);
+    }
+    if is_for_proxy && matches!(site, Site::Zone { federated: true, .. }) {
+        response.warnings.push("if the global control plane has issued the token, revoke it there too".to_owned());
+    }
+    Ok((response, add_to_list(state, site, &ring, &id)?))
+}
+
+/// Only the signature counts. An expired token can be revoked, because its streams may still be open.
+fn is_signed_elsewhere(state: &State, ring: &KeyRing, token: &str) -> bool {
+    matches!(
+        validate_with_secrets(state, ring.clone(), token),
+        Err(TokenError::KeyNotFound(_) | TokenError::Unacceptable { cause: JwtError::Signature, .. })
+    )
+}
+
+/// A mesh has two lists. A global control plane writes the GlobalSecret and a zone the Secret, so they do not collide.
+fn add_to_list(state: &State, site: &Site, ring: &KeyRing, id: &str) -> Result<Txn, RevokeError> {
+    let mut lists = ring.revocations().into_iter();
+    let key = if *site == Site::Global { lists.next() } else { lists.next_back() };
+    let key = key.ok_or_else(|| RevokeError::Internal("there is no list of revoked tokens".into()))?;
+    let stored = state.get(&key);
+    if let Some(why) = stored.and_then(|stored| explain_foreign_origin(stored, site)) {
+        return Err(RevokeError::ForeignList(why));
+    }
+    let mut list = stored.and_then(|stored| secret_data(stored)).unwrap_or_default().trim_ascii_end().to_vec();
+    list.extend((!list.is_empty()).then_some(b',').into_iter().chain(id.bytes()));
+    let spec = Spec::from_typed(Secret::new(list)).map_err(|error| RevokeError::Internal(error.into()))?;
+    let given = stored.map_or_else(Labels::new, |stored| stored.meta.labels.clone());
+    let labels = labels::compute(&given, &LabelSubject::new(key.kind, &spec, &key.mesh, &key.name), site);
+    let labels = labels.map_err(|error| RevokeError::Internal(error.into()))?;
+    let owner = (!key.mesh.is_empty()).then(|| Key::global(MESH, &key.mesh));
+    let txn = Txn::new().require_as_in(state, key.clone());
+    Ok(txn.put_with(Put { key, labels, spec, status: StatusChange::Keep, owner, times: None }))
+}
