@@ -22,7 +22,7 @@ impl RaftStore {
             }
             let request = Request::Keys { keys, active };
             for (replica, address) in self.members().into_iter().filter(|(replica, _)| *replica != self.id()) {
-                match self.call(&address, &request, self.timeout()).await {
+                match self.call_replica(replica, &address, &request, self.timeout()).await {
                     Ok(Reply::Done) => {}
                     Ok(Reply::Refused(why)) => return unreachable_replica(replica, &why),
                     Ok(other) => return unreachable_replica(replica, &format!("{other:?}")),
