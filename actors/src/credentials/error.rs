@@ -118,13 +118,13 @@ pub enum RegistrationError {
     )]
     OfUser,
     /// Every attempt conflicted with another write of the Dataplane.
-    #[error("attempt to concurently register deleted DPP resource, needs retry")]
+    #[error("the Dataplane was changed by another write during each attempt to register it; the proxy will retry")]
     Contended,
     /// The Dataplane is not valid.
     #[error("{0}")]
     Invalid(String),
     /// The mesh of the Dataplane does not exist.
-    #[error("mesh of name {0} is not found")]
+    #[error("the mesh {0:?} does not exist; check the name, or create the Mesh first")]
     NoMesh(String),
     /// The write would exceed the quota of the token.
     #[error(transparent)]

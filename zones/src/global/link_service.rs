@@ -109,6 +109,7 @@ impl LinkService {
         let zone = credential.zone.as_str();
         let has_token = credential.token.is_some();
         let GlobalContext { store, settings, .. } = &*self.context;
+        let peer = ZonePeer { features: read_features(&zone_hello), ..settings.peer(zone) };
         let introduction = ZoneIntroduction {
             instance: zone_hello.instance,
             version: KumaCpVersion { version: zone_hello.version, ..KumaCpVersion::default() },
@@ -119,7 +120,6 @@ impl LinkService {
         let mut subscription = Subscription::open(settings, zone, introduction, Timestamp::now());
         let kept = settings.subscriptions_max;
         let entry = insight::record_connect(store, zone, &mut subscription, kept).await?;
-        let peer = ZonePeer { features: read_features(&zone_hello), ..settings.peer(zone) };
         let own_id = settings.feed_id(&store_id(&**store).await?, &peer);
         let mut inbox = Inbox::for_zone(Arc::clone(store), zone, settings.zone_quota);
         let caller = Caller::new(&zone_hello.store, credential.token.as_deref());

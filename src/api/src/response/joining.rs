@@ -20,7 +20,7 @@ impl From<JoinTokenError> for Problem {
 impl From<RevokeError> for Problem {
     fn from(error: RevokeError) -> Self {
         match error {
-            RevokeError::NoMesh => Self::mesh_missing(REVOKE_TITLE, ""),
+            RevokeError::NoMesh => Self::invalid_field(REVOKE_TITLE, "mesh", error.to_string()),
             RevokeError::UnknownMember { .. } | RevokeError::UnknownJoinToken => {
                 Self::not_found_because(REVOKE_TITLE, error.to_string())
             }

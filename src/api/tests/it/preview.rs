@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use analysis::access::{CallerIdentity, InboundAccess, identity_of};
+use analysis::permissions::{CallerIdentity, InboundAccess, identity_of};
 use api::{ApiState, Settings};
 use controllers::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_all};
 use model::{Timestamp, registry};

@@ -23,6 +23,7 @@
 //! | `proxy_in_zone` | the zone of a proxy, and its name there |
 
 mod admin_pages;
+mod check;
 mod config;
 mod envoy_admin;
 mod explain;
@@ -38,6 +39,7 @@ mod traffic;
 mod zone_answers;
 
 pub use admin_pages::AdminPageError;
+pub use check::CheckRequest;
 pub use config::{ConfigOptions, ProxyConfigError};
 pub use envoy_admin::client::{AdminAnswer, EnvoyAdmin, EnvoyAdminError};
 pub use envoy_admin::direct_admin::DirectAdmin;

@@ -16,7 +16,7 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Inspector {
     /// The certificates of a sample of proxies that are valid by the clock of this replica, but not by their own.
-    pub async fn check_proxy_clocks(&self) -> Vec<Fault> {
+    pub(crate) async fn check_proxy_clocks(&self) -> Vec<Fault> {
         let Some(admin) = &self.envoy_admin else { return Vec::new() };
         let (state, now) = (&self.status.store.snapshot(), Timestamp::now());
         let certificates = state.list_kind(DATAPLANE_INSIGHT).filter_map(|insight| read_workload_certificate(insight));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use analysis::access::identity_of;
+use analysis::permissions::identity_of;
 use analysis::search::{SearchTerms, look_up};
 use api_types::SearchHit;
 use model::{Resource, registry};

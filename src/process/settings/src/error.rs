@@ -6,9 +6,7 @@ use serde_json::Value;
 #[derive(Debug, thiserror::Error)]
 pub enum SettingsError {
     /// The file does not exist or cannot be read.
-    #[error(
-        "unable to access configuration file '{0}', please check if the file exists and has the correct permissions"
-    )]
+    #[error("could not read the configuration file '{0}': check that it exists, and that this user may read it")]
     NoFile(String),
     /// The file is not YAML, or its settings cannot be used.
     #[error("parsing configuration from file '{file}' failed: {cause}")]
@@ -29,7 +27,7 @@ pub enum SettingsError {
         got: String,
     },
     /// The value of an environment variable cannot be converted.
-    #[error("envconfig.Process: assigning {variable}: converting '{text}' to type {to}")]
+    #[error("the environment variable {variable} must have the type {to}, but is '{text}'")]
     Environment {
         /// The variable.
         variable: String,

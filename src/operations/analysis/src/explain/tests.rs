@@ -63,7 +63,7 @@ pub(crate) fn identity(labels: Value) -> Value {
 }
 
 pub(crate) fn trust(domain: &str) -> Value {
-    let bundle = json!({"type": "Pem", "pem": {"value": include_str!("../../../xds/examples/ca.pem")}});
+    let bundle = json!({"type": "Pem", "pem": {"value": include_str!("../../../../mesh/xds/examples/ca.pem")}});
     named("MeshTrust", "trust", json!({"trustDomain": domain, "caBundles": [bundle]}))
 }
 

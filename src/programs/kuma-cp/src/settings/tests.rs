@@ -115,16 +115,16 @@ fn what_cannot_be_used_is_refused() {
         (
             "",
             vec![("KUMA_API_SERVER_HTTP_PORT", "")],
-            "envconfig.Process: assigning KUMA_API_SERVER_HTTP_PORT: converting '' to type int",
+            "the environment variable KUMA_API_SERVER_HTTP_PORT must have the type int, but is ''",
         ),
-        ("", vec![("KUMA_XDS_SERVER_NACK_BACKOFF", "5")], "converting '5' to type time.Duration"),
+        ("", vec![("KUMA_XDS_SERVER_NACK_BACKOFF", "5")], "must have the type time.Duration, but is '5'"),
         ("a: [", vec![], "parsing configuration from file 'FILE' failed: "),
     ] {
         let error = loaded(yaml, &variables).unwrap_err();
         assert!(error.contains(message), "{yaml}: {error}");
     }
     let missing = load(Some(std::path::Path::new("/no/such")), &|_| None).unwrap_err().to_string();
-    assert!(missing.starts_with("unable to access configuration file '/no/such', please check"), "{missing}");
+    assert!(missing.starts_with("could not read the configuration file '/no/such': check"), "{missing}");
 }
 
 #[test]
