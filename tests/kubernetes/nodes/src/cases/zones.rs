@@ -6,6 +6,7 @@ use fleet::{CallKind, Fleet, seconds, until};
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
+use super::gateway_api::conformance::install_crds;
 use crate::harness::{Cluster, NODE_ADDRESS, Namespace, deployment, pod, run, service, with};
 
 /// The service on the machines, as Pods call it.
@@ -102,6 +103,19 @@ fn call_both_ways(fleet: &Fleet, shop: &Namespace, runtime: &Handle) -> Result<(
     until("the Pods see the machine's identity", || (0..20).all(|_| identity().ends_with(of_machine)));
     shop.cluster.say("with a permission, a Pod and a machine call each other");
 
+    let ports = json!([{"port": 8080, "appProtocol": "http"}]);
+    let selector = json!({"meshService": {"matchLabels": {"kuma.io/display-name": "ledger"}}});
+    let of_gateway = of_pods.replace("/sa/default", "/sa/edge-kuma");
+    let mut for_gateway = permission([&of_gateway]);
+    for_gateway["name"] = json!("gateway");
+    global.apply(&[
+        for_gateway,
+        resource("MeshMultiZoneService", "ledger", json!({"selector": selector, "ports": ports})),
+    ]);
+    runtime.block_on(route_to_machine(shop))?;
+    global.sh("kumactl delete meshtrafficpermission gateway");
+    shop.cluster.say("HTTPRoutes and MeshHTTPRoutes of the cluster lead to the machine, at a gateway and at a sidecar");
+
     let (traffic, started) = (teller.traffic(CallKind::Post, WEB), std::time::Instant::now());
     runtime.block_on(shop.kubectl(&["rollout", "restart", "deployment/web"]))?;
     runtime.block_on(shop.rolled_out("deployment/web"))?;
@@ -124,7 +138,32 @@ fn call_both_ways(fleet: &Fleet, shop: &Namespace, runtime: &Handle) -> Result<(
     Ok(())
 }
 
-fn permission(clients: [&str; 2]) -> Value {
-    let allow = clients.map(|id| json!({"spiffeID": {"type": "Exact", "value": id}}));
+async fn route_to_machine(shop: &Namespace) -> Result<()> {
+    install_crds(&shop.cluster).await?;
+    shop.apply_yaml(include_str!("../../manifests/gateway.yaml")).await?;
+    shop.kubectl(&["wait", "gateway/edge", "--for=condition=Programmed", "--timeout=180s"]).await?;
+    let mut routes = String::new();
+    for (kind, labels) in [
+        ("MeshService", "{kuma.io/display-name: ledger, kuma.io/zone: vms}"),
+        ("MeshMultiZoneService", "{kuma.io/display-name: ledger}"),
+    ] {
+        let names = shop.cluster.kubectl(&["get", kind, "--namespace=kuma-system", "--output=name"], "").await?;
+        let mut objects = names.lines().filter_map(|line| Some(line.split_once('/')?.1));
+        let object = objects.find(|name| name.starts_with("ledger")).context("the service has not arrived")?;
+        routes = include_str!("../../manifests/routes-to-machine.yaml").replace("$NAMESPACE", &shop.name);
+        routes = routes.replace("$KIND", kind).replace("$OBJECT", object).replace("$LABELS", labels);
+        shop.cluster.apply(&routes).await?;
+        for (origin, host) in
+            [("HTTPRoute", "edge-kuma"), ("HTTPRoute", "web"), ("MeshHTTPRoute", "edge-kuma"), ("MeshHTTPRoute", "web")]
+        {
+            shop.curl_until("client", &format!("-H case:{origin}-{kind} http://{host}"), "200 ledger").await?;
+        }
+    }
+    shop.cluster.kubectl(&["delete", "--filename=-"], &routes).await?;
+    shop.kubectl(&["delete", "gateway/edge"]).await.map(drop)
+}
+
+fn permission<const N: usize>(clients: [&str; N]) -> Value {
+    let allow = Vec::from(clients.map(|id| json!({"spiffeID": {"type": "Exact", "value": id}})));
     resource("MeshTrafficPermission", "allow", json!({"rules": [{"default": {"allow": allow}}]}))
 }

@@ -31,7 +31,7 @@ pub(crate) async fn download() -> Result<()> {
 }
 
 /// Installs the CRDs from the experimental channel, which has all fields.
-pub(super) async fn install_crds(cluster: &Cluster) -> Result<()> {
+pub(crate) async fn install_crds(cluster: &Cluster) -> Result<()> {
     let module = go(&["list", "-m", "-f", "{{.Dir}}", "sigs.k8s.io/gateway-api"]).await?;
     let plurals = "referencegrants grpcroutes httproutes tlsroutes tcproutes backendtlspolicies listenersets gateways gatewayclasses";
     for plural in plurals.split(' ') {
