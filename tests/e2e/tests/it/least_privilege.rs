@@ -76,7 +76,7 @@ async fn generated_permissions_replace_allow_all_without_a_failed_call() -> Resu
         load.push(Calls::start(port(&zones.clients[0], outbound)?, Duration::from_millis(50))?);
     }
     let pool_port = port(&east_pool, 0)?;
-    let mut connection = until("a connection", async || upgrade(pool_port, "/", "echo").await, |_| true).await?;
+    let mut older = until("a connection", async || upgrade(pool_port, "/", "echo").await, |_| true).await?;
     wait_for_success(db.inbound_port()).await?;
 
     kumactl.ok(&APPLY, audit).await?;
@@ -96,7 +96,9 @@ async fn generated_permissions_replace_allow_all_without_a_failed_call() -> Resu
     wait_for_audit(global, "", &[]).await?;
     let objects = kumactl.ok(&["generate", "permissions", "--format=kubernetes"], "").await?;
     kumactl.ok(&["diff", "-f", "-"], &objects).await?;
+    let mut connection = upgrade(pool_port, "/", "echo").await?;
     delete_allow_all(kumactl, global).await?;
+    ensure!(echo(&mut older, "closed").await.is_err(), "a connection is older than its permission");
 
     for outbound in outbounds {
         ensure!(call(port(&zones.clients[1], outbound)?, "/").await?.0 == 403, "outbound {outbound} is open");
@@ -138,7 +140,7 @@ async fn check_restart(kumactl: &Kumactl, west: &mut ControlPlaneProcess) -> Res
 
 async fn delete_allow_all(kumactl: &Kumactl, global: &ControlPlaneProcess) -> Result<()> {
     let (code, _, warnings) = kumactl.run(&["delete", "meshtrafficpermission", "allow-all"], "").await?;
-    ensure!(code == Some(0) && !warnings.contains("were seen") && !warnings.contains("older"), "{warnings}");
+    ensure!(code == Some(0) && !warnings.contains("were seen") && warnings.contains("older"), "{warnings}");
     let revision = global.get("/history").await?["items"]
         .as_array()
         .into_iter()

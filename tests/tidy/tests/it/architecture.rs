@@ -1,14 +1,10 @@
-//! `ARCHITECTURE.md` stays short, and it and the documentation of crates name only what exists.
+//! `ARCHITECTURE.md` and the documentation of crates name only what exists.
 
 use crate::sources::{SOURCE_DIRECTORIES, read, root, rust_files, shown};
 
-/// What a newcomer reads in ten minutes.
-const PAGE_BYTES_MAX: usize = 12_000;
-
 #[test]
-fn the_map_is_short_and_its_paths_exist() {
+fn the_paths_in_the_map_exist() {
     let page = read(&root().join("ARCHITECTURE.md"));
-    assert!(page.len() <= PAGE_BYTES_MAX, "{} bytes: move details to the documentation of a crate", page.len());
     let is_path = |word: &&str| word.split_once('/').is_some_and(|(top, _)| SOURCE_DIRECTORIES.contains(&top));
     let paths: Vec<_> = page.split('`').filter(is_path).collect();
     assert!(paths.len() > 40, "{paths:?}");

@@ -43,6 +43,13 @@ fn the_control_plane_has_only_known_http_clients() {
     let import = "src/programs/kuma-cp/src/import/kuma_api.rs";
     assert_eq!(
         clients,
-        ["src/operations/acme/src/transport.rs", admin, import, "src/programs/kuma-cp/src/peers/tls.rs"]
+        [
+            "src/operations/acme/src/transport.rs",
+            admin,
+            import,
+            "src/programs/kuma-cp/src/peers/tls.rs",
+            "src/security/oidc/src/provider.rs",
+            "src/security/vault/src/api/client.rs"
+        ]
     );
 }

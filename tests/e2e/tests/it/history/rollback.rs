@@ -75,7 +75,7 @@ async fn the_history_is_bounded_and_states_cascades_and_restores() -> Result<()>
         kumactl,
         &format!("{ROLLBACK} --to {}", control_plane.get("/history").await?["items"][1]["revision"]),
         1,
-        "not found",
+        "does not exist",
     )
     .await?;
     run(kumactl, &format!("backup restore {backup}"), 0, "").await?;
