@@ -14,7 +14,7 @@ use crate::group::{Group, TIMEOUT};
 use crate::history::{Asked, Operation, Told};
 use crate::latency::Felt;
 use crate::namespaces::Namespaces;
-use crate::plan::{Fault, Plan, Report};
+use crate::plan::{InjectedFault, Plan, Report};
 use crate::relay::Switchboard;
 use crate::traffic::Traffic;
 use crate::wires::Wires;
@@ -32,7 +32,7 @@ pub async fn run(plan: Plan) -> Result<Report> {
         true => Wires::Namespaces(Namespaces::new()?),
         false => Wires::Relays(Switchboard::default()),
     };
-    let library = match plan.faults.contains(&Fault::Clock) {
+    let library = match plan.faults.contains(&InjectedFault::Clock) {
         true => clock::library(),
         false => Err("no clock is set in this run".to_owned()),
     };
@@ -90,16 +90,16 @@ struct Nemesis {
 }
 
 impl Nemesis {
-    async fn inflict(&mut self, group: &mut Group, clients: &Clients, fault: Fault) -> Result<Done> {
+    async fn inflict(&mut self, group: &mut Group, clients: &Clients, fault: InjectedFault) -> Result<Done> {
         match fault {
-            Fault::KillLeader | Fault::KillFollower | Fault::Snapshot => {
-                let victim = self.victim(group, fault == Fault::KillLeader).await?;
+            InjectedFault::KillLeader | InjectedFault::KillFollower | InjectedFault::Snapshot => {
+                let victim = self.victim(group, fault == InjectedFault::KillLeader).await?;
                 group.kill(victim).await?;
-                let writes = self.writes + if fault == Fault::Snapshot { PAST_A_SNAPSHOT } else { 0 };
+                let writes = self.writes + if fault == InjectedFault::Snapshot { PAST_A_SNAPSHOT } else { 0 };
                 clients.write_more(writes, "with a dead replica").await?;
                 group.start(victim).await?;
             }
-            Fault::KillAll => {
+            InjectedFault::KillAll => {
                 for place in group.places() {
                     group.kill(place).await?;
                 }
@@ -107,19 +107,22 @@ impl Nemesis {
                     group.start(place).await?;
                 }
             }
-            Fault::PauseLeader | Fault::PauseFollower => {
-                let victim = self.victim(group, fault == Fault::PauseLeader).await?;
+            InjectedFault::PauseLeader | InjectedFault::PauseFollower => {
+                let victim = self.victim(group, fault == InjectedFault::PauseLeader).await?;
                 group.signal(victim, Signal::SIGSTOP)?;
                 let written = clients.write_more(self.writes, "with a paused replica").await;
                 group.signal(victim, Signal::SIGCONT)?;
                 written?;
             }
-            Fault::IsolateLeader | Fault::DeafLeader | Fault::MuteLeader | Fault::HalfWires => {
+            InjectedFault::IsolateLeader
+            | InjectedFault::DeafLeader
+            | InjectedFault::MuteLeader
+            | InjectedFault::HalfWires => {
                 part(group, fault).await?;
                 clients.write_more(self.writes, "while it is parted").await?;
                 group.heal()?;
             }
-            Fault::IsolateFollower => {
+            InjectedFault::IsolateFollower => {
                 let victim = self.victim(group, false).await?;
                 for other in group.places().into_iter().filter(|place| *place != victim) {
                     group.cut(other, victim)?;
@@ -128,12 +131,12 @@ impl Nemesis {
                 clients.write_more(self.writes, "with a follower cut off").await?;
                 group.heal()?;
             }
-            Fault::DiskFull => return self.fill_disk(group, clients).await,
-            Fault::HandOver => {
+            InjectedFault::DiskFull => return self.fill_disk(group, clients).await,
+            InjectedFault::HandOver => {
                 let follower = group.follower().await?;
                 group.change("handover", follower).await?;
             }
-            Fault::Members => {
+            InjectedFault::Members => {
                 let joined = group.join().await?;
                 let leader = group.leader().await?;
                 group.kill(leader).await?;
@@ -142,11 +145,11 @@ impl Nemesis {
                 let leaves = if leader == joined { group.follower().await? } else { joined };
                 leave(group, leaves).await?;
             }
-            Fault::MembersParted => self.change_while_parted(group, clients).await?,
-            Fault::FailingDisk => return self.fail_disk(group, clients).await,
-            Fault::Clock => return self.set_clock(group, clients).await,
-            Fault::SlowDisk => return self.slow_disk(group, clients).await,
-            Fault::DamagedLog | Fault::DamagedSnapshot => self.damage(group, clients, fault).await?,
+            InjectedFault::MembersParted => self.change_while_parted(group, clients).await?,
+            InjectedFault::FailingDisk => return self.fail_disk(group, clients).await,
+            InjectedFault::Clock => return self.set_clock(group, clients).await,
+            InjectedFault::SlowDisk => return self.slow_disk(group, clients).await,
+            InjectedFault::DamagedLog | InjectedFault::DamagedSnapshot => self.damage(group, clients, fault).await?,
         }
         Ok(Done::Yes)
     }
@@ -155,7 +158,7 @@ impl Nemesis {
     async fn change_while_parted(&self, group: &mut Group, clients: &Clients) -> Result<()> {
         group.join().await?;
         let rest = group.replicas.followers().await?;
-        part(group, Fault::IsolateLeader).await?;
+        part(group, InjectedFault::IsolateLeader).await?;
         let leader = group.replicas.leader_among(&rest).await?;
         let leaves = rest.into_iter().find(|place| *place != leader).context("two follow")?;
         group.change("remove", leaves).await?;
@@ -250,11 +253,11 @@ impl Nemesis {
     }
 
     /// A replica must refuse a damaged disk and say so; it is removed, and a new one takes its place.
-    async fn damage(&mut self, group: &mut Group, clients: &Clients, fault: Fault) -> Result<()> {
+    async fn damage(&mut self, group: &mut Group, clients: &Clients, fault: InjectedFault) -> Result<()> {
         let victim = self.victim(group, false).await?;
         group.kill(victim).await?;
         let directory = group.control_plane(victim)?.work_dir().to_owned();
-        if fault == Fault::DamagedLog {
+        if fault == InjectedFault::DamagedLog {
             disk::damage_log(&directory, &mut self.rng)?;
         } else {
             for file in disk::snapshot_files(&directory)? {
@@ -282,14 +285,14 @@ async fn tampered(group: &mut Group, victim: Place, how: &str) -> Result<Result<
 }
 
 /// Cuts the wires.
-async fn part(group: &mut Group, fault: Fault) -> Result<()> {
+async fn part(group: &mut Group, fault: InjectedFault) -> Result<()> {
     let leader = group.leader().await?;
     let others: Vec<_> = group.places().into_iter().filter(|place| *place != leader).collect();
     for (at, other) in others.into_iter().enumerate() {
         let (to_leader, from_leader) = match fault {
-            Fault::DeafLeader => (true, false),
-            Fault::MuteLeader => (false, true),
-            Fault::HalfWires => (at == 0, at == 1),
+            InjectedFault::DeafLeader => (true, false),
+            InjectedFault::MuteLeader => (false, true),
+            InjectedFault::HalfWires => (at == 0, at == 1),
             _ => (true, true),
         };
         if to_leader {

@@ -26,7 +26,7 @@
 //! | `session` | the delta xDS protocol with one proxy: versions, ACK, NACK |
 //! | `split` | moves routes, filters and accepted identities out of listeners, so that their changes close no connection |
 //! | `view` | the immutable view of one mesh, updated change by change |
-//! | `view/unapplied` | finds the resources of a view that are not in effect |
+//! | `view/faults` | finds the resources of a view that are not in effect |
 //!
 //! The configuration of a proxy is a list of references to parts. The key of a part is a hash of the values that it reads. It is
 //! generated, patched and encoded by the first proxy that needs it, and dropped with the last one.

@@ -155,7 +155,7 @@ async fn random_changes_with_rejected_patches_fail_no_call() -> Result<()> {
     let mut mesh = Services::start(&[("app", &application)]).await?;
     let mut random = StdRng::seed_from_u64(1);
     let mut history = String::new();
-    for step in 0..short_or_long(40, 400) {
+    for step in 0..short_or_long(100, 400) {
         let result = if random.random_bool(0.03) {
             history += "\nrestart";
             restart_control_plane(&mut mesh).await

@@ -1,6 +1,6 @@
 //! Real processes under faults: what clients were told holds.
 
-use faults::{Fault, Plan};
+use faults::{InjectedFault, Plan};
 use test_support::short_or_long;
 
 /// A run, which must break no promise and stop no traffic between workloads.
@@ -28,7 +28,12 @@ async fn no_promise_is_broken_when_what_is_cut_is_lost_without_a_word() -> anyho
         test_support::skip(format!("{why:#}"));
         return Ok(());
     }
-    let faults = vec![Fault::KillLeader, Fault::IsolateLeader, Fault::HalfWires, Fault::Snapshot];
+    let faults = vec![
+        InjectedFault::KillLeader,
+        InjectedFault::IsolateLeader,
+        InjectedFault::HalfWires,
+        InjectedFault::Snapshot,
+    ];
     bear(
         Plan { faults, namespaces: true, ..Plan::short(5) },
         "--namespaces --only kill-leader --only isolate-leader --only half-wires --only snapshot",

@@ -74,7 +74,7 @@ async fn run(Cli { names, list, keep, init }: Cli) -> Result<()> {
     }
     match std::env::var_os(CLUSTER_VARIABLE).map(PathBuf::from) {
         None => {
-            if cases.iter().any(|case| case.name.starts_with("gateway-api")) {
+            if cases.iter().any(|case| case.name.starts_with("gateway-api") || case.name == "zones") {
                 cases::gateway_api::conformance::download().await?;
             }
             host::run(&cases, keep).await

@@ -9,7 +9,7 @@ use crate::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEnt
 use crate::resource::Spec;
 
 /// The fields that must not be ignored. Add a line for each new one; new kinds need none.
-const FIELDS: [Feature; 1] = [Feature {
+const FIELDS: [ReleaseFeature; 1] = [ReleaseFeature {
     name: "conditions of permissions",
     since: Since::Release0_2,
     kind: MESH_TRAFFIC_PERMISSION,
@@ -18,7 +18,7 @@ const FIELDS: [Feature; 1] = [Feature {
 
 /// A kind, or some fields of one.
 #[derive(Clone, Copy, Debug)]
-pub struct Feature {
+pub struct ReleaseFeature {
     /// Control planes exchange this name, so it never changes.
     pub name: &'static str,
     since: Since,
@@ -29,9 +29,11 @@ pub struct Feature {
 }
 
 /// All features of this release.
-pub fn list_features() -> impl Iterator<Item = Feature> {
+pub fn list_features() -> impl Iterator<Item = ReleaseFeature> {
     let new_kinds = KINDS.iter().filter(|kind| kind.since > Since::Release0_1);
-    new_kinds.map(|&kind| Feature { name: kind.name, since: kind.since, kind, is_used_by: |_| true }).chain(FIELDS)
+    new_kinds
+        .map(|&kind| ReleaseFeature { name: kind.name, since: kind.since, kind, is_used_by: |_| true })
+        .chain(FIELDS)
 }
 
 fn has_conditions(spec: &Spec) -> bool {
@@ -59,7 +61,7 @@ impl FeatureSet {
     }
 
     /// The features of this release that the set lacks.
-    pub fn list_missing(&self) -> impl Iterator<Item = Feature> {
+    pub fn list_missing(&self) -> impl Iterator<Item = ReleaseFeature> {
         list_features().filter(|feature| !self.0.contains(feature.name))
     }
 

@@ -80,11 +80,11 @@ where
 /// The field that causes the loss, and a description of the port.
 type Detached = (&'static str, String);
 
-fn find_detached_inbound(policy: &Policy, versions: [&Resource; 2]) -> Option<Detached> {
-    let [old_subject, new_subject] = versions.map(|version| ProxySubject::read(version).ok());
-    let (old_subject, new_subject) = old_subject.zip(new_subject)?;
-    let [old_spec, new_spec] = versions.map(|version| version.spec::<Dataplane>());
-    let (old_inbounds, new_inbounds) = (old_spec?.inbounds(), new_spec?.inbounds());
+fn find_detached_inbound(policy: &Policy, [before, after]: [&Resource; 2]) -> Option<Detached> {
+    let old_subject = ProxySubject::read(before).ok()?;
+    let new_subject = ProxySubject::read(after).ok()?;
+    let old_inbounds = before.spec::<Dataplane>()?.inbounds();
+    let new_inbounds = after.spec::<Dataplane>()?.inbounds();
     let is_protected = |subject, inbound: &Inbound| {
         let works = inbound.parsed_protocol().is_http() || !policy.resource.key.kind.checks_requests;
         works && !policy.spec.is_gateway_route && selects_section(policy, subject, &inbound.section_name())

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use api_types::ReplicaHealth;
-use model::registry::features::{Feature, FeatureSet, list_features};
+use model::registry::features::{FeatureSet, ReleaseFeature, list_features};
 use model::{Fault, FaultReason, Key, Spec, registry};
 use serde::{Deserialize, Serialize};
 use store::State;
@@ -12,13 +12,13 @@ use store::State;
 use crate::questions::question::Question;
 use crate::service::StatusService;
 
-fn report(feature: &Feature, key: &Key, replica: &str) -> Fault {
+fn report(feature: &ReleaseFeature, key: &Key, replica: &str) -> Fault {
     let message =
         format!("replica {replica} runs an earlier release that ignores {}: upgrade all replicas first", feature.name);
     Fault::new(key, FaultReason::OutdatedReplica, message)
 }
 
-fn is_in(feature: &Feature, names: &[String]) -> bool {
+fn is_in(feature: &ReleaseFeature, names: &[String]) -> bool {
     names.iter().any(|name| name == feature.name)
 }
 

@@ -18,7 +18,7 @@ use crate::annotations::GATEWAY_BACKEND;
 /// The kinds of the group `kuma.io` that can be backends.
 pub const DESTINATION_KINDS: [Kind; 3] = [MESH_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_EXTERNAL_SERVICE];
 
-/// What routes read of a stored destination. Its other labels and its status change often, and do not matter.
+/// The fields of a stored destination that routes read. Its other labels and its status change often, and do not matter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RouteDestination {
     pub(super) kind: Kind,

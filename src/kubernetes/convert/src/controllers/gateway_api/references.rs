@@ -7,7 +7,7 @@ use model::kinds::destination_ports::PORTS_MAX;
 use super::route_objects::HttpRouteView;
 use crate::objects::{ObjectMeta, ServicePortView, ServiceSpec, ServiceView};
 
-/// What decides the outcome of routes that refer to a Service. Its labels and its status change often, and do not.
+/// The fields of a Service that decide the outcome of routes. Its labels and its status change often, and do not.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RouteTarget {
     lacks_cluster_ip: bool,
