@@ -25,4 +25,4 @@ mod wires;
 
 pub use namespaces::possible as namespaces_are_possible;
 pub use nemesis::run;
-pub use plan::{InjectedFault, Plan, Report};
+pub use plan::{Plan, PlannedFault, Report};

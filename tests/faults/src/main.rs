@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use clap::Parser;
-use faults::{InjectedFault, Plan};
+use faults::{Plan, PlannedFault};
 
 /// Runs three control planes with real Envoys under faults, and checks what clients saw.
 #[derive(Debug, Parser)]
@@ -16,7 +16,7 @@ struct Cli {
     short: bool,
     /// These faults only, in this order; may be given several times.
     #[arg(long, conflicts_with_all = ["more", "short"])]
-    only: Vec<InjectedFault>,
+    only: Vec<PlannedFault>,
     /// Gives each replica a network namespace of its own, so that what is cut is lost without a word; needs
     /// root.
     #[arg(long)]

@@ -14,7 +14,7 @@ use crate::group::{Group, TIMEOUT};
 use crate::history::{Asked, Operation, Told};
 use crate::latency::Felt;
 use crate::namespaces::Namespaces;
-use crate::plan::{InjectedFault, Plan, Report};
+use crate::plan::{Plan, PlannedFault, Report};
 use crate::relay::Switchboard;
 use crate::traffic::Traffic;
 use crate::wires::Wires;
@@ -32,7 +32,7 @@ pub async fn run(plan: Plan) -> Result<Report> {
         true => Wires::Namespaces(Namespaces::new()?),
         false => Wires::Relays(Switchboard::default()),
     };
-    let library = match plan.faults.contains(&InjectedFault::Clock) {
+    let library = match plan.faults.contains(&PlannedFault::Clock) {
         true => clock::library(),
         false => Err("no clock is set in this run".to_owned()),
     };
@@ -90,16 +90,16 @@ struct Nemesis {
 }
 
 impl Nemesis {
-    async fn inflict(&mut self, group: &mut Group, clients: &Clients, fault: InjectedFault) -> Result<Done> {
+    async fn inflict(&mut self, group: &mut Group, clients: &Clients, fault: PlannedFault) -> Result<Done> {
         match fault {
-            InjectedFault::KillLeader | InjectedFault::KillFollower | InjectedFault::Snapshot => {
-                let victim = self.victim(group, fault == InjectedFault::KillLeader).await?;
+            PlannedFault::KillLeader | PlannedFault::KillFollower | PlannedFault::Snapshot => {
+                let victim = self.victim(group, fault == PlannedFault::KillLeader).await?;
                 group.kill(victim).await?;
-                let writes = self.writes + if fault == InjectedFault::Snapshot { PAST_A_SNAPSHOT } else { 0 };
+                let writes = self.writes + if fault == PlannedFault::Snapshot { PAST_A_SNAPSHOT } else { 0 };
                 clients.write_more(writes, "with a dead replica").await?;
                 group.start(victim).await?;
             }
-            InjectedFault::KillAll => {
+            PlannedFault::KillAll => {
                 for place in group.places() {
                     group.kill(place).await?;
                 }
@@ -107,22 +107,22 @@ impl Nemesis {
                     group.start(place).await?;
                 }
             }
-            InjectedFault::PauseLeader | InjectedFault::PauseFollower => {
-                let victim = self.victim(group, fault == InjectedFault::PauseLeader).await?;
+            PlannedFault::PauseLeader | PlannedFault::PauseFollower => {
+                let victim = self.victim(group, fault == PlannedFault::PauseLeader).await?;
                 group.signal(victim, Signal::SIGSTOP)?;
                 let written = clients.write_more(self.writes, "with a paused replica").await;
                 group.signal(victim, Signal::SIGCONT)?;
                 written?;
             }
-            InjectedFault::IsolateLeader
-            | InjectedFault::DeafLeader
-            | InjectedFault::MuteLeader
-            | InjectedFault::HalfWires => {
+            PlannedFault::IsolateLeader
+            | PlannedFault::DeafLeader
+            | PlannedFault::MuteLeader
+            | PlannedFault::HalfWires => {
                 part(group, fault).await?;
                 clients.write_more(self.writes, "while it is parted").await?;
                 group.heal()?;
             }
-            InjectedFault::IsolateFollower => {
+            PlannedFault::IsolateFollower => {
                 let victim = self.victim(group, false).await?;
                 for other in group.places().into_iter().filter(|place| *place != victim) {
                     group.cut(other, victim)?;
@@ -131,12 +131,12 @@ impl Nemesis {
                 clients.write_more(self.writes, "with a follower cut off").await?;
                 group.heal()?;
             }
-            InjectedFault::DiskFull => return self.fill_disk(group, clients).await,
-            InjectedFault::HandOver => {
+            PlannedFault::DiskFull => return self.fill_disk(group, clients).await,
+            PlannedFault::HandOver => {
                 let follower = group.follower().await?;
                 group.change("handover", follower).await?;
             }
-            InjectedFault::Members => {
+            PlannedFault::Members => {
                 let joined = group.join().await?;
                 let leader = group.leader().await?;
                 group.kill(leader).await?;
@@ -145,11 +145,11 @@ impl Nemesis {
                 let leaves = if leader == joined { group.follower().await? } else { joined };
                 leave(group, leaves).await?;
             }
-            InjectedFault::MembersParted => self.change_while_parted(group, clients).await?,
-            InjectedFault::FailingDisk => return self.fail_disk(group, clients).await,
-            InjectedFault::Clock => return self.set_clock(group, clients).await,
-            InjectedFault::SlowDisk => return self.slow_disk(group, clients).await,
-            InjectedFault::DamagedLog | InjectedFault::DamagedSnapshot => self.damage(group, clients, fault).await?,
+            PlannedFault::MembersParted => self.change_while_parted(group, clients).await?,
+            PlannedFault::FailingDisk => return self.fail_disk(group, clients).await,
+            PlannedFault::Clock => return self.set_clock(group, clients).await,
+            PlannedFault::SlowDisk => return self.slow_disk(group, clients).await,
+            PlannedFault::DamagedLog | PlannedFault::DamagedSnapshot => self.damage(group, clients, fault).await?,
         }
         Ok(Done::Yes)
     }
@@ -158,7 +158,7 @@ impl Nemesis {
     async fn change_while_parted(&self, group: &mut Group, clients: &Clients) -> Result<()> {
         group.join().await?;
         let rest = group.replicas.followers().await?;
-        part(group, InjectedFault::IsolateLeader).await?;
+        part(group, PlannedFault::IsolateLeader).await?;
         let leader = group.replicas.leader_among(&rest).await?;
         let leaves = rest.into_iter().find(|place| *place != leader).context("two follow")?;
         group.change("remove", leaves).await?;
@@ -253,11 +253,11 @@ impl Nemesis {
     }
 
     /// A replica must refuse a damaged disk and say so; it is removed, and a new one takes its place.
-    async fn damage(&mut self, group: &mut Group, clients: &Clients, fault: InjectedFault) -> Result<()> {
+    async fn damage(&mut self, group: &mut Group, clients: &Clients, fault: PlannedFault) -> Result<()> {
         let victim = self.victim(group, false).await?;
         group.kill(victim).await?;
         let directory = group.control_plane(victim)?.work_dir().to_owned();
-        if fault == InjectedFault::DamagedLog {
+        if fault == PlannedFault::DamagedLog {
             disk::damage_log(&directory, &mut self.rng)?;
         } else {
             for file in disk::snapshot_files(&directory)? {
@@ -285,14 +285,14 @@ async fn tampered(group: &mut Group, victim: Place, how: &str) -> Result<Result<
 }
 
 /// Cuts the wires.
-async fn part(group: &mut Group, fault: InjectedFault) -> Result<()> {
+async fn part(group: &mut Group, fault: PlannedFault) -> Result<()> {
     let leader = group.leader().await?;
     let others: Vec<_> = group.places().into_iter().filter(|place| *place != leader).collect();
     for (at, other) in others.into_iter().enumerate() {
         let (to_leader, from_leader) = match fault {
-            InjectedFault::DeafLeader => (true, false),
-            InjectedFault::MuteLeader => (false, true),
-            InjectedFault::HalfWires => (at == 0, at == 1),
+            PlannedFault::DeafLeader => (true, false),
+            PlannedFault::MuteLeader => (false, true),
+            PlannedFault::HalfWires => (at == 0, at == 1),
             _ => (true, true),
         };
         if to_leader {

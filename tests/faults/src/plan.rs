@@ -10,7 +10,7 @@ use crate::latency::Felt;
 
 /// One thing that is done to the group. It ends with everybody running and caught up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum InjectedFault {
+pub enum PlannedFault {
     /// The leader dies.
     KillLeader,
     /// One that follows dies.
@@ -53,7 +53,7 @@ pub enum InjectedFault {
     DamagedSnapshot,
 }
 
-impl InjectedFault {
+impl PlannedFault {
     const ALL: [Self; 20] = [
         Self::KillLeader,
         Self::DeafLeader,
@@ -82,7 +82,7 @@ impl InjectedFault {
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// The faults, one after the other.
-    pub faults: Vec<InjectedFault>,
+    pub faults: Vec<PlannedFault>,
     /// How many writes are acknowledged under a fault that the group must bear, and after it.
     pub writes: u64,
     /// What the clients and the victims are drawn from.
@@ -95,22 +95,22 @@ impl Plan {
     /// All kinds of faults in order, once, and then more of them, drawn by the seed.
     pub fn long(more: usize, seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
-        let drawn: Vec<_> = (0..more).filter_map(|_| InjectedFault::ALL.choose(&mut rng).copied()).collect();
-        Self { faults: InjectedFault::ALL.into_iter().chain(drawn).collect(), writes: 30, seed, namespaces: false }
+        let drawn: Vec<_> = (0..more).filter_map(|_| PlannedFault::ALL.choose(&mut rng).copied()).collect();
+        Self { faults: PlannedFault::ALL.into_iter().chain(drawn).collect(), writes: 30, seed, namespaces: false }
     }
 
     /// One of each sort: a death, a pause, a partition, one that cuts one direction only, a full disk,
     /// a clock that jumps, a snapshot that is installed, and everybody's death.
     pub fn short(seed: u64) -> Self {
         let faults = vec![
-            InjectedFault::KillLeader,
-            InjectedFault::PauseLeader,
-            InjectedFault::MuteLeader,
-            InjectedFault::DiskFull,
-            InjectedFault::IsolateLeader,
-            InjectedFault::Clock,
-            InjectedFault::Snapshot,
-            InjectedFault::KillAll,
+            PlannedFault::KillLeader,
+            PlannedFault::PauseLeader,
+            PlannedFault::MuteLeader,
+            PlannedFault::DiskFull,
+            PlannedFault::IsolateLeader,
+            PlannedFault::Clock,
+            PlannedFault::Snapshot,
+            PlannedFault::KillAll,
         ];
         Self { faults, writes: 10, seed, namespaces: false }
     }

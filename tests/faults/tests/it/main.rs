@@ -1,6 +1,6 @@
 //! Real processes under faults: what clients were told holds.
 
-use faults::{InjectedFault, Plan};
+use faults::{Plan, PlannedFault};
 use test_support::short_or_long;
 
 /// A run, which must break no promise and stop no traffic between workloads.
@@ -28,12 +28,8 @@ async fn no_promise_is_broken_when_what_is_cut_is_lost_without_a_word() -> anyho
         test_support::skip(format!("{why:#}"));
         return Ok(());
     }
-    let faults = vec![
-        InjectedFault::KillLeader,
-        InjectedFault::IsolateLeader,
-        InjectedFault::HalfWires,
-        InjectedFault::Snapshot,
-    ];
+    let faults =
+        vec![PlannedFault::KillLeader, PlannedFault::IsolateLeader, PlannedFault::HalfWires, PlannedFault::Snapshot];
     bear(
         Plan { faults, namespaces: true, ..Plan::short(5) },
         "--namespaces --only kill-leader --only isolate-leader --only half-wires --only snapshot",
