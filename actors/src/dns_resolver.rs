@@ -12,7 +12,7 @@ use server::limits::Lookups;
 
 static LOOKUPS: Lookups = Lookups::at_most(128);
 
-/// Who supplied a host name. DNS lookups are queued by origin.
+/// The source of a host name. DNS lookups are queued by origin.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum NameOrigin {
     /// The zone with this name, in a MeshZoneAddress.

@@ -40,7 +40,7 @@ pub(crate) struct Admitted {
     pub(crate) metadata: Arc<ProxyMetadata>,
     /// The node metadata as JSON, for the DataplaneInsight.
     pub(crate) raw_metadata: NodeMetadata,
-    /// What the proxy's credential grants.
+    /// The identity labels and roles that the proxy's credential grants.
     pub(crate) grants: Grants,
     /// Which Dataplane the proxy may be served.
     pub(crate) dataplane: OwnDataplane,

@@ -1,4 +1,4 @@
-//! What a proxy may claim about itself. Labels that decide its identity, and roles that others rely on, are accepted only
+//! Limits on a proxy's own claims. Labels that decide its identity, and roles that others rely on, are accepted only
 //! if they are granted: by its token, by the user who stored its Dataplane, or by the import from Kuma.
 //!
 //! A Dataplane can change while its proxy is connected, and another proxy can even take it over. Open streams therefore

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! The machine of an ingress is exposed, so it does not speak the Raft protocol and has none of the group's credentials.
-//! Its one stream is admitted like that of any proxy. It receives committed changes, and can only report what its Envoy has
-//! answered.
+//! The replica's single stream is admitted like that of any proxy. The replica receives committed changes, and can only
+//! report the responses of its Envoy.
 
 mod follower;
 mod log_file;

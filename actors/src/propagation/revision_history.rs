@@ -15,7 +15,7 @@ const STEPS_LEN_MAX: usize = 1024;
 /// Maximum total number of proxy names and resource keys in the remembered revisions.
 const NAMES_LEN_MAX: usize = 1 << 17;
 
-/// What one revision changed in a mesh.
+/// The effect of one revision on a mesh.
 #[derive(Clone, Debug)]
 pub(crate) struct RevisionEffect {
     /// The first revision of a range that was applied together; otherwise equal to `revision`. Each revision in the range

@@ -12,7 +12,7 @@ use crate::proxy_id::ProxyId;
 use crate::publisher::PublishedView;
 use crate::settings::ActorSettings;
 
-/// What the token of the stream entitles the proxy to.
+/// The rights that the token of the stream gives the proxy.
 pub(super) struct Authorization {
     /// Only a later stream with the same token inherits the certificates and the excluded policies of this one.
     pub(super) token_hash: TokenHash,

@@ -49,7 +49,7 @@ impl<'a> RejectedName<'a> {
     }
 }
 
-/// Those of these policies that affect the rejected resource.
+/// Returns the given policies that affect the rejected resource.
 pub fn select_affecting(
     view: &MeshView,
     inputs: &ProxyInputs,
