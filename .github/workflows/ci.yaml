@@ -32,6 +32,12 @@ jobs:
         with: {micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none}
       - run: apt-get update && apt-get install --yes python3-pip psmisc
       - run: git config --global --add safe.directory "$PWD"
+      - name: Check out the test cases of Kuma
+        run: |
+          git init --quiet /opt/kuma
+          git -C /opt/kuma fetch --depth 1 https://github.com/kumahq/kuma 348b6528bc234b3c4bd7f22ad7c5bf950d6149fc
+          git -C /opt/kuma checkout --quiet FETCH_HEAD
+          echo KUMA_CASES=/opt/kuma >>"$GITHUB_ENV"
       - run: .ci/run
 
   build:

@@ -38,6 +38,12 @@ jobs:
           install -D --target-directory /opt/previous /opt/previous-source/target/debug/{kuma-cp,kuma-dp,kumactl}
           "$(tests/tools.sh)/helm" package --destination /opt/previous /opt/previous-source/deploy/charts/kuma
           echo PREVIOUS_BIN=/opt/previous >>"$GITHUB_ENV"
+      - name: Check out the test cases of Kuma
+        run: |
+          git init --quiet /opt/kuma
+          git -C /opt/kuma fetch --depth 1 https://github.com/kumahq/kuma 348b6528bc234b3c4bd7f22ad7c5bf950d6149fc
+          git -C /opt/kuma checkout --quiet FETCH_HEAD
+          echo KUMA_CASES=/opt/kuma >>"$GITHUB_ENV"
       - run: .ci/run --all
 
   advisories:

@@ -1,26 +1,31 @@
 //! Runs Kuma's own data-driven test cases against this project. The tests are in `tests`, with one file for each family of
 //! cases. This library finds the cases and counts the results.
 //!
-//! The cases are not part of this repository: the variable `KUMA_CASES` names their directory. Without it, every family is
+//! The cases are not part of this repository: the variable `KUMA_CASES` names a checkout of Kuma. Without it, every family is
 //! reported as skipped.
 //!
+//! - `layout` maps each family to its directory.
 //! - `obsolete` lists the cases whose subject was removed or deliberately changed. They still run, and their results must
 //!   differ.
 //! - `removed_fields` strips the fields of Kuma 2.x from the inputs, because this project rejects them.
 
+mod layout;
 mod obsolete;
 pub mod removed_fields;
 
 use std::path::{Path, PathBuf};
 
-/// The directory of a family of cases; `None`, with a word on standard error, when `KUMA_CASES` is not set.
+/// The directory of a family of cases. When `KUMA_CASES` is not set, reports the test as skipped and returns `None`.
+///
+/// # Panics
+/// When `KUMA_CASES` lacks the family.
 pub fn family_dir(family: &str) -> Option<PathBuf> {
     let Some(root) = std::env::var_os("KUMA_CASES") else {
         test_support::skip_optional("KUMA_CASES is not set");
         return None;
     };
-    let dir = Path::new(&root).join(family);
-    assert!(dir.is_dir(), "KUMA_CASES has no directory {family}");
+    let dir = layout::locate(Path::new(&root), family);
+    assert!(dir.is_dir(), "KUMA_CASES lacks the family {family}: {} is not a directory", dir.display());
     Some(dir)
 }
 

@@ -41,12 +41,14 @@ fn rules_for(policies: &[Arc<Resource>], all: &[Arc<Resource>]) -> Rules {
 
 #[test]
 fn rules() {
-    let Some(root) = family_dir("rules") else { return };
+    let Some(outbound) = family_dir("rules/outbound") else { return };
+    let Some(inbound) = family_dir("rules/inbound") else { return };
+    let Some(whole_proxy) = family_dir("rules/rules") else { return };
     let mut tally = Tally::default();
-    resource_rules(&root.join("outbound/resourcerules"), &mut tally);
-    sorted_entries(&root.join("outbound/sort"), &mut tally);
-    inbound_rules(&root.join("inbound/inboundrules"), &mut tally);
-    single_rules(&root.join("rules/single"), &mut tally);
+    resource_rules(&outbound.join("resourcerules"), &mut tally);
+    sorted_entries(&outbound.join("sort"), &mut tally);
+    inbound_rules(&inbound.join("inboundrules"), &mut tally);
+    single_rules(&whole_proxy.join("single"), &mut tally);
     tally.finish("rules");
 }
 
