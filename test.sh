@@ -113,7 +113,11 @@ install_tools() {
         unpack_promtool
 }
 
-run_tests() { cargo nextest run --workspace --cargo-quiet "$@" 2>&1 | tee -a "$log"; }
+# The tests are built first, because Cargo may have to download crates.
+run_tests() {
+    local nextest=(cargo nextest run --workspace --cargo-quiet)
+    { env -u NEXTEST_TEST_THREADS "${nextest[@]}" --no-run "$@" && tests/isolate.sh "${nextest[@]}" "$@"; } 2>&1 | tee -a "$log"
+}
 
 run_browser_tests() { tests/web.sh "$@" 2>&1 | tee -a "$log"; }
 
@@ -144,7 +148,8 @@ lint_scripts() {
 
 test_pods() {
     install_packages runc containernetworking-plugins busybox-static mariadb-server-core mariadb-client-core &&
-        "$target/debug/kubernetes-nodes"
+        go -C tests/kubernetes/conformance mod download &&
+        tests/isolate.sh "$target/debug/kubernetes-nodes"
 }
 
 test_packages() {
@@ -155,8 +160,8 @@ test_packages() {
 }
 
 run_fleets() {
-    "$target/debug/load" run --proxies 200 --services 20 >"$target/fleet.md" &&
-        "$target/debug/load" envoys --envoys 10 >"$target/envoys.json"
+    tests/isolate.sh "$target/debug/load" run --proxies 200 --services 20 >"$target/fleet.md" &&
+        tests/isolate.sh "$target/debug/load" envoys --envoys 10 >"$target/envoys.json"
 }
 
 # Adds up the summaries of nextest and Playwright.
@@ -191,6 +196,7 @@ start_step tools install_tools
 step build cargo build --workspace "${first_targets[@]}" --quiet || { finish_step; finish; }
 finish_step
 has_conda && tools=$(tests/tools.sh "${conda_packages[@]}") && PATH=$tools:$PATH
+isolation_error=$(CI=true tests/isolate.sh true 2>&1) || skipped_steps+=("isolation: $isolation_error")
 if [ $mode = short ]; then
     step tests run_tests --profile short "${short_targets[@]}"
     finish
@@ -205,7 +211,7 @@ step format cargo fmt --all --check
 can_run dependencies cargo-deny && step dependencies cargo-deny --log-level error check bans licenses sources
 can_run manual mdbook && step manual build_manual
 can_run scripts shellcheck actionlint && step scripts lint_scripts
-step installer tests/packages/installer.sh
+step installer tests/isolate.sh tests/packages/installer.sh
 step manifests tests/manifests.sh
 browser_tests=() profile=long
 [ $mode = all ] || browser_tests=(--project gate) profile=default
@@ -218,7 +224,7 @@ finish_step
 step tests run_tests --profile $profile
 [ $mode = all ] || finish
 
-step fuzzing "$target/debug/fuzz" --seed 1 --inputs 15000
+step fuzzing tests/isolate.sh "$target/debug/fuzz" --seed 1 --inputs 15000
 step fleets run_fleets
 # Debian would start containerd and nginx as system services, so they are not installed here.
 is_root "real Pods" && PATH=$PATH:/usr/sbin can_run "real Pods" containerd nginx go && step "real Pods" test_pods

@@ -10,7 +10,8 @@ if [ ! -d "$schemas" ]; then
 fi
 manifests=$target/tools/manifests
 mkdir -p "$manifests"
-install() { "$target/debug/kumactl" install control-plane --skip-crds "${@:2}" >"$manifests/$1.yaml"; }
+kumactl() { tests/isolate.sh "$target/debug/kumactl" "$@"; }
+install() { kumactl install control-plane --skip-crds "${@:2}" >"$manifests/$1.yaml"; }
 install zone --set injector.enabled=true \
     --set 'meshes[0].name=default,meshes[0].ingress.enabled=true,meshes[0].egress.enabled=true'
 install global --set controlPlane.environment=universal --mode global --set controlPlane.replicas=3 \
@@ -18,5 +19,5 @@ install global --set controlPlane.environment=universal --mode global --set cont
 install postgres --set controlPlane.environment=universal,controlPlane.envVars.KUMA_STORE_POSTGRES_HOST=db \
     --set postgres.tls.mode=verifyFull,postgres.tls.caSecretName=ca,postgres.tls.secretName=client
 install cni --cni-enabled --cni-chained --cni-net-dir /etc/cni/net.d --cni-bin-dir /opt/cni/bin
-"$target/debug/kumactl" install demo >"$manifests/demo.yaml"
-PYTHONPATH=$schemas python3 -m kubernetes_validate --strict --quiet deploy/kubernetes/*.yaml "$manifests"/*.yaml
+kumactl install demo >"$manifests/demo.yaml"
+PYTHONPATH=$schemas tests/isolate.sh python3 -m kubernetes_validate --strict --quiet deploy/kubernetes/*.yaml "$manifests"/*.yaml

@@ -21,4 +21,4 @@ if ! diff --recursive --brief dist "$target/web"; then
     exit 1
 fi
 
-npm run --silent test -- --output "$target/web-tests" "$@"
+../../tests/isolate.sh npm run --silent test -- --output "$target/web-tests" "$@"
