@@ -23,6 +23,13 @@ pub struct InboundRule {
     pub origin: RuleOrigin,
 }
 
+impl InboundRule {
+    /// Whether the policy of this rule selects a single port with `sectionName`.
+    pub fn names_port(&self) -> bool {
+        self.origin.policy.spec.target_ref.section().is_some()
+    }
+}
+
 /// All rules of an inbound.
 #[derive(Debug, Default)]
 pub struct InboundRules {
@@ -80,7 +87,7 @@ impl InboundRules {
 
     /// The first rule whose policy names this inbound in its `sectionName`.
     pub fn find_naming_port(&self) -> Option<&InboundRule> {
-        self.rules.iter().find(|rule| rule.origin.policy.spec.target_ref.section().is_some())
+        self.rules.iter().find(|rule| rule.names_port())
     }
 
     /// A hash of the rules. Only the first call computes it.

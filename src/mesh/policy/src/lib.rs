@@ -3,7 +3,8 @@
 //! A policy selects dataplanes with its top-level `targetRef` ([`selection`]). The selected policies are
 //! ordered by precedence ([`policy`]) and merged ([`merge`]) into rules for each inbound ([`inbound`]), for
 //! each destination ([`outbound`]) and for the whole proxy ([`mesh_rules`]). Configurations stay JSON until
-//! the code of a policy needs its type ([`conf`]), so this crate handles every kind of policy.
+//! the code of a policy needs its type ([`conf`]), so this crate handles every kind of policy. [`permissions`] decides who may
+//! call a port.
 //!
 //! Results are shared: a policy is decoded once when it changes ([`set`]), `to` items are resolved once for
 //! a mesh, and dataplanes that are selected by the same policies share their rules ([`MeshRules`]).
@@ -22,6 +23,7 @@ pub mod label_index;
 pub mod merge;
 pub mod mesh_rules;
 pub mod outbound;
+pub mod permissions;
 pub mod policy;
 pub mod policy_spec;
 pub mod selection;

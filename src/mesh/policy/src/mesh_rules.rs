@@ -63,7 +63,7 @@ impl Rules {
     /// The inbound rules of the policies that name no port. Each inbound has all of them.
     pub fn for_all_ports(&self) -> Vec<&InboundRule> {
         let rules = self.inbound.values().take(1).flat_map(|inbound| &inbound.rules);
-        rules.filter(|rule| rule.origin.policy.spec.target_ref.section().is_none()).collect()
+        rules.filter(|rule| !rule.names_port()).collect()
     }
 
     /// The merge of all rules for all clients of the policies that select the dataplane: what holds where

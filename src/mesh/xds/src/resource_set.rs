@@ -9,7 +9,7 @@ mod origin;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::kinds::mesh_traffic_permission::PermissionEntry;
+use policy::permissions::PortPermissions;
 
 pub use cluster::{ClusterResource, HTTP_OPTIONS};
 pub use http_filters::{FilterStage, add_http_filter};
@@ -48,11 +48,11 @@ pub struct SecretResource {
     pub secret: Secret,
 }
 
-/// Who may call a listener. A denial wins.
+/// The callers that a listener accepts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CallerRules {
-    pub allow: Vec<PermissionEntry>,
-    pub deny: Vec<PermissionEntry>,
+    /// The permissions for HTTP. Each filter chain applies its own protocol.
+    pub permissions: PortPermissions,
     /// The domains whose certificates are accepted; `None` if SPIRE decides that.
     pub trust_domains: Option<BTreeSet<String>>,
 }

@@ -9,13 +9,13 @@ use api_types::{AccessDecision, AccessReason, PolicyField};
 use model::kinds::dataplane::ListenerType;
 use model::kinds::matches::Match;
 use model::kinds::mesh_request_authentication::{JwtRule, RequestAuthenticationConf};
-use model::kinds::mesh_traffic_permission::{PermissionEffect, PermissionEntry, TrafficPermissionConf};
+use model::kinds::mesh_traffic_permission::RequestConditions;
 use model::registry::{MESH_EXTERNAL_AUTHORIZATION, MESH_REQUEST_AUTHENTICATION, MESH_TLS, MESH_TRAFFIC_PERMISSION};
+use policy::permissions::{EntrySource, MeshCaller, PermissionRequest, PortDecision, PortPermissions, PortRole};
 use policy::{InboundKey, InboundRule, InboundRules, Shadow};
 use serde_json::Value;
 use xds::MeshView;
-use xds::generators::dataplane::zone_listeners;
-use xds::view::{DataplaneEntry, Details, matches_caller};
+use xds::view::{DataplaneEntry, Details};
 
 pub(crate) use self::request::{ArrivingRequest, make_samples};
 use crate::policy_field::policy_field;
@@ -29,10 +29,15 @@ pub struct CallerIdentity<'a> {
     pub server_name: Option<&'a str>,
 }
 
-impl CallerIdentity<'_> {
+impl<'a> CallerIdentity<'a> {
     /// `None` if the match has an unknown type.
     pub(crate) fn matches(self, wanted: &Match) -> Option<bool> {
-        self.spiffe_id.map_or(Some(false), |id| matches_caller(wanted, id, self.server_name.or(Some(""))))
+        self.with_mtls().map_or(Some(false), |caller| caller.matches(wanted))
+    }
+
+    /// `None` for a call in plaintext.
+    fn with_mtls(self) -> Option<MeshCaller<'a>> {
+        Some(MeshCaller { spiffe_id: self.spiffe_id?, server_name: self.server_name.or(Some("")) })
     }
 }
 
@@ -46,19 +51,38 @@ pub fn identity_of(view: &MeshView, entry: &DataplaneEntry) -> Option<String> {
 pub struct InboundAccess {
     has_identity: bool,
     tls: Option<Arc<InboundRules>>,
-    permissions: Option<Arc<InboundRules>>,
+    permission_rules: Option<Arc<InboundRules>>,
+    permissions: PortPermissions,
     authentication: Option<Arc<InboundRules>>,
     /// The rules of MeshExternalAuthorizations, each with whether it fails all requests.
     authorizers: Vec<(PolicyField, bool)>,
     is_http: bool,
     /// The rules for tokens or authorization services that name this TCP port, and so close it.
     closing: Option<Arc<InboundRules>>,
-    /// Whether permissions with a `sectionName` are left out.
-    skips_sections: bool,
 }
 
-/// The rule that decides, with the field in its `default`, and the position if that is a list.
-type Deciding<'a> = Option<(&'a InboundRule, &'static str, Option<usize>)>;
+/// The field that causes a decision.
+#[derive(Clone, Copy)]
+enum Cause<'a> {
+    /// A field in the `default` of a rule, with a leading dot, or an empty text for all of `default`.
+    Field(&'a InboundRule, &'static str),
+    Permission(EntrySource<'a>),
+}
+
+impl Cause<'_> {
+    fn locate(self) -> PolicyField {
+        let (origin, field) = match self {
+            Self::Field(rule, field) => (&rule.origin, field.to_owned()),
+            Self::Permission(EntrySource { rule, entry }) => {
+                (rule, entry.map(|(list, index)| format!(".{}[{index}]", list.as_str())).unwrap_or_default())
+            }
+        };
+        policy_field(&origin.policy, format!("spec.rules[{}].default{field}", origin.rule_index))
+    }
+}
+
+/// A decision, and its cause unless that is a default.
+type Evaluation<'a> = (AccessReason, Option<Cause<'a>>);
 
 impl InboundAccess {
     /// That of each inbound and egress listener. A zone ingress checks nothing, and a gateway neither mTLS nor permissions.
@@ -68,10 +92,7 @@ impl InboundAccess {
                 let rules = view.policies().rules_for(kind);
                 rules.map(|rules| rules.rules(&entry.subject, Shadow::Excluded).inbound).unwrap_or_default()
             });
-        let is = |kind, key: &InboundKey| {
-            let listeners = zone_listeners(&entry.spec, kind);
-            listeners.iter().any(|it| *it.address == *key.address && u32::from(it.port) == key.port)
-        };
+        let is = |kind, key: &InboundKey| entry.is_zone_listener(kind, key);
         let has_identity = view.gets_certificate(entry) && entry.gateway.is_none();
         let inbounds = entry.list_inbounds();
         let is_http = |key: &InboundKey| {
@@ -82,7 +103,9 @@ impl InboundAccess {
         let access = |key: &InboundKey| Self {
             has_identity,
             tls: tls.get(key).filter(|_| !is(ListenerType::ZoneEgress, key)).cloned(),
-            permissions: permissions.get(key).cloned(),
+            permission_rules: permissions.get(key).cloned(),
+            permissions: PortPermissions::new(list_rules(permissions.get(key)), entry.find_port_role(key))
+                .with_protocol(is_http(key)),
             authentication: authentication.get(key).filter(|_| is_http(key)).cloned(),
             authorizers: authorization
                 .get(key)
@@ -95,7 +118,6 @@ impl InboundAccess {
                 .filter_map(|all| all.get(key).filter(|_| !is_http(key) && !is(ListenerType::ZoneEgress, key)))
                 .find(|rules| rules.find_naming_port().is_some())
                 .cloned(),
-            skips_sections: false,
         };
         let keys = entry.subject.inbounds().map(|(key, _)| key).filter(|key| !is(ListenerType::ZoneIngress, key));
         keys.map(|key| (key.clone(), access(key))).collect()
@@ -103,8 +125,9 @@ impl InboundAccess {
 
     /// Who may call the ports of the same Pod that have no inbound, with mTLS.
     pub(crate) fn for_other_ports(self) -> Self {
+        let rules = list_rules(self.permission_rules.as_ref()).filter(|rule| !rule.names_port());
         Self {
-            skips_sections: true,
+            permissions: PortPermissions::new(rules, PortRole::Inbound).with_protocol(false),
             is_http: false,
             closing: None,
             authentication: None,
@@ -116,7 +139,8 @@ impl InboundAccess {
     /// Who may call a service here. A zone egress has the protocol of each external service.
     pub(crate) fn for_service(self, service: Option<&Details>) -> Self {
         let Some(Details::External(spec)) = service else { return self };
-        Self { is_http: spec.matched.parsed_protocol().is_http(), ..self }
+        let is_http = spec.matched.parsed_protocol().is_http();
+        Self { is_http, permissions: self.permissions.with_protocol(is_http), ..self }
     }
 
     /// Inbounds of the same class decide alike. It is valid as long as the view exists.
@@ -125,7 +149,7 @@ impl InboundAccess {
         (
             self.has_identity,
             self.is_http,
-            [&self.tls, &self.permissions, &self.authentication, &self.closing].map(address),
+            [&self.tls, &self.permission_rules, &self.authentication, &self.closing].map(address),
             self.authorizers.clone(),
         )
     }
@@ -152,7 +176,7 @@ impl InboundAccess {
         request: Option<&ArrivingRequest>,
     ) -> AccessDecision {
         let (reason, rule) = self.evaluate(caller, request);
-        let rule = rule.map(|(rule, field, at)| locate_field(rule, field, at));
+        let rule = rule.map(Cause::locate);
         let failing = self.find_failing_authorizer().filter(|_| reason.allows());
         let (reason, rule) =
             failing.map_or((reason, rule), |it| (AccessReason::NoAuthorizationService, Some(it.clone())));
@@ -171,7 +195,7 @@ impl InboundAccess {
 
     /// The valid rules of MeshRequestAuthentications.
     pub(crate) fn list_authentications(&self) -> impl Iterator<Item = Arc<RequestAuthenticationConf>> {
-        self.authentication.iter().flat_map(|inbound| &inbound.rules).filter_map(|rule| rule.conf.typed().ok())
+        list_rules(self.authentication.as_ref()).filter_map(|rule| rule.conf.typed().ok())
     }
 
     /// The rule that accepts the token of a request.
@@ -181,30 +205,25 @@ impl InboundAccess {
             .find_map(|conf| conf.jwt_rules.iter().find(|it| request::is_for(it, &claims)).cloned())
     }
 
-    /// The valid rules of MeshTrafficPermissions.
-    pub(crate) fn list_permissions(&self) -> impl Iterator<Item = Arc<TrafficPermissionConf>> {
-        self.permissions.iter().flat_map(|inbound| &inbound.rules).filter_map(|rule| rule.conf.typed().ok())
+    /// The callers and conditions of all denials and grants, except for denials of everyone.
+    pub(crate) fn list_entries(&self) -> impl Iterator<Item = (&Match, Option<&RequestConditions>)> {
+        let denials = self.permissions.list_denials().filter_map(|denial| Some((denial.callers?, denial.conditions)));
+        denials.chain(self.permissions.list_grants().map(|grant| (grant.callers, grant.conditions)))
     }
 
-    /// The rules of the MeshTrafficPermissions for this port, including invalid ones.
-    fn list_applicable_rules(&self) -> impl Iterator<Item = &InboundRule> {
-        let rules = self.permissions.iter().flat_map(|inbound| &inbound.rules);
-        rules.filter(|rule| !self.skips_sections || rule.origin.policy.spec.target_ref.section().is_none())
-    }
-
-    fn evaluate(&self, caller: CallerIdentity<'_>, request: Option<&ArrivingRequest>) -> (AccessReason, Deciding<'_>) {
+    fn evaluate(&self, caller: CallerIdentity<'_>, request: Option<&ArrivingRequest>) -> Evaluation<'_> {
         if let Some(rule) = self.closing.as_ref().and_then(|rules| rules.find_naming_port()) {
-            return (AccessReason::NotHttp, Some((rule, "", None)));
+            return (AccessReason::NotHttp, Some(Cause::Field(rule, "")));
         }
         let claims = request.filter(|_| self.list_authentications().next().is_some()).and_then(|it| it.parse_claims());
-        let permission = match caller.spiffe_id {
+        let permission = match caller.with_mtls() {
             _ if !self.has_identity => (AccessReason::NotEnforced, None),
             None => self.evaluate_plaintext(),
-            Some(_) => self.evaluate_permissions(caller, request, |entry, effect| match request {
-                _ if !entry.is_conditional() => Some(true),
-                _ if !self.is_http => Some(effect == PermissionEffect::Deny),
-                _ => Some(request?.meets(&entry.request, effect, claims.as_ref())),
-            }),
+            Some(caller) => {
+                let claims = claims.as_ref();
+                let request = request.map(|it| PermissionRequest { method: &it.method, path: &it.path, claims });
+                explain_decision(self.permissions.decide(caller, request))
+            }
         };
         match self.authenticate(claims.as_ref()) {
             Some((AccessReason::MissingToken, rule)) if request.is_none() => {
@@ -220,81 +239,28 @@ impl InboundAccess {
     }
 
     /// Why a request with these claims, or without a token, is refused. Signatures and times are not checked.
-    fn authenticate(&self, claims: Option<&Value>) -> Option<(AccessReason, Deciding<'_>)> {
+    fn authenticate(&self, claims: Option<&Value>) -> Option<Evaluation<'_>> {
         let rules = &self.authentication.as_ref()?.rules;
         let mut is_accepted = claims.is_none();
         for rule in rules {
             let Ok(conf) = rule.conf.typed::<RequestAuthenticationConf>() else {
-                return Some((AccessReason::InvalidPermission, Some((rule, "", None))));
+                return Some((AccessReason::InvalidPermission, Some(Cause::Field(rule, ""))));
             };
             match claims {
                 Some(claims) => is_accepted |= conf.jwt_rules.iter().any(|issuer| request::is_for(issuer, claims)),
                 None if conf.allow_missing == Some(true) => {}
-                None => return Some((AccessReason::MissingToken, Some((rule, "", None)))),
+                None => return Some((AccessReason::MissingToken, Some(Cause::Field(rule, "")))),
             }
         }
-        (!is_accepted).then(|| (AccessReason::InvalidToken, rules.first().map(|rule| (rule, ".jwtRules", None))))
+        (!is_accepted).then(|| (AccessReason::InvalidToken, rules.first().map(|rule| Cause::Field(rule, ".jwtRules"))))
     }
 
-    /// `meets` says whether the call meets the conditions of an entry; `None` if that depends on an unknown request.
-    fn evaluate_permissions(
-        &self,
-        caller: CallerIdentity<'_>,
-        request: Option<&ArrivingRequest>,
-        meets: impl Fn(&PermissionEntry, PermissionEffect) -> Option<bool>,
-    ) -> (AccessReason, Deciding<'_>) {
-        use AccessReason::{Allowed, AllowedInPart, AllowedWithShadowDeny, Denied, RequestNotPermitted};
-        // The first entry for each result. `Denied` stands for a deny of some requests.
-        let mut first = BTreeMap::new();
-        // Of the allows that a request misses, the closest is named instead.
-        let mut closest = None;
-        for rule in self.list_applicable_rules() {
-            let Ok(conf) = rule.conf.typed::<TrafficPermissionConf>() else {
-                return (AccessReason::InvalidPermission, Some((rule, "", None)));
-            };
-            for (reason, effect, field, list) in [
-                (Denied, PermissionEffect::Deny, ".deny", &conf.deny),
-                (Allowed, PermissionEffect::Allow, ".allow", &conf.allow),
-                (AllowedWithShadowDeny, PermissionEffect::Allow, ".allowWithShadowDeny", &conf.allow_with_shadow_deny),
-            ] {
-                let entries = list.iter().flatten().enumerate();
-                for (at, entry) in entries.filter(|(_, it)| caller.matches(it.callers()).unwrap_or(reason == Denied)) {
-                    let result = match (effect, meets(entry, effect)) {
-                        (PermissionEffect::Deny, Some(true)) => return (Denied, Some((rule, field, Some(at)))),
-                        (PermissionEffect::Deny, Some(false)) => continue,
-                        (PermissionEffect::Deny, None) | (PermissionEffect::Allow, Some(true)) => reason,
-                        (PermissionEffect::Allow, Some(false)) => {
-                            let similarity = request.map(|it| it.measure_similarity(&entry.request));
-                            if similarity > closest {
-                                closest = similarity;
-                                first.remove(&RequestNotPermitted);
-                            }
-                            RequestNotPermitted
-                        }
-                        (PermissionEffect::Allow, None) => AllowedInPart,
-                    };
-                    first.entry(result).or_insert((rule, field, Some(at)));
-                }
-            }
-        }
-        let best = [Allowed, AllowedWithShadowDeny, AllowedInPart, RequestNotPermitted]
-            .into_iter()
-            .find(|it| first.contains_key(it));
-        match best {
-            Some(Allowed | AllowedWithShadowDeny) if first.contains_key(&Denied) => {
-                (AllowedInPart, first.remove(&Denied))
-            }
-            Some(reason) => (reason, first.remove(&reason)),
-            None => (AccessReason::NoPermission, None),
-        }
-    }
-
-    fn evaluate_plaintext(&self) -> (AccessReason, Deciding<'_>) {
+    fn evaluate_plaintext(&self) -> Evaluation<'_> {
         let Some(tls) = &self.tls else { return (AccessReason::MtlsRequired, None) };
         let rule = tls.rules.iter().rfind(|rule| rule.conf.value().get("mode").is_some());
         (
             if tls.is_permissive() { AccessReason::Permissive } else { AccessReason::MtlsRequired },
-            rule.map(|rule| (rule, ".mode", None)),
+            rule.map(|rule| Cause::Field(rule, ".mode")),
         )
     }
 }
@@ -307,15 +273,26 @@ fn list_authorizers(
 ) -> Vec<(PolicyField, bool)> {
     let checks = view.list_authorization_checks(entry, port, rules).into_iter().map(|check| {
         let (rule, failure) = (&rules.rules[check.rule], view.find_authorization_failure(entry, &check));
-        (locate_field(rule, "", None), failure.is_some_and(|why| !why.lets_requests_pass(rule)))
+        (Cause::Field(rule, "").locate(), failure.is_some_and(|why| !why.lets_requests_pass(rule)))
     });
     checks.collect()
 }
 
-/// The arguments are those of [`Deciding`].
-fn locate_field(InboundRule { origin, .. }: &InboundRule, field: &str, at: Option<usize>) -> PolicyField {
-    let at = at.map(|at| format!("[{at}]")).unwrap_or_default();
-    policy_field(&origin.policy, format!("spec.rules[{}].default{field}{at}", origin.rule_index))
+fn list_rules(rules: Option<&Arc<InboundRules>>) -> impl Iterator<Item = &InboundRule> {
+    rules.into_iter().flat_map(|inbound| &inbound.rules)
+}
+
+fn explain_decision(decision: PortDecision<'_>) -> Evaluation<'_> {
+    let (reason, source) = match decision {
+        PortDecision::Allowed(source) => (AccessReason::Allowed, source),
+        PortDecision::Audited(source) => (AccessReason::AllowedWithShadowDeny, source),
+        PortDecision::AllowedInPart(source) => (AccessReason::AllowedInPart, source),
+        PortDecision::Denied(source) if source.entry.is_none() => (AccessReason::InvalidPermission, source),
+        PortDecision::Denied(source) => (AccessReason::Denied, source),
+        PortDecision::ConditionsNotMet(source) => (AccessReason::RequestNotPermitted, source),
+        PortDecision::NoGrant => return (AccessReason::NoPermission, None),
+    };
+    (reason, Some(Cause::Permission(source)))
 }
 
 /// An item of `allow` or `allowWithShadowDeny`.
@@ -331,23 +308,12 @@ pub(crate) struct Grant {
 impl InboundAccess {
     /// The grants of the valid permissions; none if the server checks no permissions.
     pub(crate) fn list_grants(&self) -> Vec<Grant> {
-        let mut grants = Vec::new();
-        for rule in self.list_applicable_rules().filter(|_| self.has_identity) {
-            let Ok(conf) = rule.conf.typed::<TrafficPermissionConf>() else { continue };
-            for (name, list, is_audit) in
-                [(".allow", &conf.allow, false), (".allowWithShadowDeny", &conf.allow_with_shadow_deny, true)]
-            {
-                let entries = list.iter().flatten().enumerate();
-                for (at, entry) in entries.filter(|(_, entry)| self.is_http || !entry.is_conditional()) {
-                    grants.push(Grant {
-                        field: locate_field(rule, name, Some(at)),
-                        is_audit,
-                        callers: entry.callers().clone(),
-                        is_conditional: entry.is_conditional(),
-                    });
-                }
-            }
-        }
-        grants
+        let grants = self.permissions.list_grants().filter(|_| self.has_identity).map(|grant| Grant {
+            field: Cause::Permission(grant.source).locate(),
+            callers: grant.callers.clone(),
+            is_audit: grant.is_audit(),
+            is_conditional: grant.conditions.is_some(),
+        });
+        grants.collect()
     }
 }

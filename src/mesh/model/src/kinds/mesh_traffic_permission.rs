@@ -68,7 +68,7 @@ impl TrafficPermissionConf {
         [&self.deny, &self.allow, &self.allow_with_shadow_deny].into_iter().flatten().flatten()
     }
 
-    /// For a proxy that cannot read requests: a conditional allow matches nothing, and a conditional deny all of its callers.
+    /// Rewrites the rule for a zone that does not know conditions, so that all its ports decide as TCP ports do.
     pub fn remove_conditions(&mut self) {
         for allowed in self.allow.iter_mut().chain(&mut self.allow_with_shadow_deny) {
             allowed.retain(|entry| !entry.is_conditional());

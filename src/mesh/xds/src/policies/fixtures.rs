@@ -36,7 +36,7 @@ pub(super) struct World {
 }
 
 /// A resource of mesh `m`.
-fn resource(kind: Kind, name: &str, mut spec: Value) -> Arc<Resource> {
+pub(super) fn resource(kind: Kind, name: &str, mut spec: Value) -> Arc<Resource> {
     let key = Key::new(kind, if kind == registry::MESH { "" } else { "m" }, name);
     (kind.codec.default)(&mut spec);
     // It is not validated, like a resource that another version has stored.

@@ -2,20 +2,17 @@
 //! Resource: Kuma `MeshTrafficPermission`. Touches: the RBAC filter of every filter chain that terminates
 //! the mTLS of the mesh, on inbounds, on the other ports of a Pod, and on a zone egress.
 //!
-//! Everything that no policy allows is denied, even without any policy. An invalid policy denies
-//! everyone.
+//! [`PortPermissions`] defines what the rules mean. This module only translates its denials and grants.
 
 mod conditions;
 mod handshake;
 mod matcher;
 
-use std::sync::Arc;
-
-use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
 use model::registry;
 use policy::InboundRule;
+use policy::permissions::{PortPermissions, PortRole};
 
-use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
+use super::{Edit, Part, PolicyPlugin, Reads};
 use crate::envoy::http::rbac::v3::Rbac as HttpRbac;
 use crate::envoy::network::rbac::v3::Rbac as NetworkRbac;
 use crate::envoy::pack;
@@ -23,7 +20,6 @@ use crate::generators::envoy_builders::tls_inspector;
 use crate::generators::tls::SecretSource;
 use crate::names::stat_name;
 use crate::resource_set::{CallerRules, Chain, FilterStage, ListenerResource, NetworkFilter, Origin, add_http_filter};
-use matcher::{Permission, Permissions};
 
 const TLS_INSPECTOR: &str = "envoy.filters.listener.tls_inspector";
 
@@ -45,37 +41,31 @@ fn edit(edit: &mut Edit<'_>) {
         } else {
             continue;
         };
-        let mut permissions = Permissions(rules.iter().map(|rule| permission(rule, edit.unapplied)).collect());
-        if listener.origin != Origin::Egress {
-            permissions.remove_external_services();
+        let role = if listener.origin == Origin::Egress { PortRole::ZoneEgress } else { PortRole::Inbound };
+        let permissions = PortPermissions::new(rules.iter().copied(), role);
+        for (rule, error) in permissions.list_invalid_rules() {
+            edit.unapplied.blame(Some(&rule.policy), &error.to_string());
         }
-        let for_tcp = permissions.without_conditions();
-        for why in listener.chains.iter_mut().filter_map(|chain| handshake::restrict(chain, &for_tcp).err()) {
+        for why in listener.chains.iter_mut().filter_map(|chain| handshake::restrict(chain, &permissions).err()) {
             let denials = |rule: &&InboundRule| rule.conf.value()["deny"].as_array().map(Vec::len);
             let longest = rules.iter().copied().max_by_key(denials);
             edit.unapplied.blame(longest.map(|rule| &rule.origin.policy), &why.to_string());
         }
-        protect(listener, &permissions, &for_tcp);
+        protect(listener, &permissions);
         if listener.chains.iter().any(Chain::terminates_tls) {
             let trust_domains =
                 (identity.source == SecretSource::ControlPlane).then(|| edit.proxy.trust_domains.clone());
-            let rules = CallerRules { trust_domains, ..permissions.caller_rules() };
-            edit.set.callers.insert(listener.name().to_owned(), rules);
+            edit.set.callers.insert(listener.name().to_owned(), CallerRules { permissions, trust_domains });
         }
     }
 }
 
-fn permission(rule: &InboundRule, unapplied: &mut UnappliedPolicies) -> Permission {
-    let policy = &rule.origin.policy;
-    let conf: Option<Arc<TrafficPermissionConf>> = unapplied.read(&rule.conf, Some(policy));
-    Permission { policy: policy.kri.to_string(), conf }
-}
-
-fn protect(listener: &mut ListenerResource, permissions: &Permissions, for_tcp: &Permissions) {
+fn protect(listener: &mut ListenerResource, permissions: &PortPermissions) {
     let stat_prefix = format!("{}.", stat_name(listener.name()));
     for chain in listener.chains.iter_mut().filter(|chain| chain.terminates_tls()) {
-        let permissions = if chain.hcm_mut().is_some() { permissions } else { for_tcp };
-        let (matcher, shadow_matcher) = (Some(permissions.matcher()), permissions.shadow_matcher());
+        let permissions = permissions.with_protocol(chain.hcm_mut().is_some());
+        let matcher = Some(matcher::build_enforced(&permissions));
+        let shadow_matcher = matcher::build_shadow(&permissions);
         if let Some(hcm) = chain.hcm_mut() {
             let rbac = HttpRbac { matcher, shadow_matcher, ..Default::default() };
             add_http_filter(hcm, FilterStage::Rbac, pack(&rbac));
@@ -85,9 +75,15 @@ fn protect(listener: &mut ListenerResource, permissions: &Permissions, for_tcp: 
         }
     }
     let filters = &mut listener.listener.listener_filters;
-    if permissions.name_servers() && filters.iter().all(|filter| filter.name != TLS_INSPECTOR) {
+    if reads_server_name(permissions) && filters.iter().all(|filter| filter.name != TLS_INSPECTOR) {
         filters.push(tls_inspector());
     }
+}
+
+fn reads_server_name(permissions: &PortPermissions) -> bool {
+    let denied = permissions.list_denials().filter_map(|denial| denial.callers);
+    let granted = permissions.list_grants().map(|grant| grant.callers);
+    denied.chain(granted).any(|callers| callers.sni.is_some())
 }
 
 #[cfg(test)]

@@ -28,4 +28,6 @@ pub(crate) use http::take_routes;
 pub(crate) use identities::AcceptedIdentities;
 pub(crate) use listener::{SplitResources, split_listener};
 pub(crate) use resend::make_distinct;
+#[cfg(test)]
+pub(crate) use revocation::collect_grants;
 pub(crate) use trial::ListenerTrial;

@@ -38,11 +38,12 @@ pub(super) fn collect_grants(
     rules: &CallerRules,
 ) -> (ChainGrants, String) {
     let server_name = chain.filter_chain_match.as_ref().and_then(|matched| matched.server_names.first());
-    // An HTTP connection stays open while any of its requests may be allowed. TCP meets no condition.
-    let deny = rules.deny.iter().filter(|entry| !is_http || !entry.is_conditional());
-    let allow = rules.allow.iter().filter(|entry| is_http || !entry.is_conditional());
-    let denied: Vec<_> = deny.filter_map(|entry| normalize(entry.callers(), server_name)).collect();
-    let mut allowed: Vec<_> = allow.filter_map(|entry| normalize(entry.callers(), server_name)).collect();
+    let permissions = rules.permissions.with_protocol(is_http);
+    let everyone = prefix(EVERYONE);
+    // An HTTP connection stays open while any of its requests may be allowed.
+    let denials = permissions.list_denials().filter(|denial| denial.conditions.is_none());
+    let denied: Vec<_> = denials.filter_map(|it| normalize(it.callers.unwrap_or(&everyone), server_name)).collect();
+    let mut allowed: Vec<_> = permissions.list_grants().filter_map(|it| normalize(it.callers, server_name)).collect();
     allowed.retain(|callers| !denied.iter().any(|denial| denial.subsumes(callers)));
     let partial = denied.iter().filter(|denial| allowed.iter().any(|callers| intersect(denial, callers).is_some()));
     let denials = partial.map(|denial| key_of("", denial)).collect::<BTreeSet<_>>().into_iter().collect();

@@ -1,6 +1,7 @@
 //! The dataplanes of a mesh, with indexes.
 
 mod gateway;
+mod ports;
 mod workloads;
 
 use std::sync::{Arc, OnceLock};

@@ -40,7 +40,7 @@ pub use mesh_view::MeshView;
 pub use policies::Policies;
 pub use reachable_backends::{BackendSelector, ReachableBackends};
 pub use replicated::as_replicated;
-pub use scope::{AuthorizationCheck, Authorizer, AuthorizerError, matches_caller};
+pub use scope::{AuthorizationCheck, Authorizer, AuthorizerError};
 pub use settings::{Mode, ViewSettings};
 pub use staged::StagedView;
 pub use touched::Touched;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::kinds::mesh_request_authentication::{JwtRule, SPACE_DELIMITED_CLAIMS};
-use model::kinds::mesh_traffic_permission::{JwtCondition, PermissionEffect, RequestConditions};
+use model::kinds::mesh_traffic_permission::RequestConditions;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -28,25 +28,6 @@ impl ArrivingRequest {
         }
         Some(claims)
     }
-
-    /// How close it comes to the conditions of an allow. The path counts most, then the method.
-    pub(super) fn measure_similarity(&self, wanted: &RequestConditions) -> (bool, usize, bool) {
-        let count_common = |path: &str| path.bytes().zip(self.path.bytes()).take_while(|(a, b)| a == b).count();
-        (
-            wanted.list_paths().all(|path| path.matches(PermissionEffect::Allow, &self.path)),
-            wanted.list_paths().map(|path| count_common(&path.value)).sum(),
-            wanted.method.iter().all(|method| *method == self.method),
-        )
-    }
-
-    /// `verified` has the claims, if the proxy checks tokens.
-    pub(super) fn meets(&self, wanted: &RequestConditions, effect: PermissionEffect, verified: Option<&Value>) -> bool {
-        let find = |path: &Vec<&str>| path.iter().try_fold(verified?, |claims, name| claims.get(name));
-        let mut claims = wanted.jwt.iter().flat_map(JwtCondition::list_claims);
-        wanted.method.iter().all(|method| *method == self.method)
-            && wanted.list_paths().all(|path| path.matches(effect, &self.path))
-            && claims.all(|(paths, value)| paths.iter().filter_map(find).any(|claim| has_value(claim, value)))
-    }
 }
 
 /// Whether the claims have the issuer and one of the audiences of a rule.
@@ -60,14 +41,6 @@ pub(super) fn is_for(rule: &JwtRule, claims: &Value) -> bool {
 fn trim_audience(audience: &str) -> &str {
     let rest = audience.strip_prefix("http://").or(audience.strip_prefix("https://")).unwrap_or(audience);
     rest.strip_suffix('/').unwrap_or(rest)
-}
-
-fn has_value(claim: &Value, wanted: &str) -> bool {
-    match claim {
-        Value::Array(items) => items.iter().any(|item| item == wanted),
-        Value::Bool(value) => wanted.parse() == Ok(*value),
-        other => other == wanted,
-    }
 }
 
 /// Requests that these conditions and issuers tell apart, each with its description. No condition can have a `*`, so that stands

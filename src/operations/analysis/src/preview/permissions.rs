@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use api_types::{AccessDecision, AccessReason, CallChange, Excerpt};
 use model::kinds::dataplane::ListenerType;
-use model::kinds::matches::SpiffeMatchType;
-use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
+use model::kinds::matches::{Match, SpiffeMatchType};
+use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry, RequestConditions};
 use model::registry::{DATAPLANE, KINDS, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TLS};
 use model::{Change, Kri, sni};
 use xds::generators::dataplane::zone_listeners;
@@ -102,9 +102,8 @@ fn candidates(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> (
 impl Servers {
     fn new_decisions<'a>(&self, callers: &'a BTreeSet<Caller>) -> BTreeMap<NewDecision, BTreeSet<(bool, &'a str)>> {
         let mut found = BTreeMap::<_, BTreeSet<_>>::new();
-        let permissions: Vec<_> = self.access.iter().flat_map(InboundAccess::list_permissions).collect();
-        let entries = || permissions.iter().flat_map(|conf| conf.entries());
-        let reads_requests = entries().any(PermissionEntry::is_conditional)
+        let entries = || self.access.iter().flat_map(InboundAccess::list_entries);
+        let reads_requests = entries().any(|(_, conditions)| conditions.is_some())
             || self.access.iter().any(|access| access.list_authentications().next().is_some());
         let mut compared = BTreeMap::new();
         // Without mTLS on one side, callers with certificates from elsewhere have nothing to compare.
@@ -119,7 +118,8 @@ impl Servers {
                 [true, false] | [false, true] => vec![(self.access[1].decide(new), Vec::new())],
                 [true, true] if reads_requests => {
                     // Callers that match the same entries get the same decisions.
-                    let matched = Vec::from_iter(entries().map(|it| [old, new].map(|id| id.matches(it.callers()))));
+                    let matched =
+                        Vec::from_iter(entries().map(|(callers, _)| [old, new].map(|id| id.matches(callers))));
                     let known = compared.entry((matched, [old, new].map(|id| id.spiffe_id.is_some())));
                     known.or_insert_with(|| self.compare_requests([old, new], entries())).clone()
                 }
@@ -136,13 +136,13 @@ impl Servers {
     fn compare_requests<'a>(
         &self,
         caller: [CallerIdentity<'_>; 2],
-        entries: impl Iterator<Item = &'a PermissionEntry>,
+        entries: impl Iterator<Item = (&'a Match, Option<&'a RequestConditions>)>,
     ) -> Vec<NewDecision> {
-        let own = entries.filter(|entry| caller.iter().any(|id| id.matches(entry.callers()) != Some(false)));
+        let own = entries.filter(|(callers, _)| caller.iter().any(|id| id.matches(callers) != Some(false)));
         let authentications: Vec<_> = self.access.iter().flat_map(InboundAccess::list_authentications).collect();
         let issuers: Vec<_> = authentications.iter().flat_map(|conf| &conf.jwt_rules).collect();
         let mut found = BTreeMap::<_, Vec<_>>::new();
-        for (request, text) in make_samples(&Vec::from_iter(own.map(|entry| &entry.request)), &issuers) {
+        for (request, text) in make_samples(&Vec::from_iter(own.filter_map(|(_, conditions)| conditions)), &issuers) {
             let [old, new] = [0, 1].map(|at| self.access[at].decide_request(caller[at], Some(&request)));
             if old.allowed != new.allowed {
                 let examples = found.entry(new).or_default();

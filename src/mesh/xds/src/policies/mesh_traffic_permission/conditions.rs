@@ -6,8 +6,9 @@ use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::dy
 };
 use envoy_types::pb::envoy::extensions::matching::input_matchers::metadata::v3::Metadata;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
+use model::kinds::matches::Match;
 use model::kinds::mesh_traffic_permission::{
-    ANY_PATH, JwtCondition, PathCondition, PermissionEffect, PermissionEntry, build_dot_segment_regex,
+    ANY_PATH, JwtCondition, PathCondition, PermissionEffect, RequestConditions, build_dot_segment_regex,
     build_method_regex,
 };
 
@@ -20,15 +21,21 @@ use crate::generators::envoy_builders::predicate::{
 };
 use crate::policies::mesh_request_authentication::{CLAIMS, METADATA_NAMESPACE};
 
-/// Matches the callers and their requests; `None` if the entry is empty, or its callers have an unknown type.
-pub(super) fn from_entry(entry: &PermissionEntry, effect: PermissionEffect) -> Option<Predicate> {
-    let mut all = vec![from_match(entry.callers())?];
-    all.extend(entry.request.method.iter().map(|it| has_header(":method", &build_method_regex(it, effect))));
-    for path in entry.request.list_paths() {
-        all.push(has_path(&path, effect)?);
-    }
-    for (paths, value) in entry.request.jwt.iter().flat_map(JwtCondition::list_claims) {
-        all.push(any_of(paths.iter().map(|path| has_claim(path, value)).collect())?);
+/// Matches the callers and their requests; `None` if no call can match.
+pub(super) fn build_predicate(
+    callers: &Match,
+    conditions: Option<&RequestConditions>,
+    effect: PermissionEffect,
+) -> Option<Predicate> {
+    let mut all = vec![from_match(callers)?];
+    if let Some(conditions) = conditions {
+        all.extend(conditions.method.iter().map(|it| has_header(":method", &build_method_regex(it, effect))));
+        for path in conditions.list_paths() {
+            all.push(has_path(&path, effect)?);
+        }
+        for (paths, value) in conditions.jwt.iter().flat_map(JwtCondition::list_claims) {
+            all.push(any_of(paths.iter().map(|path| has_claim(path, value)).collect())?);
+        }
     }
     Some(all_of(all))
 }

@@ -2,9 +2,8 @@
 //! so a silent one could read what the server sends, and hold its connections.
 
 use model::kinds::matches::{Match, SpiffeMatchType};
-use model::kinds::mesh_traffic_permission::PermissionEntry;
+use policy::permissions::PortPermissions;
 
-use super::matcher::Permissions;
 use crate::envoy::core::transport_socket::ConfigType;
 use crate::envoy::matcher::{RegexMatcher, string_matcher::MatchPattern};
 use crate::envoy::tls::DownstreamTlsContext;
@@ -28,14 +27,9 @@ struct Ids<'a> {
 const EVERYONE: Ids<'static> = Ids { text: "spiffe://", is_exact: false };
 
 impl<'a> Ids<'a> {
-    /// `None` for an unknown type.
-    fn from_match(matched: &'a Match) -> Option<Self> {
-        let Some(id) = &matched.spiffe_id else { return Some(EVERYONE) };
-        match id.kind {
-            SpiffeMatchType::Exact => Some(Self { text: &id.value, is_exact: true }),
-            SpiffeMatchType::Prefix => Some(Self { text: &id.value, is_exact: false }),
-            SpiffeMatchType::Unknown(_) => None,
-        }
+    fn from_match(matched: &'a Match) -> Self {
+        let ids = matched.spiffe_id.as_ref();
+        ids.map_or(EVERYONE, |id| Self { text: &id.value, is_exact: id.kind == SpiffeMatchType::Exact })
     }
 
     fn covers(&self, other: &Self) -> bool {
@@ -59,8 +53,8 @@ pub(super) struct Accepted {
 )]
 pub(super) struct TooManyDenials;
 
-/// Lets a chain with a TCP proxy accept only the certificates of permitted clients. The permissions have no conditions.
-pub(super) fn restrict(chain: &mut Chain, permissions: &Permissions) -> Result<(), TooManyDenials> {
+/// Lets a chain with a TCP proxy accept only the certificates of permitted clients.
+pub(super) fn restrict(chain: &mut Chain, permissions: &PortPermissions) -> Result<(), TooManyDenials> {
     if chain.tcp_proxy_mut().is_some()
         && let Some(socket) = &mut chain.chain.transport_socket
         && let Some(ConfigType::TypedConfig(config)) = &mut socket.config_type
@@ -81,31 +75,14 @@ pub(super) fn restrict(chain: &mut Chain, permissions: &Permissions) -> Result<(
     Ok(())
 }
 
-/// Patterns for the IDs that are permitted with this server name, or with any.
-pub(super) fn accepted(permissions: &Permissions, server_name: Option<&str>) -> Accepted {
-    let holds = |matched: &&Match| matched.sni.as_ref().is_none_or(|sni| server_name == Some(&sni.value));
-    let may_hold = |matched: &&Match| !matched.is_empty() && (server_name.is_none() || holds(matched));
-    let (mut allowed, mut denied) = (Vec::new(), Vec::new());
-    for permission in &permissions.0 {
-        let Some(conf) = &permission.conf else { return nobody() };
-        allowed.extend(
-            conf.allow
-                .iter()
-                .chain(&conf.allow_with_shadow_deny)
-                .flatten()
-                .map(PermissionEntry::callers)
-                .filter(may_hold)
-                .filter_map(Ids::from_match),
-        );
-        denied.extend(
-            conf.deny
-                .iter()
-                .flatten()
-                .map(PermissionEntry::callers)
-                .filter(holds)
-                .map(|matched| Ids::from_match(matched).unwrap_or(EVERYONE)),
-        );
-    }
+/// Patterns for the IDs that may open a TCP connection with this server name, or with any.
+pub(super) fn accepted(permissions: &PortPermissions, server_name: Option<&str>) -> Accepted {
+    let permissions = permissions.with_protocol(false);
+    let holds = |matched: &Match| matched.sni.as_ref().is_none_or(|sni| server_name == Some(&sni.value));
+    let granted = permissions.list_grants().map(|grant| grant.callers);
+    let mut allowed = Vec::from_iter(granted.filter(|it| server_name.is_none() || holds(it)).map(Ids::from_match));
+    let denials = permissions.list_denials().filter(|denial| denial.callers.is_none_or(holds));
+    let mut denied = Vec::from_iter(denials.map(|denial| denial.callers.map_or(EVERYONE, Ids::from_match)));
     for list in [&mut allowed, &mut denied] {
         list.sort_unstable();
         list.dedup_by(|later, earlier| earlier.covers(later));

@@ -1,17 +1,21 @@
 //! Tests of permissions: the shape of the filters, and a comparison of what they decide with a plain
 //! reading of the policies.
 
+mod agreement;
+
 use std::sync::{Arc, OnceLock};
 
 use model::kinds::matches::{Match, SniMatch, SniMatchType, SpiffeIdMatch, SpiffeMatchType};
-use model::kinds::mesh_traffic_permission::PermissionEntry;
+use model::kinds::mesh_traffic_permission::{PermissionEntry, TrafficPermissionConf};
 use model::spiffe::SpiffeId;
+use policy::permissions::{MeshCaller, PortPermissions, PortRole};
+use policy::{Conf, InboundRule, Policy, RuleOrigin};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::matcher::{Permission, Permissions};
-use super::{POLICY, TrafficPermissionConf};
-use crate::policies::fixtures::{World, listener};
+use super::POLICY;
+use super::matcher::{build_enforced, build_shadow};
+use crate::policies::fixtures::{World, listener, resource};
 use crate::policies::mesh_tls;
 use envoy_types::pb::envoy::config::rbac::v3::{Action, rbac::Action as Verdict};
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::{
@@ -71,7 +75,7 @@ fn a_permission_wins_over_a_shadow_denial() {
     let [everyone, web] = ["spiffe://a/", "spiffe://a/web"].map(|id| Some(vec![spiffe(SpiffeMatchType::Prefix, id)]));
     let audit = permission(TrafficPermissionConf { allow_with_shadow_deny: everyone, ..Default::default() });
     let allow = permission(TrafficPermissionConf { allow: web, ..Default::default() });
-    let shadow = Permissions(vec![audit, allow]).shadow_matcher().unwrap();
+    let shadow = build_shadow(&read_permissions(vec![audit, allow])).unwrap();
     assert_eq!(["spiffe://a/web", "spiffe://a/job"].map(|id| allows(&shadow, id, "")), [true, false]);
 }
 
@@ -96,32 +100,48 @@ fn what_cannot_be_read_lets_no_one_in() {
         allow: Some(vec![PermissionEntry::default(), spiffe(SpiffeMatchType::Prefix, "spiffe://")]),
         ..TrafficPermissionConf::default()
     };
-    let unread = Permissions(vec![permission(allow), Permission { policy: "p".to_owned(), conf: None }]);
-    assert!(!allows(&unread.matcher(), "spiffe://a", "x"));
-    assert!(!allows(&unread.matcher(), "", ""));
+    let unread = read_permissions(vec![permission(allow), json!("invalid")]);
+    assert!(!allows(&build_enforced(&unread), "spiffe://a", "x"));
+    assert!(!allows(&build_enforced(&unread), "", ""));
     let unknown = TrafficPermissionConf {
         allow: Some(vec![spiffe(SpiffeMatchType::Prefix, "spiffe://")]),
         deny: Some(vec![spiffe(SpiffeMatchType::Unknown("Regex".into()), "b")]),
         ..TrafficPermissionConf::default()
     };
-    assert!(!allows(&Permissions(vec![permission(unknown)]).matcher(), "spiffe://a", "x"));
+    assert!(!allows(&build_enforced(&read_permissions(vec![permission(unknown)])), "spiffe://a", "x"));
 }
 
 fn spiffe(kind: SpiffeMatchType, value: &str) -> PermissionEntry {
     Match { spiffe_id: Some(SpiffeIdMatch { kind, value: value.to_owned() }), sni: None }.into()
 }
 
-fn permission(conf: TrafficPermissionConf) -> Permission {
-    Permission { policy: "p".to_owned(), conf: Some(Arc::new(conf)) }
+fn permission(conf: TrafficPermissionConf) -> Value {
+    json!(conf)
+}
+
+/// The permissions of an HTTP inbound with one rule for each of these values of `default`.
+fn read_permissions(confs: Vec<Value>) -> PortPermissions {
+    let policy = Arc::new(Policy::read(&resource(POLICY.kind, "p", json!({}))).unwrap());
+    let rules = confs.into_iter().enumerate().map(|(rule_index, conf)| InboundRule {
+        matched: None,
+        conf: Arc::new(Conf::new(conf)),
+        origin: RuleOrigin { policy: Arc::clone(&policy), rule_index },
+    });
+    PortPermissions::new(&Vec::from_iter(rules), PortRole::Inbound)
 }
 
 /// What Envoy decides by a matcher.
 fn allows(matcher: &Matcher, spiffe_id: &str, sni: &str) -> bool {
+    allows_request(matcher, spiffe_id, sni, None)
+}
+
+/// The same for a request with this method. A connection to a TCP port has none.
+fn allows_request(matcher: &Matcher, spiffe_id: &str, sni: &str, method: Option<&str>) -> bool {
     let listed = match &matcher.matcher_type {
         Some(MatcherType::MatcherList(list)) => list.matchers.as_slice(),
         _ => &[],
     };
-    let hit = listed.iter().find(|m| m.predicate.as_ref().is_some_and(|p| holds(p, spiffe_id, sni)));
+    let hit = listed.iter().find(|m| m.predicate.as_ref().is_some_and(|p| holds(p, spiffe_id, sni, method)));
     let action = hit.map_or(matcher.on_no_match.as_deref(), |m| m.on_match.as_ref());
     verdict(action.expect("an action")) == Verdict::Allow
 }
@@ -132,23 +152,27 @@ fn verdict(action: &OnMatch) -> Verdict {
     action.action()
 }
 
-fn holds(predicate: &Predicate, spiffe_id: &str, sni: &str) -> bool {
+fn holds(predicate: &Predicate, spiffe_id: &str, sni: &str, method: Option<&str>) -> bool {
     match predicate.match_type.as_ref().expect("a predicate") {
-        MatchType::OrMatcher(list) => list.predicate.iter().any(|p| holds(p, spiffe_id, sni)),
-        MatchType::AndMatcher(list) => list.predicate.iter().all(|p| holds(p, spiffe_id, sni)),
-        MatchType::NotMatcher(inner) => !holds(inner, spiffe_id, sni),
+        MatchType::OrMatcher(list) => list.predicate.iter().any(|p| holds(p, spiffe_id, sni, method)),
+        MatchType::AndMatcher(list) => list.predicate.iter().all(|p| holds(p, spiffe_id, sni, method)),
+        MatchType::NotMatcher(inner) => !holds(inner, spiffe_id, sni, method),
         MatchType::SinglePredicate(single) => {
             let input = match single.input.as_ref().expect("an input").name.as_str() {
                 "envoy.matching.inputs.uri_san" => spiffe_id,
                 "envoy.matching.inputs.server_name" => sni,
+                "header" => method.expect("a network filter cannot read headers"),
                 other => panic!("unknown input {other}"),
             };
             let Some(single_predicate::Matcher::ValueMatch(value)) = &single.matcher else { panic!("no value") };
             match value.match_pattern.as_ref().expect("a pattern") {
                 MatchPattern::Exact(text) => input == text,
                 MatchPattern::Prefix(text) => input.starts_with(text.as_str()),
+                MatchPattern::SafeRegex(matcher) if method == Some(input) => {
+                    matcher.regex.trim_start_matches("(?i)") == input
+                }
                 MatchPattern::SafeRegex(matcher) => {
-                    // There is only one. As in RE2, `\w` is ASCII.
+                    // SPIFFE IDs have only one expression. As in RE2, `\w` is ASCII.
                     static COMPILED: OnceLock<regex::Regex> = OnceLock::new();
                     COMPILED.get_or_init(|| format!("(?-u)^{}$", matcher.regex).parse().unwrap()).is_match(input)
                 }
@@ -198,7 +222,7 @@ fn any_conf() -> impl Strategy<Value = TrafficPermissionConf> {
 }
 
 /// Whether the TLS handshake accepts an ID.
-fn accepts(permissions: &Permissions, id: &str, sni: Option<&str>) -> bool {
+fn accepts(permissions: &PortPermissions, id: &str, sni: Option<&str>) -> bool {
     use crate::envoy::matcher::string_matcher::MatchPattern::{Exact, Prefix, SafeRegex};
     let patterns = super::handshake::accepted(permissions, sni).patterns;
     patterns.is_empty()
@@ -215,7 +239,7 @@ fn many_long_denials_make_no_large_expression() {
     let deny = (0..100).map(|n| spiffe(SpiffeMatchType::Exact, &format!("spiffe://a/{n:x<2030}"))).collect();
     let allow = Some(vec![spiffe(SpiffeMatchType::Prefix, "spiffe://a")]);
     let permissions =
-        Permissions(vec![permission(TrafficPermissionConf { allow, deny: Some(deny), ..Default::default() })]);
+        read_permissions(vec![permission(TrafficPermissionConf { allow, deny: Some(deny), ..Default::default() })]);
     let accepted = super::handshake::accepted(&permissions, None);
     assert!(accepted.lacks_denials && format!("{accepted:?}").len() < 120_000);
 }
@@ -223,10 +247,9 @@ fn many_long_denials_make_no_large_expression() {
 #[test]
 fn a_permission_for_an_external_service_opens_no_inbound() {
     let allow = json!({"allow": [{"sni": {"type": "Exact", "value": "sni.extsvc.m.bank.443"}}]});
-    assert_eq!(
-        secured(World::new().policy(POLICY.kind, json!({"rules": [{"default": allow}]}))),
-        secured(World::new())
-    );
+    let set = secured(World::new().policy(POLICY.kind, json!({"rules": [{"default": allow}]})));
+    assert_eq!(set.listeners, secured(World::new()).listeners);
+    assert!(set.callers.values().all(|rules| rules.permissions.list_grants().next().is_none()));
 }
 
 proptest! {
@@ -238,14 +261,14 @@ proptest! {
         let by_name = Match { spiffe_id: None, sni: Some(SniMatch { kind: SniMatchType::Exact, value: "one".to_owned() }) };
         for matched in [spiffe(SpiffeMatchType::Prefix, "spiffe://"), by_name.into()] {
             let conf = TrafficPermissionConf { allow: Some(vec![matched]), ..Default::default() };
-            let matcher = Permissions(vec![permission(conf)]).matcher();
+            let matcher = build_enforced(&read_permissions(vec![permission(conf)]));
             prop_assert_eq!(allows(&matcher, &id, "one"), SpiffeId::parse(&id).is_ok());
         }
     }
 
     #[test]
     fn the_handshake_decides_as_the_policies_say(confs in prop::collection::vec(any_conf(), 0..4)) {
-        let permissions = Permissions(confs.iter().cloned().map(permission).collect());
+        let permissions = read_permissions(confs.iter().cloned().map(permission).collect());
         for id in IDS.into_iter().chain(["spiffe://a/", "spiffe://a/xz", "spiffe://a/x/y/z", "spiffe://c"]) {
             for name in NAMES {
                 let is_allowed = reference(&confs, id, name);
@@ -257,8 +280,8 @@ proptest! {
 
     #[test]
     fn envoy_decides_as_the_policies_say(confs in prop::collection::vec(any_conf(), 0..5)) {
-        let permissions = Permissions(confs.iter().cloned().map(permission).collect());
-        let matcher = permissions.matcher();
+        let permissions = read_permissions(confs.iter().cloned().map(permission).collect());
+        let matcher = build_enforced(&permissions);
         for id in IDS {
             for name in NAMES {
                 prop_assert_eq!(allows(&matcher, id, name), reference(&confs, id, name), "{} {}", id, name);
@@ -266,7 +289,7 @@ proptest! {
         }
     }
 
-    /// Scopes, explanations and previews use `matches_caller` instead of the filter.
+    /// Scopes, explanations and previews use `MeshCaller::matches` instead of the filter.
     #[test]
     fn the_control_plane_matches_callers_as_the_filter_does(mut matched in any_match(), is_unknown in any::<bool>()) {
         if let Some(sni) = matched.sni.as_mut().filter(|_| is_unknown) {
@@ -275,11 +298,11 @@ proptest! {
         let list = Some(vec![matched.clone().into()]);
         let everyone = Some(vec![spiffe(SpiffeMatchType::Prefix, "spiffe://")]);
         let [allowing, denying] = [(list.clone(), None), (everyone, list)].map(|(allow, deny)| {
-            Permissions(vec![permission(TrafficPermissionConf { allow, deny, ..Default::default() })]).matcher()
+            build_enforced(&read_permissions(vec![permission(TrafficPermissionConf { allow, deny, ..Default::default() })]))
         });
         for id in IDS {
             for name in NAMES {
-                let is_caller = crate::view::matches_caller(&matched, id, Some(name));
+                let is_caller = MeshCaller { spiffe_id: id, server_name: Some(name) }.matches(&matched);
                 prop_assert_eq!(allows(&allowing, id, name), is_caller == Some(true), "{} {}", id, name);
                 prop_assert_eq!(allows(&denying, id, name), is_caller == Some(false), "{} {}", id, name);
             }
@@ -288,9 +311,9 @@ proptest! {
 
     #[test]
     fn one_more_denial_never_lets_anyone_in(confs in prop::collection::vec(any_conf(), 0..4), denied in any_match()) {
-        let before = Permissions(confs.iter().cloned().map(permission).collect()).matcher();
+        let before = build_enforced(&read_permissions(confs.iter().cloned().map(permission).collect()));
         let more = TrafficPermissionConf { deny: Some(vec![denied.into()]), ..TrafficPermissionConf::default() };
-        let after = Permissions(confs.into_iter().chain([more]).map(permission).collect()).matcher();
+        let after = build_enforced(&read_permissions(confs.into_iter().chain([more]).map(permission).collect()));
         for id in IDS {
             for name in NAMES {
                 prop_assert!(!allows(&after, id, name) || allows(&before, id, name));

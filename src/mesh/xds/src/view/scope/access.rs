@@ -9,17 +9,18 @@ use model::registry::{MESH_EXTERNAL_SERVICE, ROUTES};
 use model::{Key, Labels, sni};
 use policy::backend::list_in_route;
 use policy::label_index::remove_from;
+use policy::permissions::PortPermissions;
 use policy::target_ref::service_kind;
 use policy::{ByInbound, InboundKey, Policy};
 
-use super::callers::{Callers, ListenerRules, may_select, terminated};
+use super::callers::{Callers, may_select, terminated};
 use crate::view::{DataplaneEntry, Destination, Details, MeshView, Port};
 
 /// The permitted callers of all destinations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::view) struct AccessTable {
     /// By dataplane. A new instance of a service does not match the policies of the others again.
-    listeners: OrdMap<Arc<str>, ByInbound<ListenerRules>>,
+    listeners: OrdMap<Arc<str>, ByInbound<PortPermissions>>,
     /// By destination and port number.
     ports: OrdMap<Key, Arc<BTreeMap<u16, Callers>>>,
     /// The destinations by the [`Callers::prefixes`] of their ports.
@@ -145,7 +146,7 @@ impl AccessTable {
     }
 
     /// The rules of the listeners behind a port, ready or not; `None` where they are unknown or not enforced.
-    fn listeners_of(&self, view: &MeshView, service: &Destination, port: &Port) -> Vec<Option<&ListenerRules>> {
+    fn listeners_of(&self, view: &MeshView, service: &Destination, port: &Port) -> Vec<Option<&PortPermissions>> {
         let listeners = list_listeners(view, service, port).into_iter();
         listeners.map(|it| it.and_then(|(entry, key)| self.listeners.get(entry.name())?.get(&key))).collect()
     }

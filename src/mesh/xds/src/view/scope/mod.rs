@@ -11,7 +11,6 @@ mod update;
 pub(super) use access::AccessTable;
 pub(crate) use addresses::ServiceAddresses;
 pub use authorizers::{AuthorizationCheck, Authorizer, AuthorizerError};
-pub use callers::matches_caller;
 pub(super) use groups::ScopeGroups;
 pub(super) use pods::MeshedPods;
 pub(super) use update::ScopeChanges;
