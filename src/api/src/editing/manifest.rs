@@ -8,6 +8,7 @@ use model::{Key, Kind, Labels, Resource, Scope, crd, registry};
 use rbac::AccessVerb;
 use schemars::JsonSchema;
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 
 use crate::kinds;
 use crate::request::call::Call;
@@ -19,25 +20,24 @@ use crate::response::errors::Problem;
 use crate::response::json;
 
 /// A resource, and how this user can change it.
+#[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ManifestReport {
     /// Absent if the resource does not exist.
-    #[serde(skip_serializing_if = "Option::is_none")]
     stored: Option<StoredManifest>,
     /// Why the user cannot change it here, and what to do instead.
-    #[serde(skip_serializing_if = "Option::is_none")]
     read_only: Option<String>,
     /// Whether Kubernetes stores it, so that it is changed with `kubectl`.
     kubernetes: bool,
     /// Whether a change can be rolled out in stages.
     stageable: bool,
     /// On Kubernetes, the system namespace, if objects of this kind have a namespace.
-    #[serde(skip_serializing_if = "Option::is_none")]
     system_namespace: Option<String>,
 }
 
 /// An existing resource.
+#[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct StoredManifest {
@@ -48,7 +48,6 @@ struct StoredManifest {
     /// All labels, including computed ones.
     labels: Labels,
     /// The status, as JSON in a string.
-    #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<String>,
 }
 

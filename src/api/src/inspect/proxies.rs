@@ -8,6 +8,7 @@ use policy::selection::{Selection, select};
 use policy::{Policy, ProxySubject};
 use schemars::JsonSchema;
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use store::{Query, State};
 
 use super::dataplane_view::DataplaneView;
@@ -22,11 +23,11 @@ use crate::response::json;
 
 const TITLE: &str = "Could not retrieve policy";
 
+#[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 pub(super) struct SelectedDataplanes<'a> {
     items: Vec<summary::ResourceNames<'a>>,
     /// The URL of the next page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
     total: usize,
 }
@@ -45,12 +46,12 @@ struct PoliciesByKind {
     r#type: &'static str,
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct PolicyMetadata {
     creation_time: String,
     kri: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     labels: Option<Labels>,
     mesh: String,
     modification_time: String,

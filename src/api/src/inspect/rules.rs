@@ -10,6 +10,7 @@ use policy::{InboundKey, InboundRule, InboundRules, ResourceRule, ResourceRules,
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
+use serde_with::skip_serializing_none;
 
 use super::dataplane_view::DataplaneView;
 use super::policy_kinds;
@@ -52,11 +53,11 @@ struct HashedMatches<'a> {
 }
 
 /// Each `conf` is the merged `default` of policies of this `type`.
+#[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct RulesOfKind<'a> {
     inbound_rules: Items<'a, RulesOfInbound<'a>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     proxy_rule: Option<ProxyRule<'a>>,
     to_resource_rules: Items<'a, ToRule<'a>>,
     r#type: &'static str,
@@ -75,18 +76,18 @@ struct RulesOfInbound<'a> {
     rules: Items<'a, MatchedRule<'a>>,
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 struct InboundName<'a> {
-    #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<&'a str>,
     port: u32,
     tags: (),
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 struct MatchedRule<'a> {
     conf: [&'a Value; 1],
-    #[serde(skip_serializing_if = "Option::is_none")]
     r#match: Option<&'a Match>,
     origin: [PolicyItem<'a>; 1],
 }

@@ -13,6 +13,7 @@ use model::registry::{CONFIG, DATAPLANE_INSIGHT, ZONE_INSIGHT};
 use model::{Change, Resource};
 use schemars::JsonSchema;
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use store::Revision;
 use tokio::time::Instant;
 
@@ -24,6 +25,7 @@ use crate::request::routes::Answer;
 const REPEAT_PAUSE_MAX: Duration = Duration::from_secs(4);
 
 /// What has changed since the previous event.
+#[skip_serializing_none]
 #[derive(Default, Serialize, JsonSchema)]
 pub(crate) struct LiveEvent {
     /// The newest revision of this replica.
@@ -35,9 +37,7 @@ pub(crate) struct LiveEvent {
     /// Anything may have changed: this is the first event, or the client has read too slowly.
     reload: bool,
     /// Present while the answers of this replica may be outdated, with the cause.
-    #[serde(skip_serializing_if = "Option::is_none")]
     stale: Option<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     end: Option<StreamEnd>,
 }
 

@@ -7,6 +7,7 @@ use model::{Change, Key, Kind, Resource, document, registry};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value};
+use serde_with::skip_serializing_none;
 use store::{Revision, State};
 use tokio::time::Instant;
 
@@ -36,19 +37,16 @@ enum ListEventType {
 }
 
 /// An event of a watch.
+#[skip_serializing_none]
 #[derive(Default, Serialize, JsonSchema)]
 pub(crate) struct ListEvent {
     r#type: ListEventType,
     /// All changes up to this revision were sent: resume with it as `from`. Of several events of one revision, only the last has it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     revision: Option<u64>,
     /// Comes with `revision`, and changes with it. It tells that revision from the same number in a store that was restored.
-    #[serde(skip_serializing_if = "Option::is_none")]
     epoch: Option<String>,
     /// An item of the list. For `DELETED`, its last version in the list.
-    #[serde(skip_serializing_if = "Option::is_none")]
     resource: Option<Map<String, Value>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     end: Option<StreamEnd>,
 }
 

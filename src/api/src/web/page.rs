@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 
 use api_types::StoreType;
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 
 use crate::settings::Settings;
 
 const PLACEHOLDER: &str = "<!--kuma-config-->";
 
 /// Settings for the scripts of the page.
+#[skip_serializing_none]
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct PageConfig<'a> {
@@ -20,7 +22,6 @@ struct PageConfig<'a> {
     release: &'static str,
     product: &'static str,
     mode: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
     zone: Option<&'a str>,
     federated: bool,
     environment: &'a str,

@@ -6,17 +6,18 @@ use model::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_with::skip_serializing_none;
 
 use crate::{Excerpt, FieldChange, NamedResource, UnreachablePeer};
 
 /// Writes of users, newest first.
+#[skip_serializing_none]
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct HistoryPage {
     /// The number of entries on all pages.
     pub total: usize,
     pub items: Vec<HistoryEntry>,
     /// The URL of the next page.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
     /// The zones that did not answer. Their writes are missing.
     pub unknown: Vec<UnreachablePeer>,
@@ -25,13 +26,13 @@ pub struct HistoryPage {
 }
 
 /// One write of a user.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HistoryEntry {
     /// The revision of the write. On Kubernetes, where replicas share no revisions, it is the number of the entry.
     pub revision: u64,
     /// The zone in which it was written; only set by a global control plane. Revision and name are those in the zone.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
     /// When it was written, in RFC 3339.
     #[schemars(with = "String")]
@@ -40,20 +41,16 @@ pub struct HistoryEntry {
     #[serde(flatten)]
     pub resource: NamedResource,
     /// The user who wrote it. Anonymous clients are not told.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub author: Option<String>,
     /// The IP address of that user's connection. It is unknown for writes through Kubernetes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
     /// The path of the request, unless it was a plain write of the resource.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub via: Option<String>,
     /// The first five fields that an update changed.
     pub fields: Vec<String>,
     /// The other resources of the same write, such as the policies of a deleted mesh. Their versions are not kept.
     pub also: Vec<CascadeCount>,
     /// The `revision` for `/propagation`. Absent on Kubernetes, and for a write in a zone.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub propagation_revision: Option<u64>,
 }
 
@@ -80,6 +77,7 @@ pub struct CascadeCount {
 }
 
 /// One write of a user, with the versions of its resource.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct HistoryChange {
     pub entry: HistoryEntry,
@@ -87,15 +85,12 @@ pub struct HistoryChange {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<NamedResource>,
     /// The resource before the write, as in the body of `PUT`; absent if it was created.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<Value>,
     /// The resource after the write; absent if it was deleted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Value>,
     /// The fields that an update changed.
     pub differences: Excerpt<FieldChange>,
     /// Why the versions are missing or incomplete.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub withheld: Option<String>,
     /// Whether the resource is still as this write left it.
     pub current: bool,
@@ -106,16 +101,16 @@ pub struct HistoryChange {
 }
 
 /// The way back to a version. It has one of its fields.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Rollback {
     /// Why there is none, and what to do instead.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write: Option<RollbackWrite>,
 }
 
 /// A write for `POST /preview`, and then for `PUT` or `DELETE`.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RollbackWrite {
@@ -123,14 +118,12 @@ pub struct RollbackWrite {
     #[serde(flatten)]
     pub resource: NamedResource,
     /// What to apply: the body of `PUT`, or with `kubectl` an object.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub document: Option<Value>,
     /// Whether the resource does not exist now.
     pub create: bool,
     /// The value of `If-Match`, with which the write fails if the resource changes meanwhile.
     pub if_match: u64,
     /// Set if the write has to go through Kubernetes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubectl: Option<KubectlWrite>,
 }
 
@@ -147,12 +140,12 @@ pub enum RollbackVerb {
 }
 
 /// A write with kubectl.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct KubectlWrite {
     /// The command line.
     pub command: String,
     /// The YAML for its standard input. Fields that have to be removed are `null`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manifest: Option<String>,
 }
 

@@ -4,10 +4,12 @@ use model::kinds::mesh_rollout::RolloutStrategy;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_with::skip_serializing_none;
 
 use crate::{NamedResource, WriteOutcome, WriteViolation};
 
 /// Writes to make or to preview. Each sees those before it, and deletions come last.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct WriteRequest {
@@ -16,10 +18,8 @@ pub struct WriteRequest {
     /// Resources to delete. Only `type`, `mesh` and `name` are read. A preview on Kubernetes accepts objects too.
     pub delete: Vec<Value>,
     /// Records that the resources of `apply` belong to a set.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub set: Option<ApplySet>,
     /// Creates a MeshRollout with the changes instead of writing them. They must all be policies of one mesh.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutStrategy>,
 }
 
@@ -35,15 +35,14 @@ pub struct ApplySet {
 }
 
 /// The writes that were made.
+#[skip_serializing_none]
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ApplyReport {
     /// Their revision; absent if nothing had to be written.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
     /// The outcome of each, in the order of the request. Pruned resources come last.
     pub resources: Vec<WriteOutcome>,
     /// The MeshRollout that will make them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<NamedResource>,
 }
 

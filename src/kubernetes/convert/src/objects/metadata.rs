@@ -4,6 +4,7 @@ use model::Labels;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
+use serde_with::skip_serializing_none;
 
 /// The length of a value in the API server, which writes some characters as escapes of six bytes.
 pub fn stored_len(value: &Value) -> usize {
@@ -49,6 +50,7 @@ pub struct ObjectMeta {
 }
 
 /// Whose deletion deletes an object.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct OwnerReference {
@@ -59,10 +61,8 @@ pub struct OwnerReference {
     /// Its unique identifier.
     pub uid: String,
     /// Whether it is the one that controls the object.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub controller: Option<bool>,
     /// Whether it stays until the object is gone.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub block_owner_deletion: Option<bool>,
 }
 

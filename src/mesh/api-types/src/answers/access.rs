@@ -4,6 +4,7 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 /// A field of a policy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
@@ -68,6 +69,7 @@ impl AccessReason {
 }
 
 /// Whether a call is allowed, and why.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct AccessDecision {
     /// Whether the server accepts the call.
@@ -75,7 +77,6 @@ pub struct AccessDecision {
     /// The cause, for programs.
     pub reason: AccessReason,
     /// The rule that decides; absent if a default does.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule: Option<PolicyField>,
     /// The rules of MeshExternalAuthorizations whose services must also allow each request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::{AccessDecision, Excerpt, FieldChange, SeenCall};
 
@@ -34,6 +35,7 @@ pub struct MeshEffect {
 }
 
 /// Calls to one port of a service that would begin to fail for the same cause.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BrokenCalls {
@@ -51,11 +53,11 @@ pub struct BrokenCalls {
     /// Who can make these calls now; the busiest are first.
     pub callers: Excerpt<AffectedCaller>,
     /// The sum of the known rates of all callers. It is 0 only if all are known.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub calls_per_second: Option<f64>,
 }
 
 /// A caller whose calls would fail.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AffectedCaller {
@@ -65,7 +67,6 @@ pub struct AffectedCaller {
     pub foreign: bool,
     /// Its current rate of calls to the service, on all ports and paths. Absent if it is unknown, or if the user may not view
     /// statistics.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub calls_per_second: Option<f64>,
 }
 

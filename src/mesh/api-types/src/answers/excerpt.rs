@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 /// Lists are nested, and a change for a whole mesh would give millions of names. Further items are only counted.
 const ITEMS_MAX: usize = 100;
@@ -41,15 +42,14 @@ impl<T> Default for Excerpt<T> {
 }
 
 /// A field with its old and new value. Values are text or JSON of at most 200 characters, with secrets redacted.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FieldChange {
     /// Its path, such as `spec.to[0].default`; empty if the change is not about one field.
     pub field: String,
     /// Absent if the field is added.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<String>,
     /// Absent if the field is removed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
 }

@@ -6,6 +6,7 @@ use model::Kind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_with::skip_serializing_none;
 
 use crate::{AccessDecision, ObservedCalls, PolicyField};
 
@@ -191,6 +192,7 @@ pub enum RequestVerdict {
 }
 
 /// The way of a request.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RequestExplanation {
     /// The result, if all proxies run their configuration. See `caveats`.
@@ -211,7 +213,6 @@ pub struct RequestExplanation {
     /// Why reality may differ.
     pub caveats: BTreeSet<Caveat>,
     /// What really happened to such calls. Absent for an address that is no service, and without the right to view statistics.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed: Option<ObservedCalls>,
 }
 

@@ -5,6 +5,7 @@ use std::fmt;
 use model::{Labels, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::PolicyField;
 
@@ -29,12 +30,13 @@ pub struct ObservedPermissions {
 }
 
 /// From the first call that a zone knows until now.
+#[skip_serializing_none]
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ObservedPeriod {
     /// The zone of the servers.
     pub zone: String,
     /// Absent if the zone has seen no call.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     #[schemars(with = "Option<String>")]
     pub since: Option<Timestamp>,
 }

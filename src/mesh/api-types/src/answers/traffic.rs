@@ -5,10 +5,12 @@ pub use call_stats::FailureCause;
 use model::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::{Excerpt, NamedResource, SeenCall, UnreachablePeer};
 
 /// The traffic of services. Lists begin with the most errors and denials, and then the most calls.
+#[skip_serializing_none]
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrafficReport {
@@ -38,7 +40,6 @@ pub struct TrafficReport {
     pub changes: Vec<RecentChange>,
     /// Audit mode: the callers of the last weeks that only `allowWithShadowDeny` allows, the most recent first. Absent if no
     /// permission has that field.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub would_be_denied: Option<Excerpt<SeenCall>>,
     /// The zones and replicas that did not answer.
     pub unknown: Vec<UnreachablePeer>,
@@ -94,6 +95,7 @@ pub struct TrafficPoint {
 }
 
 /// The calls of one workload to one port, as the proxies of the workload count them: a call with retries counts once.
+#[skip_serializing_none]
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrafficEdge {
@@ -107,12 +109,12 @@ pub struct TrafficEdge {
     /// The name or number of the port; empty for `passthrough`.
     pub port: String,
     /// The service that the workload called, if a route led here.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub routed_from: Option<TrafficService>,
     pub traffic: TrafficRates,
 }
 
 /// The calls to one endpoint of a service, including those that could not reach it.
+#[skip_serializing_none]
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InstanceTraffic {
@@ -122,7 +124,6 @@ pub struct InstanceTraffic {
     /// Empty for an address.
     pub zone: String,
     /// The name of its Dataplane on this control plane, if that exists.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub dataplane: Option<String>,
     pub traffic: TrafficRates,
 }
@@ -142,14 +143,13 @@ pub enum EndpointRole {
 }
 
 /// Calls per second.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrafficRates {
     /// Requests to HTTP and gRPC ports, including those that failed. Absent if there were none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub requests: Option<f64>,
     /// New connections to TCP ports, including those that failed. Absent if there were none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub connections: Option<f64>,
     /// Calls that failed, except those in `denied`.
     pub errors: f64,
@@ -166,12 +166,10 @@ pub struct TrafficRates {
     /// Not a rate: how many requests had been waiting for a response for over 10 s, on average.
     pub waiting: f64,
     /// The share of calls that neither failed nor were denied, from 0 to 100. Absent without calls.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub success_percent: Option<f64>,
     /// The errors and denials by cause, the most frequent first.
     pub causes: Vec<CauseRate>,
     /// Absent if no server responded.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<LatencyPercentiles>,
 }
 
@@ -239,6 +237,7 @@ impl std::fmt::Display for ProblemDetail {
 }
 
 /// A call that failed. Texts that do not apply, or are unknown, are empty.
+#[skip_serializing_none]
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct FailedCall {
     /// When it was reported, in RFC 3339. That is up to 10 s after its end.
@@ -252,7 +251,6 @@ pub struct FailedCall {
     /// Without the query, and at most 200 characters.
     pub path: String,
     /// The HTTP status.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<u32>,
     pub cause: FailureCause,
     /// The cause in a few words.
@@ -262,6 +260,7 @@ pub struct FailedCall {
 }
 
 /// A write of a user in the mesh, or a new instance of the service.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RecentChange {
     /// In RFC 3339.
@@ -277,10 +276,8 @@ pub struct RecentChange {
     #[serde(skip)]
     pub is_reverted: bool,
     /// Its entry in `/history`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
     /// The zone of that entry; only set by a global control plane.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
 }
 

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use serde_with::skip_serializing_none;
 
 /// A kind of problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +29,7 @@ pub enum CheckSeverity {
 }
 
 /// The result of all checks.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CheckReport<Item> {
@@ -38,7 +40,6 @@ pub struct CheckReport<Item> {
     /// The proxies of those that were checked.
     pub connected_proxies: usize,
     /// The calls of the last minute. Absent if the traffic is unknown, or has a finding.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic: Option<CheckedTraffic>,
     /// The meshes that were checked, if the user may not read all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

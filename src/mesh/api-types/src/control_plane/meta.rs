@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -34,6 +35,7 @@ pub struct ResourceTypes {
     pub resources: Vec<ServedResourceType>,
 }
 
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "ResourceType")]
@@ -42,7 +44,6 @@ pub struct ServedResourceType {
     pub name: String,
     pub path: String,
     pub plural_display_name: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub policy: Option<PolicyParts>,
     pub read_only: bool,
     pub scope: String,

@@ -3,8 +3,10 @@
 use model::kinds::access_role::AccessRule;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 /// What a user may do at this control plane.
+#[skip_serializing_none]
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PermissionReport {
     /// The name of the user.
@@ -16,7 +18,6 @@ pub struct PermissionReport {
     /// The rules that apply to the user.
     pub grants: Vec<AccessGrant>,
     /// Only if the request has a `verb`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub decision: Option<PermissionDecision>,
 }
 

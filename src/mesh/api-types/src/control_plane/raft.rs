@@ -6,6 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_with::skip_serializing_none;
 
 use crate::ReplicaRole;
 
@@ -29,6 +30,7 @@ pub struct IngressReplicaStatus {
 }
 
 /// Answer to `GET /raft`.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupStatus {
@@ -39,10 +41,8 @@ pub struct GroupStatus {
     /// Its current term.
     pub term: u64,
     /// The id of the leader, if known.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<u64>,
     /// Why it cannot do its job: it lags, or cannot write to its disk. Absent if it is healthy, with or without a leader.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// The revision that it has applied.
     pub revision: u64,
@@ -70,6 +70,7 @@ impl GroupStatus {
 }
 
 /// One replica of the group.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicaStatus {
@@ -79,7 +80,6 @@ pub struct ReplicaStatus {
     /// `leader`, `voter`, `learner` or `non-voting`.
     pub role: ReplicaRole,
     /// Index of the last log entry that it has; only the leader knows this about the others.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub replicated_index: Option<u64>,
 }
 
@@ -90,6 +90,7 @@ pub struct ReplicaVitalsList {
 
 /// An item of `GET /raft/vitals`: the state of one replica. If it did not answer, only its identity and the
 /// reason are present.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicaVitals {
@@ -99,9 +100,8 @@ pub struct ReplicaVitals {
     /// `leader`, `voter`, `learner` or `non-voting`.
     pub role: ReplicaRole,
     /// Why it did not answer.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub unreachable: Option<String>,
-    #[serde(flatten, skip_serializing_if = "Option::is_none")]
+    #[serde(flatten)]
     pub answer: Option<VitalsAnswer>,
 }
 
@@ -113,12 +113,12 @@ impl ReplicaVitals {
 }
 
 /// What a replica reports about itself.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VitalsAnswer {
     pub version: String,
     /// Why it does not count as redundancy; absent if it works.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// Its current term.
     pub term: u64,
@@ -131,7 +131,6 @@ pub struct VitalsAnswer {
     /// How long its disk takes to sync the log.
     pub fsync: Latency,
     /// Number of connected proxies; absent if it serves none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub proxies: Option<u64>,
     /// Time from the commit of a change until a proxy acknowledges it.
     pub propagation: Latency,

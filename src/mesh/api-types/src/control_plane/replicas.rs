@@ -4,15 +4,16 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::UnappliedStatus;
 
 /// The replicas of this control plane.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RedundancyReport {
     /// How many more machines may fail; absent if the control plane is already impaired.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub spare_machines: Option<usize>,
     /// Whether it can lose a machine, in one sentence.
     pub summary: String,

@@ -6,6 +6,7 @@ use identity::x509::{CaStep, CaUpdate};
 use model::kinds::mesh_trust::rollout::TrustStage;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 /// The progress of a rotation.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -50,11 +51,11 @@ pub struct CaRotationStatus {
 }
 
 /// Somebody who has not acknowledged the stage.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Unacknowledged {
     pub name: String,
     /// Why it cannot; absent if its answer is on the way.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 

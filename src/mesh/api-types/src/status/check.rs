@@ -3,10 +3,12 @@
 use model::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::{NamedResource, UnappliedStatus};
 
 /// Where a problem occurs.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct CheckItem {
     /// The zone; only set by a global control plane.
@@ -26,11 +28,9 @@ pub struct CheckItem {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub details: Vec<crate::ProblemDetail>,
     /// When it began, in RFC 3339; absent if that is unknown.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub since: Option<Timestamp>,
     /// With `items`: how many more occurrences have the same causes, on any proxy.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub similar: Option<usize>,
 }
 

@@ -3,6 +3,7 @@
 use model::{Fault, FaultReason, Key, Timestamp, registry};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::{CredentialGroup, UnreachablePeer};
 
@@ -102,6 +103,7 @@ pub struct DiskSpace {
 }
 
 /// Something that is not in effect: an item of `GET /faults`.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UnappliedStatus {
@@ -119,12 +121,10 @@ pub struct UnappliedStatus {
     /// it, as far as known.
     pub origins: Vec<NamedResource>,
     /// The Envoy resource that was rejected; absent if nothing was sent.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub envoy_resource: Option<String>,
     /// The cause, for people.
     pub message: String,
     /// When Envoy first rejected the resource on its current connection, in RFC 3339.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub since: Option<Timestamp>,
 }

@@ -2,10 +2,12 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::{Impact, NamedResource, UnreachablePeer, ZoneRefusal};
 
 /// Which proxies run a revision, over all replicas and zones.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PropagationTotal {
@@ -24,7 +26,6 @@ pub struct PropagationTotal {
     /// Number of replicas that answered.
     pub replicas: usize,
     /// Number of zones that answered; absent if this is not a global control plane.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zones: Option<usize>,
     /// What zones did not take of the revision.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::{NamedResource, UnreachablePeer};
 
@@ -14,6 +15,7 @@ pub struct ZoneSummaries {
     pub unknown: Vec<UnreachablePeer>,
 }
 
+#[skip_serializing_none]
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ZoneSummary {
     pub name: String,
@@ -24,31 +26,28 @@ pub struct ZoneSummary {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unconfirmed: bool,
     /// When it connected, or when it disconnected if it is not online; absent if it never was.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
     /// Absent if it is not online.
-    #[serde(flatten, skip_serializing_if = "Option::is_none")]
+    #[serde(flatten)]
     pub vitals: Option<ZoneVitals>,
 }
 
 /// How a connected zone does. Revisions are those of the global control plane.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ZoneVitals {
     /// Version of its control plane.
     pub version: String,
     /// Replicas of its control plane; absent if it does not tell.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub replicas: Option<u32>,
     /// Proxies that are connected to them; absent if it does not tell.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub proxies: Option<u32>,
     /// The last revision with something for the zone.
     pub sent: u64,
     /// The last of these that the zone has stored.
     pub received: u64,
     /// The last of these that all its proxies run; absent if it does not tell.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<u64>,
     /// How many revisions with something for the zone it has not stored yet.
     pub behind: u64,

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::rules::MUST_BE_DEFINED;
 use super::text_enum::text_enum;
@@ -22,6 +23,7 @@ text_enum! {
 }
 
 /// A value that is kept outside of the resource, or inline for tests.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SecureDataSource {
@@ -29,16 +31,12 @@ pub struct SecureDataSource {
     #[serde(rename = "type")]
     pub kind: DataSourceType,
     /// A file on the control plane, below its setting `general.dataSourceDirectory`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<FileSource>,
     /// A Secret of the same mesh.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<SecretRef>,
     /// An environment variable of the control plane.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub env_var: Option<EnvVarSource>,
     /// A value in this resource. Do not use it for private keys in production.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub insecure_inline: Option<InlineSource>,
 }
 

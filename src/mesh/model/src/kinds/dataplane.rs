@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::proto_json::{self, is_default};
 use super::registered::proto;
@@ -26,11 +27,11 @@ pub use role::ProxyRole;
 pub use transparent_proxying::{ReachableBackendRef, ReachableBackendRefs, TransparentProxying};
 
 /// Describes one proxy: its address, the ports that it serves, and the services that it calls.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Dataplane {
     /// The addresses and ports of the proxy. Required.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub networking: Option<Networking>,
 }
 
@@ -77,6 +78,7 @@ impl Dataplane {
 }
 
 /// What a proxy listens on and calls.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Networking {
@@ -90,10 +92,9 @@ pub struct Networking {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub outbound: Vec<Outbound>,
     /// Set if iptables rules redirect the traffic of the workload to the proxy.
-    #[serde(alias = "transparent_proxying", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "transparent_proxying")]
     pub transparent_proxying: Option<TransparentProxying>,
     /// Envoy's admin API.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub admin: Option<EnvoyAdminPort>,
     /// Makes the proxy a zone ingress or a zone egress.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -125,6 +126,7 @@ impl Networking {
 }
 
 /// A destination with an address of its own.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Outbound {
@@ -135,7 +137,7 @@ pub struct Outbound {
     #[serde(deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
     pub port: u32,
     /// The service that gets these calls.
-    #[serde(alias = "backend_ref", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "backend_ref")]
     pub backend_ref: Option<OutboundRef>,
 }
 

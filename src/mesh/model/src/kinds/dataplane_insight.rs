@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use serde_with::skip_serializing_none;
 
 use super::proto_json::{self, ProtoTime, is_default, u64_text};
 use super::registered::{SpecType, proto};
@@ -24,6 +25,7 @@ pub const AGENT_ID: &str = "agentId";
 pub const FEATURE_REPLICA: &str = "feature-replica";
 
 /// The connections, versions and certificate of a proxy.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DataplaneInsight {
@@ -31,14 +33,13 @@ pub struct DataplaneInsight {
     #[serde(deserialize_with = "read_subscriptions", skip_serializing_if = "Vec::is_empty")]
     pub subscriptions: Vec<DiscoverySubscription>,
     /// Its certificate.
-    #[serde(rename = "mTLS", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "mTLS")]
     pub mtls: Option<DataplaneMtls>,
     /// The metadata that the proxy sent when it connected.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<Map<String, Value>>")]
     pub metadata: Option<NodeMetadata>,
     /// The OpenTelemetry configuration that results from the environment of the proxy.
-    #[serde(alias = "open_telemetry", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "open_telemetry")]
     pub open_telemetry: Option<OpenTelemetryInsight>,
 }
 
@@ -67,6 +68,7 @@ impl DataplaneInsight {
 }
 
 /// One connection of a proxy.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DiscoverySubscription {
@@ -77,16 +79,14 @@ pub struct DiscoverySubscription {
     #[serde(alias = "control_plane_instance_id", skip_serializing_if = "String::is_empty")]
     pub control_plane_instance_id: String,
     /// When it was opened.
-    #[serde(alias = "connect_time", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "connect_time")]
     pub connect_time: Option<ProtoTime>,
     /// When it was closed.
-    #[serde(alias = "disconnect_time", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "disconnect_time")]
     pub disconnect_time: Option<ProtoTime>,
     /// Statistics of the configuration updates.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<DiscoverySubscriptionStatus>,
     /// The versions of `kuma-dp` and Envoy.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<Version>,
     /// A counter that increases while the connection is open.
     #[serde(deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
@@ -101,26 +101,22 @@ impl DiscoverySubscription {
 }
 
 /// What a subscription exchanged.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DiscoverySubscriptionStatus {
     /// The time of the last update.
-    #[serde(alias = "last_update_time", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "last_update_time")]
     pub last_update_time: Option<ProtoTime>,
     /// All types together.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub total: Option<DiscoveryServiceStats>,
     /// Clusters.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub cds: Option<DiscoveryServiceStats>,
     /// Endpoints.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub eds: Option<DiscoveryServiceStats>,
     /// Listeners.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub lds: Option<DiscoveryServiceStats>,
     /// Routes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub rds: Option<DiscoveryServiceStats>,
 }
 
@@ -143,14 +139,14 @@ pub struct DiscoveryServiceStats {
 }
 
 /// What a proxy runs.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Version {
     /// kuma-dp.
-    #[serde(alias = "kuma_dp", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "kuma_dp")]
     pub kuma_dp: Option<KumaDpVersion>,
     /// Envoy.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub envoy: Option<EnvoyVersion>,
     /// The versions of other components, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -194,14 +190,15 @@ pub struct EnvoyVersion {
 }
 
 /// The certificate of a proxy.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DataplaneMtls {
     /// When the certificate expires.
-    #[serde(alias = "certificate_expiration_time", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "certificate_expiration_time")]
     pub certificate_expiration_time: Option<ProtoTime>,
     /// When the certificate was issued.
-    #[serde(alias = "last_certificate_regeneration", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "last_certificate_regeneration")]
     pub last_certificate_regeneration: Option<ProtoTime>,
     /// The number of certificates that were issued.
     #[serde(
@@ -228,6 +225,7 @@ pub struct OpenTelemetryInsight {
 }
 
 /// One backend, by signal.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct OpenTelemetryBackendInsight {
@@ -235,13 +233,10 @@ pub struct OpenTelemetryBackendInsight {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
     /// Traces.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub traces: Option<OpenTelemetrySignal>,
     /// Logs.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub logs: Option<OpenTelemetrySignal>,
     /// Metrics.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub metrics: Option<OpenTelemetrySignal>,
 }
 

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::rules::{self, MUST_NOT_BE_EMPTY};
 use super::text_enum::text_enum;
@@ -28,10 +29,11 @@ text_enum! {
 }
 
 /// A match of a header.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HeaderMatch {
     /// How the header is compared.
-    #[serde(rename = "type", default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "type")]
     #[schemars(extend("default" = "Exact"))]
     pub kind: Option<HeaderMatchType>,
     /// The name of the header, in lower case.
@@ -78,15 +80,14 @@ impl HeaderKeyValue {
 }
 
 /// Headers that are set and added.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct HeaderAdditions {
     /// Headers to set, replacing existing values.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = CHANGES_MAX))]
     pub set: Option<Vec<HeaderKeyValue>>,
     /// Headers to add, keeping existing values.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = CHANGES_MAX))]
     pub add: Option<Vec<HeaderKeyValue>>,
 }

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::mesh_external_service::TypedExtension;
 use super::registered::{SpecType, plain};
@@ -15,6 +16,7 @@ use crate::violation::Violations;
 use std::collections::BTreeMap;
 
 /// Gives services DNS names from a template.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(extend("required" = ["template"]))]
@@ -24,22 +26,19 @@ pub struct HostnameGenerator {
     /// A Go template with `.Name`, `.DisplayName`, `.Namespace`, `.Mesh`, `.Zone` and `label "key"`.
     pub template: String,
     /// Accepted for compatibility with Kuma. There are no extensions.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub extension: Option<TypedExtension>,
 }
 
 /// The destinations of a generator: exactly one of the three.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GeneratorSelector {
     /// MeshServices by label.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub mesh_service: Option<LabelSelector>,
     /// MeshExternalServices by label.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub mesh_external_service: Option<LabelSelector>,
     /// MeshMultiZoneServices by label.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub mesh_multi_zone_service: Option<LabelSelector>,
 }
 

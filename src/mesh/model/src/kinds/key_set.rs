@@ -3,6 +3,7 @@
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 /// The document at `jwks_uri`. Only the public parameters of its keys are kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,15 +13,13 @@ pub struct JsonWebKeySet {
 }
 
 /// One public key.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct JsonWebKey {
     /// The ID by which tokens name it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub kid: Option<String>,
     /// The only algorithm that it may be used with.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub alg: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     r#use: Option<String>,
     #[serde(rename = "d", default, skip_serializing, deserialize_with = "is_present")]
     is_private: bool,

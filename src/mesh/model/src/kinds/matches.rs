@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::rules::MUST_BE_SET;
 use super::text_enum::text_enum;
@@ -48,14 +49,14 @@ pub struct SniMatch {
 }
 
 /// One match: all of its fields must hold.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Match {
     /// Matches the SPIFFE ID in the certificate of the caller.
-    #[serde(rename = "spiffeID", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "spiffeID")]
     pub spiffe_id: Option<SpiffeIdMatch>,
     /// Matches the TLS server name (SNI) that the caller asks for.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sni: Option<SniMatch>,
 }
 

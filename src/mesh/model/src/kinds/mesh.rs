@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::proto_json::{is_default, proto_enum};
 use super::registered::{SpecType, proto};
@@ -10,11 +11,12 @@ use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// An isolated group of proxies, services and policies.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Mesh {
     /// Deprecated. Zones that run Kuma 2 delete their generated MeshServices without it.
-    #[serde(alias = "mesh_services", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "mesh_services")]
     pub mesh_services: Option<MeshServicesUse>,
     /// The kinds of default policies to omit when the mesh is created, such as `MeshRetry`. `*` omits all.
     #[serde(alias = "skip_creating_initial_policies", skip_serializing_if = "Vec::is_empty")]

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_with::skip_serializing_none;
 
 use super::conditions::ConditionsStatus;
 use super::otel_backend_ref::OtelBackendRef;
@@ -27,11 +28,11 @@ pub const KUMA_OPERATORS: [&str; 8] = [
 ];
 
 /// Logs requests and connections to a file, a TCP server or an OpenTelemetry collector.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshAccessLog {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The configuration for outgoing traffic, by destination.
@@ -45,11 +46,11 @@ pub struct MeshAccessLog {
 }
 
 /// Where calls are logged.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct AccessLogConf {
     /// Where logs are sent. An empty list disables logging.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub backends: Option<Vec<AccessLogBackend>>,
 }
 
@@ -66,6 +67,7 @@ text_enum! {
 }
 
 /// Where calls are logged.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessLogBackend {
@@ -73,13 +75,10 @@ pub struct AccessLogBackend {
     #[serde(rename = "type")]
     pub kind: AccessLogBackendType,
     /// Sends each entry to a TCP server.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tcp: Option<TcpBackend>,
     /// Writes to a file on the machine of the proxy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<FileBackend>,
     /// Sends entries to an OpenTelemetry collector.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub open_telemetry: Option<OtelAccessLogBackend>,
 }
 
@@ -91,12 +90,12 @@ impl AccessLogBackend {
 }
 
 /// A TCP server.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
 pub struct TcpBackend {
     /// The format of an entry. If absent, a standard line of text.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<Format>,
     /// The `host:port` of the server.
     #[schemars(length(min = 1))]
@@ -104,12 +103,12 @@ pub struct TcpBackend {
 }
 
 /// A file.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
 pub struct FileBackend {
     /// The format of an entry. If absent, a standard line of text.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<Format>,
     /// The absolute path of the file, such as `/dev/stdout`.
     #[schemars(length(min = 1))]
@@ -127,6 +126,7 @@ text_enum! {
 }
 
 /// What is logged.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Format {
@@ -134,13 +134,10 @@ pub struct Format {
     #[serde(rename = "type")]
     pub kind: FormatType,
     /// A line with Envoy's command operators, such as `%START_TIME% %RESPONSE_CODE%`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plain: Option<String>,
     /// The fields of a JSON object.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub json: Option<Vec<KeyValue>>,
     /// Whether fields without a value are left out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = false))]
     pub omit_empty_values: Option<bool>,
 }
@@ -157,18 +154,16 @@ pub struct KeyValue {
 }
 
 /// An OpenTelemetry collector.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OtelAccessLogBackend {
     /// Attributes of each record.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = attribute_keys)]
     pub attributes: Option<Vec<KeyValue>>,
     /// The body of each record.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub body: Option<Value>,
     /// The MeshOpenTelemetryBackend that describes the collector.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_ref: Option<OtelBackendRef>,
 }
 

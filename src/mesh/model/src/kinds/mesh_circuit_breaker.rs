@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::duration::GoDuration;
 use super::int_or_string::IntOrString;
@@ -16,11 +17,11 @@ use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Limits connections and requests, and temporarily ejects endpoints that fail.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshCircuitBreaker {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The configuration for outgoing traffic, by destination.
@@ -40,122 +41,103 @@ pub struct CircuitBreakerRule {
 }
 
 /// Limits, and endpoints that are left out.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CircuitBreakerConf {
     /// Limits for each proxy and destination. Calls above a limit fail immediately. The default policy of a mesh lifts them.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_limits: Option<ConnectionLimits>,
     /// Ejects failing endpoints from load balancing, based on the results of real calls.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub outlier_detection: Option<OutlierDetection>,
 }
 
 /// Limits of connections and requests.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConnectionLimits {
     /// The maximum number of connections to all endpoints together. If no policy sets it, 1024.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_connections: Option<u32>,
     /// The maximum number of connection pools. Default: no limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_connection_pools: Option<u32>,
     /// The maximum number of requests that wait for a connection. If no policy sets it, 1024.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_pending_requests: Option<u32>,
     /// The maximum number of concurrent retries. Default: `maxPendingRequests`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_retries: Option<u32>,
     /// The maximum number of concurrent requests. If no policy sets it, 1024.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_requests: Option<u32>,
 }
 
 /// Endpoints that are left out for a while.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OutlierDetection {
     /// Disables outlier detection.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
     /// The time between two evaluations of all endpoints.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub interval: Option<GoDuration>,
     /// How long an endpoint is ejected. It is multiplied by the number of consecutive ejections.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub base_ejection_time: Option<GoDuration>,
     /// The maximum percentage of endpoints that are ejected at the same time.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_ejection_percent: Option<u32>,
     /// Counts connection errors and timeouts separately from error responses.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub split_external_and_local_errors: Option<bool>,
     /// The conditions that eject an endpoint.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub detectors: Option<Detectors>,
     /// If less than this percentage of endpoints is healthy, calls go to all of them. 0 disables this.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub healthy_panic_threshold: Option<IntOrString>,
 }
 
 /// What makes an endpoint an outlier.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Detectors {
     /// Counts 5xx responses, and connection errors unless `splitExternalAndLocalErrors` is set.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub total_failures: Option<Consecutive>,
     /// Counts the responses 502, 503 and 504.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub gateway_failures: Option<Consecutive>,
     /// Counts connection errors and timeouts. Needs `splitExternalAndLocalErrors`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub local_origin_failures: Option<Consecutive>,
     /// Ejects endpoints whose success rate is far below the mean.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub success_rate: Option<SuccessRate>,
     /// Ejects endpoints whose failure rate reaches a threshold.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub failure_percentage: Option<FailurePercentage>,
 }
 
 /// Failures in a row.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Consecutive {
     /// The number of consecutive failures that ejects an endpoint.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub consecutive: Option<u32>,
 }
 
 /// Fewer successes than others.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SuccessRate {
     /// The number of endpoints that must reach `requestVolume` before any is ejected.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub minimum_hosts: Option<u32>,
     /// The number of requests that an endpoint must get in an interval to be evaluated.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub request_volume: Option<u32>,
     /// How many standard deviations below the mean eject an endpoint. Quote decimals: `"1.9"`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub standard_deviation_factor: Option<IntOrString>,
 }
 
 /// A share of failures.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FailurePercentage {
     /// The number of endpoints that must reach `requestVolume` before any is ejected.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub minimum_hosts: Option<u32>,
     /// The number of requests that an endpoint must get in an interval to be evaluated.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub request_volume: Option<u32>,
     /// The percentage of failed requests that ejects an endpoint.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub threshold: Option<u32>,
 }
 

@@ -3,6 +3,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::duration::GoDuration;
 use super::registered::{SpecType, plain};
@@ -19,11 +20,11 @@ const BODY_SIZE_MAX: u32 = 65_535;
 const HEADER_LEN_MAX: usize = 48;
 
 /// Asks a service whether to allow each request to HTTP and gRPC ports. Not in Kuma.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshExternalAuthorization {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The services that the selected proxies ask.
@@ -49,42 +50,36 @@ text_enum! {
 }
 
 /// An authorization service.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExternalAuthorizationConf {
     /// `GRPC` for Envoy's `envoy.service.auth.v3.Authorization`, or `HTTP` for a service that allows with the status 200.
     pub protocol: AuthorizationProtocol,
     /// A MeshService, MeshMultiZoneService or MeshExternalService. The selected proxies need a permission to call it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backend_ref: Option<AuthorizationBackendRef>,
     /// Instead of `backendRef`: the port of an agent at `127.0.0.1`, in the Pod or on the machine of each proxy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local_port: Option<u32>,
     /// Settings for the protocol `GRPC`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grpc: Option<GrpcAuthorization>,
     /// Settings for the protocol `HTTP`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpAuthorization>,
     /// Sends the start of the body. A request waits for it, so do not use this for gRPC streams of a client. Default: no body.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forward_body: Option<ForwardBody>,
     /// How long a request waits for the decision. Default: 2s.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<GoDuration>,
     /// Allows requests while the service fails or does not answer. Default: false, and they get the status 503.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fail_open: Option<bool>,
 }
 
 /// A port of a service.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AuthorizationBackendRef {
     /// The service.
     #[serde(flatten)]
     pub target: TargetRef,
     /// Its port. Required if it has several, and for a MeshMultiZoneService.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u32>,
 }
 
@@ -101,11 +96,11 @@ pub struct GrpcAuthorization {
 }
 
 /// What an HTTP service gets and sets.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HttpAuthorization {
     /// A prefix for the path of the request, such as `/check`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
     /// The headers that the service gets besides `Host` and `Authorization`.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_with::skip_serializing_none;
 
 use super::data_source::{DataSourceType, SecureDataSource};
 use super::destination::{Address, HostnameGeneratorStatus, Vip};
@@ -19,6 +20,7 @@ use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Makes a server outside the mesh a destination for workloads and policies.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
@@ -27,13 +29,10 @@ pub struct MeshExternalService {
     #[serde(rename = "match")]
     pub matched: ExternalMatch,
     /// Accepted for compatibility with Kuma. There are no extensions.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub extension: Option<TypedExtension>,
     /// The real addresses of the service.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<Vec<ExternalEndpoint>>,
     /// Lets the proxy open TLS connections to the endpoints.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<ExternalServiceTls>,
 }
 
@@ -58,12 +57,13 @@ text_enum! {
 }
 
 /// How proxies of the mesh see an external service.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(extend("required" = ["port"]))]
 pub struct ExternalMatch {
     /// Workloads call the service by a name from a HostnameGenerator.
-    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "type")]
     #[schemars(extend("default" = "HostnameGenerator"))]
     pub kind: Option<ExternalMatchType>,
     /// The port that workloads call.
@@ -88,6 +88,7 @@ impl ExternalMatch {
 }
 
 /// An extension by type, with free configuration.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
@@ -96,11 +97,11 @@ pub struct TypedExtension {
     #[serde(rename = "type")]
     pub kind: String,
     /// The configuration of the extension.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub config: Option<Value>,
 }
 
 /// Where an external service runs.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
@@ -112,12 +113,12 @@ pub struct ExternalEndpoint {
     #[schemars(range(min = 1, max = 65535))]
     pub port: i32,
     /// Endpoints with a lower number are preferred while they are healthy.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 128))]
     pub priority: Option<i32>,
 }
 
 /// TLS towards an external service.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ExternalServiceTls {
@@ -125,13 +126,11 @@ pub struct ExternalServiceTls {
     #[schemars(extend("default" = false))]
     pub enabled: bool,
     /// The allowed TLS versions.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<TlsVersionRange>,
     /// Whether the server may renegotiate.
     #[schemars(extend("default" = false))]
     pub allow_renegotiation: bool,
     /// How the server is verified.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub verification: Option<Verification>,
 }
 
@@ -150,27 +149,22 @@ text_enum! {
 }
 
 /// How a server is verified.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Verification {
     /// `Secured` verifies the CA and the name of the server. The other modes skip one or both checks.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Secured"))]
     pub mode: Option<VerificationMode>,
     /// The server name to send and to expect.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
     /// The certificate of the server must have one of these names.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub subject_alt_names: Option<Vec<SanMatch>>,
     /// The CA that signed the certificate of the server, as PEM. Default: the system's CAs.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub ca_cert: Option<SecureDataSource>,
     /// The client certificate for mutual TLS, as PEM.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub client_cert: Option<SecureDataSource>,
     /// The private key of the client certificate, as PEM.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub client_key: Option<SecureDataSource>,
 }
 

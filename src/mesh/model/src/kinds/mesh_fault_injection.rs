@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::duration::GoDuration;
 use super::int_or_string::IntOrString;
@@ -14,11 +15,11 @@ use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Injects errors and delays into HTTP requests, to test how callers handle them.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshFaultInjection {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// Accepted for compatibility with Kuma, but has no effect. Use `rules`.
@@ -31,26 +32,24 @@ pub struct MeshFaultInjection {
 }
 
 /// Faults.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FaultInjectionConf {
     /// The faults to inject into HTTP requests.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<Vec<InjectedFault>>,
 }
 
 /// Faults of HTTP requests.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct InjectedFault {
     /// Responds with an error instead of forwarding the request.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub abort: Option<Abort>,
     /// Delays requests.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub delay: Option<Delay>,
     /// Limits the speed of responses.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub response_bandwidth: Option<ResponseBandwidth>,
 }
 

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 pub use self::acme::{AcmeIssuer, MeshGatewayStatus};
 use super::data_source::NamedSecret;
@@ -29,18 +30,19 @@ pub const SERVICE_TYPE: &str = "gateways.kuma.io/service-type";
 
 /// Accepts clients from outside the mesh. Its instances are the proxies whose label `gateways.kuma.io/name` has its name.
 /// Not in Kuma 3.0.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["conf"]))]
 pub struct MeshGateway {
     /// On Kubernetes, the namespace of its instances. Any Pod there can get its private keys. Default: only machines.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub instance_namespace: Option<String>,
     /// The configuration of each instance.
     pub conf: GatewayConf,
 }
 
 /// What each instance does.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["listeners"]))]
@@ -48,10 +50,8 @@ pub struct GatewayConf {
     /// The ports and hostnames. Listeners with different hostnames can share a port.
     pub listeners: Vec<GatewayListener>,
     /// The CA for the listeners that have `tls.acme`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub acme: Option<AcmeIssuer>,
     /// The client certificate and its key for the backends of routes that have `tls`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_certificate: Option<NamedSecret>,
 }
 
@@ -70,11 +70,11 @@ text_enum! {
 }
 
 /// A port, or one hostname on it.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GatewayListener {
     /// The name by which `sectionName` of a policy refers to the listener. Default: its port.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The port, on all addresses of the machine or Pod.
     #[schemars(range(min = 1, max = 65535), extend("format" = "int32"))]
@@ -82,10 +82,8 @@ pub struct GatewayListener {
     /// `HTTP` and `HTTPS` take MeshHTTPRoutes. `TLS` and `TCP` take MeshTCPRoutes.
     pub protocol: GatewayProtocol,
     /// A name such as `shop.example.com` or `*.example.com`. The most specific listener of a port gets a request. Default: all names.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
     /// Required for `HTTPS` and `TLS`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<GatewayTls>,
     /// Requires a header of the PROXY protocol, and takes the address of the client from it. Only a load balancer may reach the port.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -94,7 +92,6 @@ pub struct GatewayListener {
     #[serde(default, skip_serializing_if = "is_default")]
     pub trusted_hops: u32,
     /// Limits of each instance.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<GatewayLimits>,
 }
 
@@ -118,11 +115,11 @@ text_enum! {
 }
 
 /// The TLS settings of a listener.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GatewayTls {
     /// With `PASSTHROUGH`, the application decrypts the connection; this needs the protocol `TLS`. Default: `TERMINATE`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<GatewayTlsMode>,
     /// Secrets with a certificate chain and its key in PEM. A client gets the one for its server name, or else the first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -131,7 +128,6 @@ pub struct GatewayTls {
     #[serde(skip_serializing_if = "is_default")]
     pub acme: bool,
     /// Asks clients for a certificate.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub client_validation: Option<ClientValidation>,
 }
 
@@ -148,12 +144,12 @@ text_enum! {
 }
 
 /// How client certificates are verified.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClientValidation {
     /// A Secret with the trusted CAs in PEM.
     pub ca: NamedSecret,
     /// `Optional` accepts clients without a certificate, and `InsecureAllowAny` also invalid ones. Default: `Required`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<ClientValidationMode>,
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::duration::GoDuration;
 use super::headers::{self, HeaderAdditions, HeaderChange};
@@ -21,11 +22,11 @@ use crate::violation::Violations;
 const FIRST_CHECK_MAX: Duration = Duration::from_mins(1);
 
 /// Lets callers probe the endpoints of a service, and avoid the unhealthy ones.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshHealthCheck {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The configuration for outgoing traffic, by destination.
@@ -34,101 +35,80 @@ pub struct MeshHealthCheck {
 }
 
 /// How endpoints are checked.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HealthCheckConf {
     /// The time between checks. Default: `1m`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub interval: Option<GoDuration>,
     /// The timeout of a check. Default: `15s`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<GoDuration>,
     /// The number of failed checks after which an endpoint is unhealthy. Default: `5`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub unhealthy_threshold: Option<i32>,
     /// The number of successful checks after which it is healthy again. Default: `1`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub healthy_threshold: Option<i32>,
     /// The maximum random delay of the first check.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub initial_jitter: Option<GoDuration>,
     /// The maximum random time that is added to each interval.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub interval_jitter: Option<GoDuration>,
     /// The same as a percentage of the interval.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub interval_jitter_percent: Option<i32>,
     /// If too few endpoints are healthy, fails calls instead of sending them to all endpoints.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub fail_traffic_on_panic: Option<bool>,
     /// A file to which the proxy logs changes of health.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub event_log_path: Option<String>,
     /// Whether every failure is logged.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub always_log_health_check_failures: Option<bool>,
     /// Time between checks of destinations that were never called.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub no_traffic_interval: Option<GoDuration>,
     /// Checks by opening a TCP connection.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub tcp: Option<TcpCheck>,
     /// Checks with an HTTP request.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpCheck>,
     /// Checks with the gRPC health checking protocol.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub grpc: Option<GrpcCheck>,
     /// Whether checks share a connection.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub reuse_connection: Option<bool>,
 }
 
 /// Checks of TCP.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TcpCheck {
     /// Disables TCP checks.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
     /// Text to send after connecting. It is sent as written, without base64 decoding.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub send: Option<String>,
     /// Texts that the response must contain, in this order.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub receive: Option<Vec<String>>,
 }
 
 /// Checks of HTTP.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HttpCheck {
     /// Disables HTTP checks.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
     /// The path of the request. Default: `/`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
     /// Headers of the request.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub request_headers_to_add: Option<HeaderAdditions>,
     /// The status codes that count as healthy. Default: `200`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_statuses: Option<Vec<i32>>,
 }
 
 /// Checks of gRPC.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GrpcCheck {
     /// Disables gRPC checks.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
     /// The service name in the health check request.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub service_name: Option<String>,
     /// The `:authority` header of the request.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub authority: Option<String>,
 }
 

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 pub use self::extensions::{BackendTls, RouteCors, RouteRetry, RouteTimeouts};
 pub use super::headers::{HeaderKeyValue, HeaderMatch, HeaderMatchType};
@@ -18,11 +19,11 @@ mod rules;
 const HOSTNAME_PATTERN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
 
 /// Routes, splits, redirects, rewrites and mirrors HTTP requests.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshHttpRoute {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The configuration for outgoing traffic, by destination.
@@ -65,21 +66,18 @@ pub struct HttpRouteRule {
 }
 
 /// A match of requests: all of its parts must hold.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RouteMatch {
     /// Matches the path.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<PathMatch>,
     /// Matches the HTTP method.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("enum" = ["CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE"]))]
     pub method: Option<String>,
     /// Query parameters that must all match.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub query_params: Option<Vec<QueryParamMatch>>,
     /// Headers that must all match.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub headers: Option<Vec<HeaderMatch>>,
 }
 
@@ -130,30 +128,26 @@ pub struct QueryParamMatch {
 }
 
 /// What becomes of requests.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HttpRouteRuleConf {
     /// Changes to requests and responses.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub filters: Option<Vec<Filter>>,
     /// The services that get the requests, by weight. Default: the called service.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_refs: Option<Vec<HttpBackendRef>>,
     /// Replaces the request timeout of a MeshTimeout. `0s` disables a timeout. Not in Kuma.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub timeouts: Option<RouteTimeouts>,
     /// Replaces the retries of a MeshRetry, for all methods. Not in Kuma.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub retry: Option<RouteRetry>,
     /// Answers CORS preflight requests, and adds CORS headers to responses. Not in Kuma.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub cors: Option<RouteCors>,
     /// For a MeshGateway: a service that must allow each request, as in a MeshExternalAuthorization. Not in Kuma.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub external_auth: Option<ExternalAuthorizationConf>,
 }
 
 /// A destination of a rule, with changes that apply only to its share of the requests.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpBackendRef {
@@ -161,13 +155,10 @@ pub struct HttpBackendRef {
     #[serde(flatten)]
     pub backend: BackendRef,
     /// Changes headers of requests, after the filters of the rule. Not in Kuma.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_header_modifier: Option<HeaderModifier>,
     /// Changes headers of responses, after the filters of the rule. Not in Kuma.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub response_header_modifier: Option<HeaderModifier>,
     /// For a MeshGateway: calls a backend that has no sidecar with HTTPS. Not in Kuma.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<BackendTls>,
 }
 
@@ -195,6 +186,7 @@ text_enum! {
 }
 
 /// A change on the way.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Filter {
@@ -202,61 +194,51 @@ pub struct Filter {
     #[serde(rename = "type")]
     pub kind: FilterType,
     /// Changes the headers of requests.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_header_modifier: Option<HeaderModifier>,
     /// Changes the headers of responses.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub response_header_modifier: Option<HeaderModifier>,
     /// Responds with a redirect.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_redirect: Option<RequestRedirect>,
     /// Changes the host or path before forwarding.
-    #[serde(default, rename = "urlRewrite", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "urlRewrite")]
     pub url_rewrite: Option<UrlRewrite>,
     /// Sends a copy of requests to another service, and ignores its responses.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_mirror: Option<RequestMirror>,
 }
 
 /// Changes of headers.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct HeaderModifier {
     /// Headers to set, replacing existing values.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = super::headers::CHANGES_MAX))]
     pub set: Option<Vec<HeaderKeyValue>>,
     /// Headers to add, keeping existing values.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = super::headers::CHANGES_MAX))]
     pub add: Option<Vec<HeaderKeyValue>>,
     /// Names of headers to remove.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = super::headers::CHANGES_MAX))]
     pub remove: Option<Vec<String>>,
 }
 
 /// A redirection.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RequestRedirect {
     /// The scheme in the `Location` header.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("enum" = ["http", "https"]))]
     pub scheme: Option<String>,
     /// The host in the `Location` header.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), pattern(HOSTNAME_PATTERN))]
     pub hostname: Option<String>,
     /// The path in the `Location` header.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<PathRewrite>,
     /// The port in the `Location` header.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     pub port: Option<i32>,
     /// The status code of the redirect.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 302, "enum" = [301, 302, 303, 307, 308], "format" = null))]
     pub status_code: Option<i32>,
 }
@@ -269,15 +251,14 @@ impl RequestRedirect {
 }
 
 /// A change of the host or the path.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UrlRewrite {
     /// The new `Host` header.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), pattern(HOSTNAME_PATTERN))]
     pub hostname: Option<String>,
     /// The new path.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<PathRewrite>,
     /// Not supported; must not be true.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -295,6 +276,7 @@ text_enum! {
 }
 
 /// A change of the path.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PathRewrite {
@@ -302,19 +284,17 @@ pub struct PathRewrite {
     #[serde(rename = "type")]
     pub kind: PathRewriteType,
     /// Replaces the whole path.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replace_full_path: Option<String>,
     /// Replaces the prefix that a `PathPrefix` has matched.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replace_prefix_match: Option<String>,
 }
 
 /// A copy that is sent elsewhere.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestMirror {
     /// The percentage of requests to copy. Quote decimals: `"0.5"`. Default: `100`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub percentage: Option<IntOrString>,
     /// The service that gets the copies.
     pub backend_ref: BackendRef,

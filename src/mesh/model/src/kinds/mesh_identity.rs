@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 pub use grants::{accepted_id, granted_id};
 
@@ -32,17 +33,16 @@ use crate::templates::go_template::GoTemplate;
 use crate::violation::Violations;
 
 /// Gives proxies SPIFFE IDs and certificates, which enables mTLS.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MeshIdentity {
     /// The proxies that get this identity. Default: none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub selector: Option<IdentitySelector>,
     /// Go templates for the SPIFFE IDs of the proxies.
-    #[serde(rename = "spiffeID", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "spiffeID")]
     pub spiffe_id: Option<SpiffeIdTemplate>,
     /// The issuer of certificates. Without one, the SPIFFE IDs are announced but no certificates are issued.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub provider: Option<Provider>,
 }
 
@@ -175,24 +175,23 @@ pub fn selects(identity: &Resource, dataplane: &Labels) -> bool {
 }
 
 /// The dataplanes of an identity.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct IdentitySelector {
     /// Selects Dataplanes by their labels. Default: none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub dataplane: Option<LabelSelector>,
 }
 
 /// How SPIFFE IDs are made: Go templates.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SpiffeIdTemplate {
     /// The trust domain. Default: `{{ .Mesh }}.{{ .Zone }}.mesh.local`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub trust_domain: Option<String>,
     /// The path. If absent, `/workload/{{ .Workload }}`, or on Kubernetes `/ns/{{ .Namespace }}/sa/{{ .ServiceAccount
     /// }}`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
 }
 
@@ -209,19 +208,17 @@ text_enum! {
 }
 
 /// Who issues certificates.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Provider {
     /// The type. Set the field of the same name.
     #[serde(rename = "type")]
     pub kind: ProviderType,
     /// The control plane issues the certificates.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bundled: Option<Bundled>,
     /// A SPIRE agent issues the certificates.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spire: Option<Spire>,
     /// The control plane issues the certificates with an intermediate CA that Vault or OpenBao signs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extension: Option<NamedExtension>,
 }
 
@@ -272,23 +269,19 @@ text_enum! {
 }
 
 /// Certificates issued by the control plane.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Bundled {
     /// Whether to create a MeshTrust for the CA, so that proxies trust it. Default: `Enabled`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub mesh_trust_creation: Option<MeshTrustCreation>,
     /// Allows a self-signed CA, such as a generated one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub insecure_allow_self_signed: Option<bool>,
     /// Parameters of workload certificates.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_parameters: Option<CertificateParameters>,
     /// Lets the control plane generate the CA.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub autogenerate: Option<Autogenerate>,
     /// Your own CA, instead of a generated one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub ca: Option<CaPair>,
 }
 
@@ -300,54 +293,54 @@ impl Bundled {
 }
 
 /// Parameters of workload certificates.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CertificateParameters {
     /// The lifetime of a certificate. Certificates are renewed automatically. Default: `120h`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub expiry: Option<GoDuration>,
 }
 
 /// Whether the control plane makes the authority.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Autogenerate {
     /// Generates a self-signed CA.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
 }
 
 /// A certificate authority.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CaPair {
     /// The certificate of the CA, as PEM.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<SecureDataSource>,
     /// The private key of the CA, as PEM.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub private_key: Option<SecureDataSource>,
 }
 
 /// Certificates issued by SPIRE.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Spire {
     /// The agent on the node.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub agent: Option<SpireAgent>,
 }
 
 /// A SPIRE agent.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SpireAgent {
     /// The timeout for connecting to the agent. Default: `1s`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<GoDuration>,
 }
 
 /// An extension and its configuration.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
@@ -355,16 +348,15 @@ pub struct NamedExtension {
     /// The name of the extension. The only one is `vault`, which also works with OpenBao.
     pub name: String,
     /// The configuration of the extension.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub config: Option<VaultConfig>,
 }
 
 /// Status of a MeshIdentity.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshIdentityStatus {
     /// The trust domain, rendered when the identity was first initialized.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub trust_domain: Option<String>,
     /// The results of the initialization.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -4,23 +4,24 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::proto_json::{self, is_default};
 use super::registered::{SpecType, proto};
 use crate::codec::Codec;
 
 /// The numbers of proxies and resources in a mesh.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshInsight {
     /// All dataplanes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub dataplanes: Option<DataplaneStat>,
     /// Dataplanes by version.
-    #[serde(alias = "dp_versions", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "dp_versions")]
     pub dp_versions: Option<DpVersions>,
     /// Dataplanes by certificate authority.
-    #[serde(rename = "mTLS", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "mTLS")]
     pub mtls: Option<MeshMtlsStat>,
     /// Resources by kind.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::duration::GoDuration;
 use super::int_or_string::IntOrString;
@@ -14,11 +15,11 @@ use crate::codec::Codec;
 mod rules;
 
 /// Chooses the load balancing algorithm, and which zones and endpoints callers prefer.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshLoadBalancingStrategy {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The configuration for outgoing traffic, by destination.
@@ -27,45 +28,42 @@ pub struct MeshLoadBalancingStrategy {
 }
 
 /// How calls are spread.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LoadBalancingConf {
     /// Prefers endpoints near the caller.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub locality_awareness: Option<LocalityAwareness>,
     /// The algorithm that chooses among the preferred endpoints.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub load_balancer: Option<LoadBalancer>,
     /// The parts of a request that `RingHash` and `Maglev` hash.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub hash_policies: Option<Vec<HashPolicy>>,
 }
 
 /// Which endpoints are preferred.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LocalityAwareness {
     /// Spreads calls over all zones instead of preferring the local one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
     /// Preferences among the endpoints in the zone of the caller.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub local_zone: Option<LocalZone>,
     /// When calls fail over to other zones, and to which.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub cross_zone: Option<CrossZone>,
 }
 
 /// Preferences within the zone.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LocalZone {
     /// Tags that endpoints should share with the caller, most important first.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub affinity_tags: Option<Vec<AffinityTag>>,
 }
 
 /// A tag that endpoints should share with the caller.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
@@ -73,29 +71,27 @@ pub struct AffinityTag {
     /// The label, such as `topology.kubernetes.io/zone`.
     pub key: String,
     /// The relative weight of endpoints that share it. If absent, it follows from the order of the list.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<u32>,
 }
 
 /// Preferences among zones.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CrossZone {
     /// Where calls go when the zone has too few endpoints, in order.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub failover: Option<Vec<Failover>>,
     /// When calls start to go to other zones.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub failover_threshold: Option<FailoverThreshold>,
 }
 
 /// Where calls go when the zone has too few endpoints.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
 pub struct Failover {
     /// The zones of the callers to which this item applies. Default: all zones.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<FromZones>,
     /// The zones that get the calls.
     pub to: ToZones,
@@ -131,6 +127,7 @@ impl Default for ToZoneType {
 }
 
 /// Zones of endpoints.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
@@ -139,7 +136,6 @@ pub struct ToZones {
     #[serde(rename = "type")]
     pub kind: ToZoneType,
     /// The names of the zones, for `Only` and `AnyExcept`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub zones: Option<Vec<String>>,
 }
 
@@ -167,6 +163,7 @@ text_enum! {
 }
 
 /// How an endpoint is chosen.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LoadBalancer {
@@ -174,19 +171,14 @@ pub struct LoadBalancer {
     #[serde(rename = "type")]
     pub kind: LoadBalancerType,
     /// Uses the endpoints in turn. It has no options.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub round_robin: Option<NoParameters>,
     /// Prefers endpoints with fewer active requests.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub least_request: Option<LeastRequest>,
     /// Consistent hashing with a ring.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ring_hash: Option<RingHash>,
     /// Chooses an endpoint at random. It has no options.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub random: Option<NoParameters>,
     /// Consistent hashing with a table of fixed size.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maglev: Option<Maglev>,
 }
 
@@ -195,15 +187,14 @@ pub struct LoadBalancer {
 pub struct NoParameters {}
 
 /// The endpoint with fewest requests.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LeastRequest {
     /// The number of random endpoints that are compared. Default: `2`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 2))]
     pub choice_count: Option<u32>,
     /// How strongly active requests lower the weight of an endpoint. 0 ignores them.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub active_request_bias: Option<IntOrString>,
 }
 
@@ -218,28 +209,26 @@ text_enum! {
 }
 
 /// A hash on a ring.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RingHash {
     /// The hash function.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub hash_function: Option<HashFunction>,
     /// The minimum number of entries in the ring. More entries spread calls more evenly. Default: `1024`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 8_000_000))]
     pub min_ring_size: Option<u32>,
     /// The maximum number of entries in the ring.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 8_000_000))]
     pub max_ring_size: Option<u32>,
 }
 
 /// A hash in a table.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Maglev {
     /// Size of the table, a prime.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 5_000_011))]
     pub table_size: Option<u32>,
 }
@@ -261,6 +250,7 @@ text_enum! {
 }
 
 /// What of a request is hashed.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HashPolicy {
@@ -268,22 +258,16 @@ pub struct HashPolicy {
     #[serde(rename = "type")]
     pub kind: HashPolicyType,
     /// Skips the remaining items if this one produces a hash.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub terminal: Option<bool>,
     /// Hashes a request header.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub header: Option<Named>,
     /// Hashes a cookie.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cookie: Option<Cookie>,
     /// Hashes a property of the connection.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection: Option<ConnectionHash>,
     /// Hashes a query parameter.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub query_parameter: Option<Named>,
     /// Hashes an object in Envoy's filter state.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter_state: Option<FilterState>,
 }
 
@@ -298,6 +282,7 @@ pub struct Named {
 }
 
 /// A cookie, which Envoy makes when the request has none.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
@@ -306,19 +291,18 @@ pub struct Cookie {
     #[schemars(length(min = 1))]
     pub name: String,
     /// If set, the proxy creates a missing cookie with this lifetime.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl: Option<GoDuration>,
     /// The path of a created cookie.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
 }
 
 /// The connection.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ConnectionHash {
     /// Hashes the source IP address.
-    #[serde(rename = "sourceIP", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "sourceIP")]
     pub source_ip: Option<bool>,
 }
 

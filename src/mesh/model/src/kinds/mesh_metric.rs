@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::conditions::ConditionsStatus;
 use super::duration::GoDuration;
@@ -22,11 +23,11 @@ use name_pattern::written_out_len;
 pub use name_pattern::{NamePattern, PatternError, metric_name_pattern};
 
 /// Publishes the metrics of proxies and applications to Prometheus or OpenTelemetry.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshMetric {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The configuration to apply.
@@ -34,17 +35,15 @@ pub struct MeshMetric {
 }
 
 /// Which metrics are given, and to whom.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MetricConf {
     /// Selects the metrics of Envoy.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sidecar: Option<Sidecar>,
     /// Prometheus endpoints of the application, whose metrics the proxy publishes with its own.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub applications: Option<Vec<Application>>,
     /// Where metrics are published.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub backends: Option<Vec<MetricBackend>>,
 }
 
@@ -56,29 +55,26 @@ impl MetricConf {
 }
 
 /// Metrics of Envoy.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Sidecar {
     /// Selects metrics by profile and by name.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub profiles: Option<Profiles>,
     /// Includes metrics that were never updated.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub include_unused: Option<bool>,
 }
 
 /// Which metrics of Envoy are given.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Profiles {
     /// Predefined sets of metrics.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub append_profiles: Option<Vec<Profile>>,
     /// Metrics to remove from the profiles.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub exclude: Option<Vec<Selector>>,
     /// Metrics to add. This takes precedence over `exclude`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub include: Option<Vec<Selector>>,
 }
 
@@ -127,19 +123,17 @@ pub struct Selector {
 }
 
 /// Metrics of the workload.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
 pub struct Application {
     /// The name of the application in its metrics.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The path at which the application serves metrics.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "/metrics"))]
     pub path: Option<String>,
     /// The address at which it serves them. Default: that of the workload.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
     /// The port on which the application serves metrics.
     pub port: u32,
@@ -156,6 +150,7 @@ text_enum! {
 }
 
 /// Who gets metrics.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MetricBackend {
@@ -163,19 +158,17 @@ pub struct MetricBackend {
     #[serde(rename = "type")]
     pub kind: MetricBackendType,
     /// Serves metrics for Prometheus to scrape.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     prometheus: Option<Prometheus>,
     /// Pushes metrics to an OpenTelemetry collector.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     open_telemetry: Option<OtelMetricBackend>,
 }
 
 /// Prometheus.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Prometheus {
     /// Only the Prometheus with this `client_id` in its `kuma_sd_configs` discovers the proxy. Default: any.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub client_id: Option<String>,
     /// The port on which the proxy serves metrics.
     #[serde(skip_serializing_if = "is_zero")]
@@ -186,7 +179,6 @@ pub struct Prometheus {
     #[schemars(extend("default" = "/metrics"))]
     pub path: String,
     /// TLS on that port.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<PrometheusTls>,
 }
 
@@ -220,24 +212,23 @@ text_enum! {
 }
 
 /// TLS towards Prometheus.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PrometheusTls {
     /// `ProvidedTLS` uses the certificate in `--metrics-cert-path` of `kuma-dp`, and `ActiveMTLSBackend` that of the mesh.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Disabled"))]
     pub mode: Option<PrometheusTlsMode>,
 }
 
 /// An OpenTelemetry collector.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OtelMetricBackend {
     /// The time between pushes. Default: `1m`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub refresh_interval: Option<GoDuration>,
     /// The MeshOpenTelemetryBackend that describes the collector.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_ref: Option<OtelBackendRef>,
 }
 

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::conditions::Condition;
 use super::destination::{Address, HostnameGeneratorStatus, Vip};
@@ -51,12 +52,12 @@ pub struct MultiZoneSelector {
 }
 
 /// A port of a MeshMultiZoneService.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["port"]))]
 pub struct MultiZonePort {
     /// The name by which `sectionName` of a policy refers to the port.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The port number. The MeshServices must have the same port.
     pub port: i32,

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::conditions::ConditionsStatus;
 use super::registered::{SpecType, with_status};
@@ -12,32 +13,28 @@ use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// An OpenTelemetry collector that MeshAccessLog, MeshMetric and MeshTrace can refer to.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MeshOpenTelemetryBackend {
     /// The address of the collector. Default: the node of the proxy.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<CollectorEndpoint>,
     /// The OTLP transport. Default: `grpc`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol: Option<OtelProtocol>,
     /// How the `OTEL_EXPORTER_OTLP_*` variables of `kuma-dp` are used.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub env: Option<Env>,
 }
 
 /// Where a collector is.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CollectorEndpoint {
     /// The IP address or DNS name. Default: the node of the proxy.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
     /// The port of the collector. Default: `4317`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<i32>,
     /// A path before `v1/<signal>`, for HTTP.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
 }
 
@@ -74,19 +71,17 @@ text_enum! {
 }
 
 /// What the environment of kuma-dp may say.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Env {
     /// Whether the variables are ignored, used if present, or required. Default: `Optional`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Optional"))]
     pub mode: Option<EnvMode>,
     /// Whether the variables or this resource take precedence. Default: `EnvFirst`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "EnvFirst"))]
     pub precedence: Option<EnvPrecedence>,
     /// Allows separate variables for logs, metrics and traces. Default: `true`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub allow_signal_overrides: Option<bool>,
 }
 

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::registered::{SpecType, plain};
 use super::rules::{is_port, one_of};
@@ -17,11 +18,11 @@ use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Controls which addresses outside the mesh workloads can reach with transparent proxying.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshPassthrough {
     /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The configuration to apply.
@@ -41,14 +42,13 @@ text_enum! {
 }
 
 /// Which destinations are reached.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PassthroughConf {
     /// Allows all outside destinations, those in `appendMatch`, or none. Default: `Matched`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub passthrough_mode: Option<PassthroughMode>,
     /// The allowed destinations. The lists of all policies that apply are combined.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub append_match: Option<Vec<PassthroughMatch>>,
 }
 
@@ -83,6 +83,7 @@ text_enum! {
 }
 
 /// A destination outside the mesh.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PassthroughMatch {
     /// The type of `value`.
@@ -91,7 +92,6 @@ pub struct PassthroughMatch {
     /// A domain such as `*.example.com`, an IP address, or a CIDR range.
     pub value: String,
     /// The port; absent means any. A domain without a wildcard needs one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u32>,
     /// The protocol that the workload uses. For HTTPS it is `tls`.
     #[serde(default = "tcp")]

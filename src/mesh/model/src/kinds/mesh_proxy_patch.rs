@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_with::skip_serializing_none;
 
 use super::registered::plain;
 use super::target_ref::TargetRef;
@@ -13,12 +14,12 @@ use crate::meta::Labels;
 mod rules;
 
 /// Changes the generated Envoy configuration, after all other policies.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(!default)]
 pub struct MeshProxyPatch {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The configuration to apply.
@@ -26,32 +27,29 @@ pub struct MeshProxyPatch {
 }
 
 /// Changes, made one after the other.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ProxyPatchConf {
     /// The changes, in order. Each sets exactly one field. The lists of all policies that apply are combined.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub append_modifications: Option<Vec<Modification>>,
 }
 
 /// A change of exactly one kind of thing.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Modification {
     /// Changes Envoy clusters.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterMod>,
     /// Changes Envoy listeners.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub listener: Option<ListenerMod>,
     /// Changes the network filters of listeners.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub network_filter: Option<FilterMod>,
     /// Changes the HTTP filters of listeners.
-    #[serde(rename = "httpFilter", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "httpFilter")]
     pub http_filter: Option<FilterMod>,
     /// Changes the virtual hosts of route configurations.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub virtual_host: Option<VirtualHostMod>,
 }
 
@@ -92,6 +90,7 @@ text_enum! {
 }
 
 /// An operation of a JSON patch.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JsonPatch {
     /// The JSON Patch operation.
@@ -99,113 +98,103 @@ pub struct JsonPatch {
     /// A JSON pointer to the field, such as `/connectTimeout`.
     pub path: String,
     /// The value for `add` and `replace`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Value>,
     /// A JSON pointer to the source of `move` and `copy`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
 }
 
 /// A change of clusters.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterMod {
     /// Selects the Envoy resources to change. Default: all.
-    #[serde(rename = "match", default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "match")]
     pub matched: Option<ClusterMatch>,
     /// The type of the change.
     #[schemars(extend("enum" = ["Add", "Remove", "Patch"]))]
     pub operation: ModOperation,
     /// The Envoy resource to add, or the fields to merge, as YAML.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// JSON Patch operations for `Patch`, instead of `value`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub json_patches: Option<Vec<JsonPatch>>,
 }
 
 /// Which clusters.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ClusterMatch {
     /// The part of the configuration, such as `inbound`, `outbound` or `transparent`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
     /// The name in Envoy's configuration.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
 }
 
 /// A change of listeners.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ListenerMod {
     /// Selects the Envoy resources to change. Default: all.
-    #[serde(rename = "match", default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "match")]
     pub matched: Option<ListenerMatch>,
     /// The type of the change.
     #[schemars(extend("enum" = ["Add", "Remove", "Patch"]))]
     pub operation: ModOperation,
     /// The Envoy resource to add, or the fields to merge, as YAML.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// JSON Patch operations for `Patch`, instead of `value`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub json_patches: Option<Vec<JsonPatch>>,
 }
 
 /// Which listeners.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ListenerMatch {
     /// The part of the configuration, such as `inbound`, `outbound` or `transparent`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
     /// The name in Envoy's configuration.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The tags that a listener must have.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub tags: Option<Labels>,
 }
 
 /// A change of filters.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FilterMod {
     /// Selects the Envoy resources to change. Default: all.
-    #[serde(rename = "match", default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "match")]
     pub matched: Option<FilterMatch>,
     /// The type of the change.
     #[schemars(extend("enum" = ["Remove", "Patch", "AddFirst", "AddBefore", "AddAfter", "AddLast"]))]
     pub operation: ModOperation,
     /// The Envoy resource to add, or the fields to merge, as YAML.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// JSON Patch operations for `Patch`, instead of `value`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub json_patches: Option<Vec<JsonPatch>>,
 }
 
 /// Which filters.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FilterMatch {
     /// The part of the configuration, such as `inbound`, `outbound` or `transparent`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
     /// The name in Envoy's configuration.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The name of the listener that has the filter.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub listener_name: Option<String>,
     /// The tags that this listener must have.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub listener_tags: Option<Labels>,
 }
 
 /// A change of virtual hosts.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("required" = ["match", "operation"]))]
@@ -217,25 +206,21 @@ pub struct VirtualHostMod {
     #[schemars(extend("enum" = ["Add", "Remove", "Patch"]))]
     pub operation: ModOperation,
     /// The Envoy resource to add, or the fields to merge, as YAML.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// JSON Patch operations for `Patch`, instead of `value`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub json_patches: Option<Vec<JsonPatch>>,
 }
 
 /// Which virtual hosts.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct VirtualHostMatch {
     /// The part of the configuration, such as `inbound`, `outbound` or `transparent`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
     /// The name in Envoy's configuration.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The name of the route configuration that has the virtual host.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub route_configuration_name: Option<String>,
 }
 

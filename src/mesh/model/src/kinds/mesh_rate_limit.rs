@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::duration::GoDuration;
 use super::headers::{self, HeaderAdditions, HeaderChange};
@@ -14,11 +15,11 @@ use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Limits the rate of requests and connections that each proxy accepts.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshRateLimit {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// Accepted for compatibility with Kuma, but has no effect. Use `rules`.
@@ -30,50 +31,46 @@ pub struct MeshRateLimit {
 }
 
 /// Limits.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RateLimitConf {
     /// Limits that each proxy counts for itself.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub local: Option<Local>,
 }
 
 /// Limits that each proxy counts for itself.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Local {
     /// Limits HTTP requests.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<LocalHttp>,
     /// Limits new TCP connections.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub tcp: Option<LocalTcp>,
 }
 
 /// A limit of HTTP requests.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LocalHttp {
     /// Disables the limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
     /// The allowed rate of requests.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub request_rate: Option<Rate>,
     /// The response to requests above the limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub on_rate_limit: Option<OnRateLimit>,
 }
 
 /// A limit of connections.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LocalTcp {
     /// Disables the limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
     /// The allowed rate of new connections.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_rate: Option<Rate>,
 }
 
@@ -89,14 +86,13 @@ pub struct Rate {
 }
 
 /// The answer to requests above the limit.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct OnRateLimit {
     /// The status code of the response. Default: `429`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<u32>,
     /// The headers of the response.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub headers: Option<HeaderAdditions>,
 }
 

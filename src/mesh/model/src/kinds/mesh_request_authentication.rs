@@ -8,6 +8,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_with::skip_serializing_none;
 use sha2::{Digest, Sha256};
 
 use super::duration::GoDuration;
@@ -28,11 +29,11 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Requires a valid JSON Web Token in the requests to HTTP and gRPC ports. Not in Kuma.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshRequestAuthentication {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The tokens that the selected proxies accept.
@@ -48,17 +49,18 @@ pub struct RequestAuthenticationRule {
 }
 
 /// The accepted tokens.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestAuthenticationConf {
     /// The trusted issuers. A token is read from the header `Authorization: Bearer TOKEN`.
     pub jwt_rules: Vec<JwtRule>,
     /// Leaves requests without a token to the permissions, if all policies of the port say so. Default: false.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_missing: Option<bool>,
 }
 
 /// A trusted issuer.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct JwtRule {
@@ -67,19 +69,14 @@ pub struct JwtRule {
     /// The claim `aud` must have one of these.
     pub audiences: Vec<String>,
     /// The HTTPS URL of the keys. Default: found by OpenID Connect discovery at the issuer.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jwks_uri: Option<String>,
     /// Public RSA or EC keys as a JSON Web Key Set. With it, no keys are fetched.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jwks: Option<String>,
     /// The CAs of the issuer's server, in PEM. Default: those of the control plane's operating system.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_cert: Option<String>,
     /// How often the control plane fetches the keys. Default: 30s.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refresh_interval: Option<GoDuration>,
     /// Whether the application gets the header with the token. Default: false.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forward_original_token: Option<bool>,
     /// Claims that the application gets as headers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -105,6 +102,7 @@ pub struct RequestAuthenticationStatus {
 }
 
 /// The keys of one issuer.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FetchedKeySet {
@@ -114,10 +112,8 @@ pub struct FetchedKeySet {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub source: String,
     /// The last JSON Web Key Set that was fetched.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub jwks: Option<String>,
     /// Why the last attempt failed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::duration::GoDuration;
 use super::headers::HeaderMatch;
@@ -15,11 +16,11 @@ use crate::meta::Labels;
 mod rules;
 
 /// Retries failed requests and connections.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshRetry {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The configuration for outgoing traffic, by destination.
@@ -28,83 +29,69 @@ pub struct MeshRetry {
 }
 
 /// Retries by protocol.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RetryConf {
     /// Retries of TCP connections.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub tcp: Option<TcpRetry>,
     /// Retries of HTTP requests.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpRetry>,
     /// Retries of gRPC requests.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub grpc: Option<GrpcRetry>,
 }
 
 /// Retries of connections.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TcpRetry {
     /// The maximum number of attempts to connect, including the first.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_connect_attempt: Option<u32>,
 }
 
 /// Retries of HTTP requests.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HttpRetry {
     /// The maximum number of retries.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub num_retries: Option<u32>,
     /// Timeout of each attempt; 0 means none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub per_try_timeout: Option<GoDuration>,
     /// The random delay before a retry. It grows exponentially.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub back_off: Option<BackOff>,
     /// Takes the delay before a retry from a response header.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub rate_limited_back_off: Option<RateLimitedBackOff>,
     /// The failures to retry: status codes such as `"503"`, `5xx`, `GatewayError`, `Reset`, `Retriable4xx`,
     /// `ConnectFailure`, `EnvoyRatelimited`, `RefusedStream` or `Http3PostConnectFailure`. Items such as
     /// `HttpMethodGet` restrict the methods; without them, `Reset` applies only to idempotent methods. The default policy has
     /// `ConnectFailure`, `RefusedStream` and `Reset`. If no policy sets it, GET, HEAD and OPTIONS are also retried after 502, 503 and 504.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub retry_on: Option<Vec<String>>,
     /// Retries a request if its response has one of these headers.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub retriable_response_headers: Option<Vec<HeaderMatch>>,
     /// Retries only requests that have one of these headers.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub retriable_request_headers: Option<Vec<HeaderMatch>>,
     /// The endpoints that a retry avoids.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub host_selection: Option<Vec<HostSelection>>,
     /// The maximum number of attempts to find an endpoint that is not avoided.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub host_selection_max_attempts: Option<i64>,
 }
 
 /// Retries of gRPC requests.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GrpcRetry {
     /// The maximum number of retries.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub num_retries: Option<u32>,
     /// Timeout of each attempt; 0 means none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub per_try_timeout: Option<GoDuration>,
     /// The random delay before a retry. It grows exponentially.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub back_off: Option<BackOff>,
     /// Takes the delay before a retry from a response header.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub rate_limited_back_off: Option<RateLimitedBackOff>,
     /// The gRPC status codes to retry.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub retry_on: Option<Vec<GrpcRetryOn>>,
 }
 
@@ -125,26 +112,24 @@ text_enum! {
 }
 
 /// Time between attempts: grows from attempt to attempt.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BackOff {
     /// The base of the delay. Default: `25ms`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub base_interval: Option<GoDuration>,
     /// The maximum delay. Default: 10 times the base.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_interval: Option<GoDuration>,
 }
 
 /// Time between attempts when the server names it.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RateLimitedBackOff {
     /// The response headers that say when to retry, in order of preference.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub reset_headers: Option<Vec<ResetHeader>>,
     /// The maximum delay that a server can ask for.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_interval: Option<GoDuration>,
 }
 
@@ -181,16 +166,15 @@ text_enum! {
 }
 
 /// Endpoints that are not tried again.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostSelection {
     /// Which endpoints to avoid.
     pub predicate: HostPredicate,
     /// For `OmitHostsWithTags`: the tags of the endpoints to avoid.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tags: Option<Labels>,
     /// For `OmitPreviousPriorities`: the number of attempts after which priorities are recalculated.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 2))]
     pub update_frequency: Option<i32>,
 }

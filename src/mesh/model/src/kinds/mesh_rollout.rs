@@ -6,6 +6,7 @@ mod strategy;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_with::skip_serializing_none;
 
 pub use self::status::{
     CallCounts, PolicyVersion, RolloutEvidence, RolloutPhase, RolloutStatus, StageCounts, StageMembers, StageProgress,
@@ -25,6 +26,7 @@ pub const CREATED_BY_APPLY: &str = "apply";
 const POLICIES_KIB_MAX: usize = 512;
 
 /// Gives new, changed and deleted policies to more and more proxies, and reverts them if calls fail. Not in Kuma.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshRollout {
@@ -33,7 +35,6 @@ pub struct MeshRollout {
     /// The stages, and when the next one begins.
     pub strategy: RolloutStrategy,
     /// The stages up to this number, counted from 1, end without waiting for their pause, calls or approval.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub promoted: Option<u32>,
     /// Ends the rollout, and gives all proxies the stored policies again.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -48,6 +49,7 @@ impl MeshRollout {
 }
 
 /// The new version of a policy, or its deletion.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RolloutPolicy {
     /// The kind of the policy, such as `MeshTimeout`.
@@ -56,13 +58,11 @@ pub struct RolloutPolicy {
     /// The name of the policy.
     pub name: String,
     /// On Kubernetes, its namespace. Default: the system namespace.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// Its labels.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
     /// Its new spec.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spec: Option<Value>,
     /// Deletes the policy. Set either this or `spec`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

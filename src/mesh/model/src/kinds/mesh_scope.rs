@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::registered::{SpecType, plain};
 use super::target_ref::{self, TargetRef};
@@ -12,11 +13,11 @@ use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Limits the services that a proxy can call, which keeps its configuration small. Not in Kuma.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshScope {
     /// The proxies that it applies to; all by default.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The services that these proxies can call.
@@ -24,15 +25,14 @@ pub struct MeshScope {
 }
 
 /// The services that a proxy can call, unless its Dataplane has `reachableBackends` or outbounds.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ScopeConf {
     /// `All` services, those `Matched` by `refs`, or those that the proxy is `Permitted` to call by
     /// MeshTrafficPermissions. Required.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<ScopeMode>,
     /// Services by labels. Required for `Matched`. For `Permitted`, they are added to the permitted services.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub refs: Option<Vec<ScopeRef>>,
 }
 
@@ -61,6 +61,7 @@ text_enum! {
 }
 
 /// Selects services by labels.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ScopeRef {
     /// The kind of the services.
@@ -68,7 +69,6 @@ pub struct ScopeRef {
     /// Labels that a service must have. `{}` selects all services of the kind.
     pub labels: Labels,
     /// One port of the services; all ports by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u32>,
 }
 

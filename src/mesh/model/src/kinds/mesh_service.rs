@@ -4,6 +4,7 @@ mod endpoints;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 pub use self::endpoints::{EndpointState, PodEndpoint, ServiceEndpoints};
 use super::destination::{Address, HostnameGeneratorStatus, Vip};
@@ -75,14 +76,13 @@ impl MeshService {
 }
 
 /// The dataplanes behind a service; no selector means none.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshServiceSelector {
     /// One dataplane by name.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub dataplane_ref: Option<DataplaneRef>,
     /// Dataplanes by label.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub dataplane_labels: Option<LabelSelector>,
 }
 
@@ -96,17 +96,16 @@ pub struct DataplaneRef {
 }
 
 /// A port of a service.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["port"]))]
 pub struct MeshServicePort {
     /// The name by which `sectionName` of a policy refers to the port.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The port number.
     pub port: i32,
     /// The port or name of the inbound that gets the calls. Without it, no inbound does.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub target_port: Option<IntOrString>,
     /// `tcp`, `http`, `http2` or `grpc`. Policies for HTTP have no effect on `tcp`.
     #[serde(skip_serializing_if = "is_default")]
@@ -158,6 +157,7 @@ pub struct ServiceIdentity {
 }
 
 /// Status of a MeshService.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshServiceStatus {
@@ -175,7 +175,6 @@ pub struct MeshServiceStatus {
     /// The numbers of its proxies, by state.
     pub dataplane_proxies: DataplaneProxies,
     /// The endpoints of its Kubernetes Service. Not in Kuma.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<ServiceEndpoints>,
 }
 
@@ -190,11 +189,11 @@ text_enum! {
 }
 
 /// Whether mTLS can be used.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MeshServiceTls {
     /// Callers use mTLS once this is `Ready`. Absent before the first evaluation.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<TlsStatus>,
 }
 

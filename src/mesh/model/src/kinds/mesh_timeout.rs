@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::duration::GoDuration;
 use super::matches::Match;
@@ -13,11 +14,11 @@ use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Sets the timeouts of connections, requests and streams.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTimeout {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The configuration for outgoing traffic, by destination.
@@ -53,40 +54,34 @@ pub struct TimeoutRule {
 }
 
 /// Timeouts; zero switches one off, absent leaves it as it is.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TimeoutConf {
     /// The timeout for opening a TCP connection. If absent, 5 seconds, or 3 between zones.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_timeout: Option<GoDuration>,
     /// Closes a connection that was idle for this long. The default policies disable it; without them it is 1 hour.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub idle_timeout: Option<GoDuration>,
     /// Timeouts for HTTP and gRPC.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpTimeouts>,
 }
 
 /// Timeouts of HTTP.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HttpTimeouts {
     /// The time from the end of a request to the end of its response, including retries. The default policies disable it;
     /// without them it is 15 seconds in `to`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub request_timeout: Option<GoDuration>,
     /// Resets a request or stream without activity for this long. The default policies disable it; without them it is at least
     /// 30 minutes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub stream_idle_timeout: Option<GoDuration>,
     /// The maximum lifetime of a request or stream. Default: no limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_stream_duration: Option<GoDuration>,
     /// A connection of this age gets no new requests, and is closed after its last one. If absent, 15 seconds in `to`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_connection_duration: Option<GoDuration>,
     /// The timeout for receiving the headers of a request.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub request_headers_timeout: Option<GoDuration>,
 }
 

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::registered::{SpecType, plain};
 use super::rules::one_of;
@@ -13,11 +14,11 @@ use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Sets whether proxies also accept plaintext, and which TLS versions and ciphers they use.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTls {
     /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The configuration for incoming traffic.
@@ -69,17 +70,15 @@ impl TlsCipher {
 }
 
 /// What inbounds take.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TlsConf {
     /// The allowed TLS versions.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub tls_version: Option<TlsVersionRange>,
     /// The allowed cipher suites of TLS 1.2.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub tls_ciphers: Option<Vec<TlsCipher>>,
     /// `Strict` accepts only mTLS. `Permissive` also accepts plaintext. Default: `Strict`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<TlsMode>,
 }
 

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::conditions::ConditionsStatus;
 use super::int_or_string::IntOrString;
@@ -17,11 +18,11 @@ mod rules;
 pub use collector_url::{CollectorUrl, CollectorUrlError};
 
 /// Sends traces of HTTP requests to Zipkin, Datadog or an OpenTelemetry collector.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTrace {
     /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The configuration to apply.
@@ -29,18 +30,16 @@ pub struct MeshTrace {
 }
 
 /// Where traces go.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TraceConf {
     /// One backend, or none to switch tracing off.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1))]
     pub backends: Option<Vec<TraceBackend>>,
     /// Which calls are traced.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sampling: Option<Sampling>,
     /// Custom tags for each span.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub tags: Option<Vec<Tag>>,
 }
 
@@ -57,6 +56,7 @@ text_enum! {
 }
 
 /// Where traces go.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TraceBackend {
@@ -64,13 +64,10 @@ pub struct TraceBackend {
     #[serde(rename = "type")]
     pub kind: TraceBackendType,
     /// Sends spans with the Zipkin protocol.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zipkin: Option<Zipkin>,
     /// Sends spans to a Datadog agent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub datadog: Option<Datadog>,
     /// Sends spans to an OpenTelemetry collector.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub open_telemetry: Option<OtelTraceBackend>,
 }
 
@@ -82,6 +79,7 @@ impl TraceBackend {
 }
 
 /// Zipkin.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(!default)]
@@ -89,20 +87,19 @@ pub struct Zipkin {
     /// The URL of the collector, such as `http://zipkin:9411/api/v2/spans`.
     pub url: String,
     /// Whether trace ids have 128 bits.
-    #[serde(rename = "traceId128bit", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "traceId128bit")]
     #[schemars(extend("default" = false))]
     pub trace_id_128_bit: Option<bool>,
     /// The encoding of spans.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "httpJson", "enum" = ["httpJson", "httpProto"]))]
     pub api_version: Option<String>,
     /// Whether both sides of a call share a span.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = true))]
     pub shared_span_context: Option<bool>,
 }
 
 /// Datadog.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(!default)]
@@ -110,36 +107,34 @@ pub struct Datadog {
     /// Where spans are sent: `http://host:port`.
     pub url: String,
     /// Whether inbound and outbound calls are services of their own.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = false))]
     pub split_service: Option<bool>,
 }
 
 /// An OpenTelemetry collector.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OtelTraceBackend {
     /// The MeshOpenTelemetryBackend that describes the collector.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_ref: Option<OtelBackendRef>,
 }
 
 /// Which calls are traced, in percent.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Sampling {
     /// The maximum percentage of requests that are traced, after all other sampling.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub overall: Option<IntOrString>,
     /// The percentage of requests with the header `x-client-trace-id` that are traced.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub client: Option<IntOrString>,
     /// The percentage of other requests that are traced. Quote decimals: `"0.5"`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub random: Option<IntOrString>,
 }
 
 /// A tag of spans.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
@@ -147,14 +142,13 @@ pub struct Tag {
     /// The name of the tag.
     pub name: String,
     /// A fixed value. Set either this or `header`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub literal: Option<String>,
     /// Takes the value from a request header.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<HeaderTag>,
 }
 
 /// A header with the value of a tag.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
@@ -162,7 +156,6 @@ pub struct HeaderTag {
     /// The name of the header.
     pub name: String,
     /// The value if the request has no such header.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub default: Option<String>,
 }
 

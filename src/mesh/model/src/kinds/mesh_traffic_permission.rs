@@ -5,6 +5,7 @@ mod path;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 pub use self::entry::{GrpcCondition, JwtCondition, PermissionEntry, RequestConditions};
 pub use self::path::{
@@ -19,11 +20,11 @@ use crate::violation::Violations;
 use crate::{Document, sni};
 
 /// Allows and denies calls by the identity of the caller, and by the method, path and token of the request. It needs mTLS.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTrafficPermission {
     /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// Who may call the selected proxies.
@@ -41,17 +42,15 @@ pub struct TrafficPermissionRule {
 }
 
 /// What is allowed and denied. Denial beats permission; what nothing allows is denied.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TrafficPermissionConf {
     /// Callers that are denied.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub deny: Option<Vec<PermissionEntry>>,
     /// Audit mode: callers that are allowed, but reported unless an `allow` matches them too.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub allow_with_shadow_deny: Option<Vec<PermissionEntry>>,
     /// Callers that are allowed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub allow: Option<Vec<PermissionEntry>>,
 }
 

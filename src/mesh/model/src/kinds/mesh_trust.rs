@@ -4,6 +4,7 @@ pub mod rollout;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::registered::{SpecType, with_status};
 use super::rules::{MUST_BE_DEFINED, MUST_NOT_BE_EMPTY};
@@ -45,13 +46,13 @@ text_enum! {
 }
 
 /// An authority.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CaBundle {
     /// The encoding of the certificate.
     #[serde(rename = "type")]
     pub kind: CaBundleType,
     /// The certificate of the CA.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pem: Option<Pem>,
 }
 
@@ -72,20 +73,20 @@ pub struct Pem {
 }
 
 /// Status of a MeshTrust.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MeshTrustStatus {
     /// The MeshIdentity that it was made from.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub origin: Option<TrustOrigin>,
 }
 
 /// Where a MeshTrust comes from.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TrustOrigin {
     /// Identifier of the MeshIdentity.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub kri: Option<String>,
 }
 

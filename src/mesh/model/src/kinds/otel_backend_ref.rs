@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::rules::{MUST_BE_DEFINED, one_of};
 use super::text_enum::text_enum;
@@ -20,12 +21,12 @@ text_enum! {
 }
 
 /// A MeshOpenTelemetryBackend of the mesh, by label.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct OtelBackendRef {
     /// Always `MeshOpenTelemetryBackend`.
     pub kind: OtelBackendKind,
     /// The labels that the backend must have. If several match, the oldest is used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub labels: Option<Labels>,
 }
 

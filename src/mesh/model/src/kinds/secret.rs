@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::de::{self, Deserialize, Deserializer};
 use serde::{Serialize, Serializer};
+use serde_with::skip_serializing_none;
 
 use super::references::Material;
 use super::registered::{SpecType, proto};
@@ -33,11 +34,11 @@ pub fn is_internal(key: &crate::Key) -> bool {
 }
 
 /// Keys, certificates and other data that only administrators can read.
+#[skip_serializing_none]
 #[derive(Clone, Default, PartialEq, Eq, Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 pub struct Secret {
     /// The value in base64.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub data: Option<SecretBytes>,
 }

@@ -2,15 +2,16 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::meta::Labels;
 
 /// `matchLabels`: every pair must be present and equal; none at all matches everything.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LabelSelector {
     /// The labels that a resource must all have. `{}` selects all resources.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub match_labels: Option<Labels>,
 }
 

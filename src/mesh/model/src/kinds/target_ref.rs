@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::mesh_gateway::hostname;
 use super::rules::MUST_BE_DEFINED;
@@ -38,6 +39,7 @@ impl Default for RefKind {
 }
 
 /// `targetRef` of a policy or of one of its `to` items.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(!default)]
@@ -46,10 +48,8 @@ pub struct TargetRef {
     #[schemars(extend("enum" = BACKEND_TEXTS))]
     pub kind: RefKind,
     /// The labels that the target must have, such as `kuma.io/display-name` for its name.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub labels: Option<Labels>,
     /// The name of one inbound, listener or port of the target.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub section_name: Option<String>,
 }
 
@@ -87,6 +87,7 @@ fn one() -> u32 {
 }
 
 /// A destination of a route with its share of the traffic.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackendRef {
@@ -98,7 +99,6 @@ pub struct BackendRef {
     #[schemars(range(min = 0, max = u32::MAX), extend("default" = 1, "format" = null))]
     pub weight: u32,
     /// A port of the destination.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u32>,
 }
 

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::rules::one_of;
 use super::text_enum::text_enum;
@@ -24,15 +25,14 @@ text_enum! {
 }
 
 /// A range of versions.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TlsVersionRange {
     /// The lowest TLS version.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "TLSAuto"))]
     pub min: Option<TlsVersion>,
     /// The highest TLS version.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "TLSAuto"))]
     pub max: Option<TlsVersion>,
 }

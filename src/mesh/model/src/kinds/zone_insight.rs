@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::proto_json::{self, ProtoTime, is_default, u64_text};
 use super::registered::{SpecType, proto};
@@ -12,6 +13,7 @@ use crate::key::Key;
 use crate::registry::ZONE_INSIGHT;
 
 /// The connections and the version of a zone control plane.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ZoneInsight {
@@ -19,13 +21,13 @@ pub struct ZoneInsight {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub subscriptions: Vec<KdsSubscription>,
     /// Which global instance holds which admin stream; kept for older readers.
-    #[serde(alias = "envoy_admin_streams", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "envoy_admin_streams")]
     pub envoy_admin_streams: Option<EnvoyAdminStreams>,
     /// The last health check.
-    #[serde(alias = "health_check", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "health_check")]
     pub health_check: Option<HealthCheck>,
     /// Which global instance holds which stream.
-    #[serde(alias = "kds_streams", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "kds_streams")]
     pub kds_streams: Option<KdsStreams>,
 }
 
@@ -47,6 +49,7 @@ impl ZoneInsight {
 }
 
 /// One connection of a zone to a global control plane.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KdsSubscription {
@@ -57,16 +60,14 @@ pub struct KdsSubscription {
     #[serde(alias = "global_instance_id", skip_serializing_if = "String::is_empty")]
     pub global_instance_id: String,
     /// When it was opened.
-    #[serde(alias = "connect_time", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "connect_time")]
     pub connect_time: Option<ProtoTime>,
     /// When it was closed.
-    #[serde(alias = "disconnect_time", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "disconnect_time")]
     pub disconnect_time: Option<ProtoTime>,
     /// Statistics of the configuration updates.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<KdsSubscriptionStatus>,
     /// The version of the zone.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<ZoneVersion>,
     /// A counter that increases while the connection is open.
     #[serde(deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
@@ -90,14 +91,14 @@ impl KdsSubscription {
 }
 
 /// What a subscription exchanged.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KdsSubscriptionStatus {
     /// The time of the last update.
-    #[serde(alias = "last_update_time", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "last_update_time")]
     pub last_update_time: Option<ProtoTime>,
     /// All types together.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub total: Option<KdsServiceStats>,
     /// By type.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -123,11 +124,12 @@ pub struct KdsServiceStats {
 }
 
 /// What a zone runs.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ZoneVersion {
     /// Its control plane.
-    #[serde(alias = "kuma_cp", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "kuma_cp")]
     pub kuma_cp: Option<KumaCpVersion>,
 }
 
@@ -168,36 +170,36 @@ pub struct EnvoyAdminStreams {
 }
 
 /// The last health check of a zone.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct HealthCheck {
     /// When it arrived.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<ProtoTime>,
 }
 
 /// The streams of a zone.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KdsStreams {
     /// For clusters.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub clusters: Option<KdsStream>,
     /// For configuration dumps.
-    #[serde(alias = "config_dump", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "config_dump")]
     pub config_dump: Option<KdsStream>,
     /// For statistics.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub stats: Option<KdsStream>,
     /// Resources from global to zone.
-    #[serde(alias = "global_to_zone", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "global_to_zone")]
     pub global_to_zone: Option<KdsStream>,
     /// Resources from zone to global.
-    #[serde(alias = "zone_to_global", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "zone_to_global")]
     pub zone_to_global: Option<KdsStream>,
 }
 
 /// One stream.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KdsStream {
@@ -205,7 +207,7 @@ pub struct KdsStream {
     #[serde(alias = "global_instance_id", skip_serializing_if = "String::is_empty")]
     pub global_instance_id: String,
     /// When it was opened.
-    #[serde(alias = "connect_time", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "connect_time")]
     pub connect_time: Option<ProtoTime>,
 }
 

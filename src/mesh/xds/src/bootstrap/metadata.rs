@@ -9,6 +9,7 @@ use model::kinds::dataplane_insight;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use serde_with::skip_serializing_none;
 
 use super::feature::Feature;
 use super::transparent_proxy::{TransparentProxyConfig, nullable};
@@ -100,6 +101,7 @@ pub struct OtelSignalEnv {
 }
 
 /// Which OpenTelemetry variables are set in the sidecar.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct OtelEnvInventory {
@@ -107,16 +109,12 @@ pub struct OtelEnvInventory {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub pipe_enabled: bool,
     /// Variables of all signals.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub shared: Option<OtelSignalEnv>,
     /// Variables of traces.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub traces: Option<OtelSignalEnv>,
     /// Variables of logs.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub logs: Option<OtelSignalEnv>,
     /// Variables of metrics.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub metrics: Option<OtelSignalEnv>,
     /// Invalid variables.
     #[serde(deserialize_with = "nullable", skip_serializing_if = "Vec::is_empty")]

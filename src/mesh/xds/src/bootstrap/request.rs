@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::metadata::OtelEnvInventory;
 use super::transparent_proxy::{TransparentProxyConfig, nullable};
 use super::version::ProxyVersion;
 
 /// The bootstrap request of `kuma-dp`. Unknown fields are ignored.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct BootstrapRequest {
@@ -39,7 +41,6 @@ pub struct BootstrapRequest {
     #[serde(deserialize_with = "nullable")]
     pub dynamic_metadata: BTreeMap<String, String>,
     /// Which OpenTelemetry variables are set in the sidecar.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub otel_env: Option<OtelEnvInventory>,
     /// Port of the embedded DNS server.
     #[serde(deserialize_with = "nullable", skip_serializing_if = "is_zero")]
@@ -72,7 +73,6 @@ pub struct BootstrapRequest {
     #[serde(deserialize_with = "nullable")]
     pub system_ca_path: String,
     /// Transparent-proxy configuration.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub dataplane_config: Option<TransparentProxyConfig>,
     /// Whether the machine has IPv6.
     #[serde(deserialize_with = "nullable")]

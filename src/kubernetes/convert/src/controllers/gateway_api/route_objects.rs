@@ -3,6 +3,7 @@
 use model::{Kind, registry};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use serde_with::skip_serializing_none;
 
 use crate::objects::{ObjectMeta, or_default};
 
@@ -97,24 +98,20 @@ pub struct HttpRouteSpec {
 }
 
 /// A destination whose requests a route takes over.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ParentObject {
     /// Its API group; `gateway.networking.k8s.io` if absent.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
     /// Its kind; `Gateway` if absent.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
     /// Its namespace; that of the route if absent.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     pub name: String,
     /// The name of one of its ports.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub section_name: Option<String>,
     /// The number of one of its ports.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
     /// Fields that are not known here.
     #[serde(flatten)]

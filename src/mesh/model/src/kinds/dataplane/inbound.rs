@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::kinds::duration::ProtoDuration;
 use crate::kinds::int_or_string::IntOrString;
@@ -22,6 +23,7 @@ proto_enum! {
 }
 
 /// A port of the workload.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Inbound {
@@ -38,10 +40,9 @@ pub struct Inbound {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub address: String,
     /// The health of the application, as reported by a probe or an external system.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub health: Option<InboundHealth>,
     /// Lets the proxy check the health of the application.
-    #[serde(alias = "service_probe", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "service_probe")]
     pub service_probe: Option<ServiceProbe>,
     /// Only a `Ready` inbound gets calls.
     #[serde(skip_serializing_if = "is_default")]

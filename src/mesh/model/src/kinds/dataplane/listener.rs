@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::kinds::mesh_zone_address::MeshZoneAddress;
 use crate::kinds::proto_json::{self, is_default, proto_enum};
@@ -31,6 +32,7 @@ proto_enum! {
 }
 
 /// A listener of a zone proxy.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Listener {
@@ -50,7 +52,6 @@ pub struct Listener {
     #[serde(skip_serializing_if = "is_default")]
     pub state: ListenerState,
     /// Where other zones reach this zone ingress. A Universal zone publishes it as a MeshZoneAddress. Not in Kuma.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub advertised: Option<MeshZoneAddress>,
 }
 

@@ -2,11 +2,13 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::kinds::proto_json::{self, is_default};
 use crate::meta::Labels;
 
 /// Redirection of the workload's traffic.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TransparentProxying {
@@ -24,7 +26,7 @@ pub struct TransparentProxying {
     #[serde(alias = "direct_access_services", skip_serializing_if = "Vec::is_empty")]
     pub direct_access_services: Vec<String>,
     /// The only destinations that are configured. If absent, MeshScopes decide.
-    #[serde(alias = "reachable_backends", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "reachable_backends")]
     pub reachable_backends: Option<ReachableBackendRefs>,
     /// Ports of a Pod whose traffic bypasses its proxy, so that callers use no mTLS for them; 0 stands for all ports. The
     /// control plane sets this on Kubernetes.
@@ -46,6 +48,7 @@ pub struct ReachableBackendRefs {
 }
 
 /// A reference to a reachable destination.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ReachableBackendRef {
@@ -61,7 +64,7 @@ pub struct ReachableBackendRef {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub namespace: String,
     /// One port of the service. Default: all ports.
-    #[serde(deserialize_with = "proto_json::u32_value", skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "proto_json::u32_value")]
     pub port: Option<u32>,
     /// The labels that a service must have.
     #[serde(skip_serializing_if = "Labels::is_empty")]

@@ -4,24 +4,23 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 
 /// A CA that issues certificates by ACME.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AcmeIssuer {
     /// You agree to the terms of service of the CA. Must be true.
     pub accept_terms_of_service: bool,
     /// The URL of the CA's directory. Default: that of Let's Encrypt.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(r"^https://\S+$"))]
     pub directory: Option<String>,
     /// An address at which the CA can reach you.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub email: Option<String>,
     /// The CAs in PEM that verify the server of a private directory. Default: those of the control plane's system.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub ca_certificates: Option<String>,
 }
 

@@ -3,6 +3,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::kinds::duration::GoDuration;
 
@@ -11,18 +12,18 @@ const TOKEN_PATTERN: &str = r"^[A-Za-z0-9!#$%&'*+\-.^_\x60|~]+$";
 const ORIGIN_PATTERN: &str = r"^(\*|https?://[A-Za-z0-9*.-]+(:[0-9]+)?)$";
 
 /// The timeouts of a rule. They replace the request timeout of a MeshTimeout. Zero disables one.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RouteTimeouts {
     /// The timeout of a request with all its retries.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<GoDuration>,
     /// The timeout of each attempt.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_request: Option<GoDuration>,
 }
 
 /// The retries of a rule, for all methods. They replace those of a MeshRetry.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RouteRetry {
@@ -31,14 +32,13 @@ pub struct RouteRetry {
     #[schemars(inner(range(min = 400, max = 599)))]
     pub codes: Vec<u32>,
     /// The maximum number of retries. Default: `1`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub attempts: Option<u32>,
     /// The base of the exponential, random delay before a retry. Default: `25ms`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub backoff: Option<GoDuration>,
 }
 
 /// Cross-origin resource sharing: the proxy answers preflight requests, and adds headers to other responses.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RouteCors {
@@ -62,11 +62,11 @@ pub struct RouteCors {
     #[schemars(inner(pattern(TOKEN_PATTERN)))]
     pub expose_headers: Vec<String>,
     /// How long the answer to a preflight request may be cached, in seconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_age: Option<u32>,
 }
 
 /// How a gateway verifies a backend that serves HTTPS itself, as in a BackendTLSPolicy.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackendTls {
@@ -77,6 +77,5 @@ pub struct BackendTls {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub subject_alt_names: Vec<String>,
     /// The trusted CAs in PEM. Default: those of the gateway's system.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_certificates: Option<String>,
 }

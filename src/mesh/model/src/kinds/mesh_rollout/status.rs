@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use sha2::{Digest, Sha256};
 
 use super::{MeshRollout, RolloutPolicy, explain_unstageable};
@@ -56,6 +57,7 @@ impl RolloutPhase {
 }
 
 /// A stage that has begun.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StageProgress {
@@ -63,7 +65,7 @@ pub struct StageProgress {
     #[schemars(with = "String")]
     pub start_time: Timestamp,
     /// When they had accepted the change. The pause begins then.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     #[schemars(with = "Option<String>")]
     pub accept_time: Option<Timestamp>,
     /// The number of affected proxies in it.
@@ -121,6 +123,7 @@ impl std::fmt::Display for StageMembers {
 }
 
 /// How a policy of a rollout will be stored, and what it replaces.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct StagedPolicy {
@@ -129,7 +132,6 @@ pub struct StagedPolicy {
     /// Its labels, with those that the control plane computes.
     pub labels: Labels,
     /// The version that was stored when the rollout began; absent for a new policy.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub previous: Option<PolicyVersion>,
     /// Whether calls have tested it.
     pub evidence: RolloutEvidence,

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
+use serde_with::skip_serializing_none;
 
 use crate::kinds::duration::GoDuration;
 use crate::kinds::text_enum::text_enum;
@@ -46,12 +47,12 @@ text_enum! {
 }
 
 /// One stage of a rollout.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RolloutStage {
     /// Which of the affected proxies get the change: a number, a share such as `10%`, one more `zone`, `zone=NAME`, or `all`.
     pub proxies: StageSize,
     /// Replaces the pause of the strategy for this stage.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause: Option<GoDuration>,
     /// Whether the next stage needs an approval.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

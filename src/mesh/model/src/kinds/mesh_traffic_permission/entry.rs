@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::path::{PathCondition, PathConditionType};
 use crate::kinds::matches::{Match, SpiffeIdMatch, SpiffeMatchType};
@@ -23,31 +24,28 @@ pub struct PermissionEntry {
 }
 
 /// Conditions that only an HTTP or gRPC request can meet.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RequestConditions {
     /// Matches the HTTP method. Not in Kuma.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("enum" = ["DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE"]))]
     pub method: Option<String>,
     /// Matches the path, without the query. Not in Kuma.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<PathCondition>,
     /// Matches a gRPC call, instead of `method` and `path`. Not in Kuma.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub grpc: Option<GrpcCondition>,
     /// Matches a token that a MeshRequestAuthentication has verified. Not in Kuma.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub jwt: Option<JwtCondition>,
 }
 
 /// The calls to a gRPC service.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct GrpcCondition {
     /// The service with its package, such as `shop.v1.Orders`.
     pub service: String,
     /// One of its methods. Default: all methods.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use model::kinds::mesh_metric::{MetricBackendType, MetricConf, Sidecar};
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 
 use crate::policies::ProxyTraits;
 use crate::resource_set::Origin;
@@ -29,9 +30,9 @@ struct Metrics<'a> {
     extra_labels: BTreeMap<&'static str, String>,
 }
 
+#[skip_serializing_none]
 #[derive(Serialize)]
 struct Application<'a> {
-    #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<&'a str>,
     path: &'a str,
     port: u32,

@@ -10,6 +10,7 @@ use model::kinds::otel_backend_ref::OtelBackendRef;
 use model::{Kind, registry};
 use policy::{Conf, Rules};
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::{Collector, HTTPS_PORT, SOCKET_PREFIX};
 use crate::bootstrap::{OtelEnvInventory, OtelSignalEnv};
@@ -54,6 +55,7 @@ struct Document {
     backends: Vec<Planned>,
 }
 
+#[skip_serializing_none]
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Planned {
@@ -66,13 +68,9 @@ struct Planned {
     use_https: bool,
     #[serde(skip_serializing_if = "String::is_empty")]
     path: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     env_policy: Option<EnvPolicy>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     traces: Option<SignalPlan>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     logs: Option<SignalPlan>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     metrics: Option<SignalPlan>,
 }
 
@@ -85,6 +83,7 @@ struct EnvPolicy {
     allow_signal_overrides: bool,
 }
 
+#[skip_serializing_none]
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct SignalPlan {
@@ -97,7 +96,6 @@ struct SignalPlan {
     missing_fields: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     blocked_reasons: Vec<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     refresh_interval: Option<GoDuration>,
 }
 

@@ -3,6 +3,7 @@
 use model::Labels;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use serde_with::skip_serializing_none;
 
 use super::super::conditions::StatusCondition;
 use super::super::route_objects::ParentObject;
@@ -225,14 +226,13 @@ impl LabelExpression {
 }
 
 /// The status of a Gateway, or without the optional fields that of a ListenerSet.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GatewayViewStatus {
     pub(super) conditions: Vec<StatusCondition>,
     pub(super) listeners: Vec<ListenerStatus>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) addresses: Option<Vec<StatusAddress>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) attached_listener_sets: Option<usize>,
 }
 
