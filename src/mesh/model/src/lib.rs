@@ -34,6 +34,7 @@ mod fault;
 pub mod go;
 mod identifiers;
 pub mod input;
+pub mod jwt;
 pub mod key;
 pub mod kinds;
 pub mod labels;

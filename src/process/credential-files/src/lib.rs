@@ -164,8 +164,7 @@ fn parse_token(text: &str, former: Option<&str>) -> Result<String, FileProblem> 
 
 /// `None` if the text is not a JWT.
 fn signature_len(token: &str) -> Option<usize> {
-    let [_, _, signature] = token.split('.').collect::<Vec<_>>()[..] else { return None };
-    Some(signature.len())
+    Some(model::jwt::JwtSegments::split(token)?.signature.len())
 }
 
 /// The client judges the first value: to `kuma-dp`, an empty file means the authorities of the system.

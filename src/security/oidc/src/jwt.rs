@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use model::jwt::JwtSegments;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -28,8 +29,8 @@ pub(crate) struct Jwt<'a> {
 impl<'a> Jwt<'a> {
     /// `None` if the token is malformed, or names no issuer.
     pub(crate) fn parse(token: &'a str) -> Option<Self> {
-        let (signed, signature) = token.rsplit_once('.').filter(|_| token.len() <= TOKEN_BYTES_MAX)?;
-        let (header, claims) = signed.split_once('.')?;
+        let JwtSegments { header, claims, signature, signed } =
+            JwtSegments::split(token).filter(|_| token.len() <= TOKEN_BYTES_MAX)?;
         let header = serde_json::from_slice::<Header>(&decode(header)?).ok().filter(|header| header.crit.is_none())?;
         let claims: Map<String, Value> = serde_json::from_slice(&decode(claims)?).ok()?;
         let issuer = claims.get("iss")?.as_str()?.to_owned();

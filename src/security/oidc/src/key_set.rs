@@ -1,4 +1,4 @@
-//! Verifies signatures with the public keys of a provider (RFC 7518).
+//! Verifies signatures with the public keys of a provider (RFC 7518). The crate `jsonwebtoken` cannot do that for ES512.
 
 use aws_lc_rs::signature::{
     self, EcdsaVerificationAlgorithm, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey,

@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jiff::SignedDuration;
 use model::Timestamp;
+use model::jwt::JwtSegments;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -46,11 +47,9 @@ impl<'a> Unverified<'a> {
         if token.len() > TOKEN_LEN_MAX {
             return Err(JwtError::Malformed(format!("token is longer than {TOKEN_LEN_MAX} bytes")));
         }
-        let parts: Vec<&str> = token.splitn(4, '.').collect();
-        let [header, claims, signature] = parts[..] else {
+        let Some(JwtSegments { header, claims, signature, signed }) = JwtSegments::split(token) else {
             return Err(JwtError::Malformed("token contains an invalid number of segments".to_owned()));
         };
-        let signed = &token[..header.len() + 1 + claims.len()];
         let header = object(header, "header")?;
         let claims = object(claims, "claim")?;
         let signature = URL_SAFE_NO_PAD

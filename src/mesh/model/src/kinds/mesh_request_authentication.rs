@@ -17,6 +17,7 @@ use super::registered::{SpecType, with_status};
 use super::rules::{self, MUST_NOT_BE_EMPTY};
 use super::target_ref::{self, TargetRef};
 use crate::codec::Codec;
+use crate::jwt::JwtSegments;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
@@ -216,8 +217,7 @@ fn is_secure_url(url: &str) -> bool {
 
 /// The claims of a token, without verifying it; `None` if it is malformed.
 pub fn read_unverified_claims(token: &str) -> Option<Value> {
-    let [_, claims, _] = Vec::from_iter(token.split('.'))[..] else { return None };
-    serde_json::from_slice(&decode_base64url(claims)?).ok()
+    serde_json::from_slice(&decode_base64url(JwtSegments::split(token)?.claims)?).ok()
 }
 
 impl SpecType for MeshRequestAuthentication {

@@ -6,6 +6,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use credential_files::CredentialFile;
+use model::jwt::JwtSegments;
 
 use crate::machine::private_files;
 
@@ -37,9 +38,8 @@ pub(super) async fn prepare(inline: &str, path: &str, work_dir: &Path, name: &st
 
 /// Checks that the text has the parts of a JWT. Only the control plane can verify the signature.
 fn check_jwt(token: &str) -> Result<()> {
-    let parts: Vec<_> = token.split('.').collect();
-    let [header, claims, _signature] = parts.as_slice() else {
-        bail!("expected 3 segments separated by dots, got {}", parts.len());
+    let Some(JwtSegments { header, claims, .. }) = JwtSegments::split(token) else {
+        bail!("expected 3 segments separated by dots, got {}", token.split('.').count());
     };
     for (name, part) in [("header", header), ("claims", claims)] {
         let bytes = URL_SAFE_NO_PAD.decode(part).context(name)?;
