@@ -96,7 +96,8 @@ mod tests {
 
     #[test]
     fn view_that_changes_a_proxy_that_it_does_not_touch_is_told() {
-        let (previous, config) = (Arc::new(ProxyConfig::default()), with_other(&ProxyConfig::default()));
+        let previous = Arc::new(ProxyConfig::default());
+        let config = with_other(&ProxyConfig::default());
         let published = |number: u64, touched: Touched| PublishedView {
             expected: None,
             view: Arc::new(view()),

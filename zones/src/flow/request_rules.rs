@@ -9,7 +9,6 @@ use model::labels::ZONE;
 use model::registry::features::FeatureSet;
 use model::registry::{MESH_TRAFFIC_PERMISSION, by_name};
 use model::{Kind, Resource, Spec};
-use serde::Deserialize;
 
 /// The proxies that a policy or rollout selects with rules that a zone with these features would drop.
 fn list_targets(resource: &Resource, features: &FeatureSet) -> Vec<TargetRef> {
@@ -22,12 +21,7 @@ fn list_targets(resource: &Resource, features: &FeatureSet) -> Vec<TargetRef> {
 }
 
 fn find_target(kind: Kind, spec: &Spec, features: &FeatureSet) -> Option<TargetRef> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Targeted {
-        target_ref: TargetRef,
-    }
-    let read = || serde_json::from_str(spec.json()).map_or_else(|_| TargetRef::mesh(), |it: Targeted| it.target_ref);
+    let read = || TargetRef::from_policy(spec).unwrap_or_else(TargetRef::mesh);
     (kind.fails_closed && !features.supports(kind, spec)).then(read)
 }
 

@@ -193,6 +193,11 @@ pub fn required_labels(policy: &Policy) -> impl Iterator<Item = (&str, &str)> {
     of_target.map(|(key, value)| (key.as_str(), value.as_str())).chain(namespace.map(|name| (NAMESPACE, name)))
 }
 
+/// The [`required_labels`] as a map, for a lookup in a [`LabelIndex`](crate::label_index::LabelIndex).
+pub fn collect_required_labels(policy: &Policy) -> Labels {
+    required_labels(policy).map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
 /// Whether a policy is for clients in all namespaces and zones.
 fn is_for_all_clients(policy: &Policy) -> bool {
     policy.role == PolicyRole::Producer && !policy.is_confined

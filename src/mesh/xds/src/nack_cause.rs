@@ -335,7 +335,8 @@ mod tests {
 
     #[test]
     fn an_older_policy_does_not_keep_back_a_changed_permission() {
-        let (web, inbound) = ("web", RejectedName::new(ResourceType::Listener, "self_inbound_dp_main"));
+        let web = "web";
+        let inbound = RejectedName::new(ResourceType::Listener, "self_inbound_dp_main");
         let patch = json!({"type": "MeshProxyPatch", "name": "oops", "spec": {"default": {"appendModifications": [
             {"listener": {"operation": "Patch", "match": {"origin": "inbound"}, "value": "tcpBacklogSize: 7"}}]}}});
         let permission = json!({"type": "MeshTrafficPermission", "name": "deny", "spec": {"rules": [

@@ -6,7 +6,6 @@ use model::kinds::access_role::{AccessRule, AccessVerb, belongs_to_mesh};
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::registry::{GLOBAL_SECRET, KINDS, MESH, ZONE, ZONE_INSIGHT, grants_access};
 use model::{Key, Kind, Labels, Resource, Scope, Spec, labels};
-use serde::Deserialize;
 
 /// Something that a user wants to do. An empty field stands for all values.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,16 +50,8 @@ impl<'a> Right<'a> {
     }
 
     pub(crate) fn on_version(verb: AccessVerb, key: &'a Key, spec: &Spec) -> Self {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "camelCase")]
-        struct Targeted {
-            target_ref: TargetRef,
-        }
-        let policy = key.kind.is_policy.then(|| serde_json::from_str::<Targeted>(spec.json()).ok()).flatten();
-        Self {
-            target: policy.map(|it| read_proxy_labels(&it.target_ref)).unwrap_or_default(),
-            ..Self::on_key(verb, key)
-        }
+        let target_ref = key.kind.is_policy.then(|| TargetRef::from_policy(spec)).flatten();
+        Self { target: target_ref.as_ref().map(read_proxy_labels).unwrap_or_default(), ..Self::on_key(verb, key) }
     }
 
     pub(crate) fn is_allowed_by(&self, rule: &AccessRule) -> bool {

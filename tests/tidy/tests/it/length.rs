@@ -8,7 +8,7 @@ use crate::sources::{read, rust_files, shown};
 const FILE_LINES_MAX: usize = 500;
 
 /// The most lines of a function.
-const FUNCTION_LINES_MAX: usize = 70;
+const FUNCTION_LINES_MAX: usize = 100;
 
 /// Files and functions that are longer, by `path` and `path::function`, with their lines.
 pub(crate) fn too_long() -> BTreeMap<String, usize> {

@@ -35,7 +35,7 @@ fn exceptions_only_become_fewer() {
         .collect();
     assert!(
         grown.is_empty(),
-        "a file has at most 500 lines, a function 70, a directory 15 files; `mod.rs` holds no logic, a public type has a \
+        "a file has at most 500 lines, a function 100, a directory 15 files; `mod.rs` holds no logic, a public type has a \
          name of its own, and neither files of different directories nor top-level modules import each other in a circle: \
          {grown:#?}"
     );

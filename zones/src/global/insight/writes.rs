@@ -114,7 +114,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_end_of_a_call_is_written_although_others_keep_writing() {
-        let (store, conflicts) = (MemoryStore::new(), AtomicUsize::new(0));
+        let store = MemoryStore::new();
+        let conflicts = AtomicUsize::new(0);
         let add = |insight: &mut ZoneInsight| insight.subscriptions.push(KdsSubscription::default());
         edit(&store, "east", Missing::Create, add).await.unwrap();
         let clear = |insight: &mut ZoneInsight| {

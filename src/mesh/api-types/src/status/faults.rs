@@ -14,7 +14,7 @@ pub struct UnappliedList {
     pub total: usize,
     /// The errors.
     pub items: Vec<UnappliedStatus>,
-    /// What may be intended, see [`FaultReason::is_warning`].
+    /// The faults that may be intended. See [`FaultReason::is_warning`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<UnappliedStatus>,
     /// Replicas and zones that did not answer.

@@ -9,6 +9,7 @@ use super::rules::MUST_BE_DEFINED;
 use super::text_enum::text_enum;
 use crate::labels::keys::{DISPLAY_NAME, GATEWAY};
 use crate::meta::Labels;
+use crate::resource::Spec;
 use crate::violation::Violations;
 
 text_enum! {
@@ -57,6 +58,16 @@ impl TargetRef {
     /// A reference to the whole mesh: what a missing top-level reference means.
     pub fn mesh() -> Self {
         Self { kind: RefKind::Mesh, ..Self::default() }
+    }
+
+    /// Reads the top-level `targetRef` of any kind of policy; `None` if it is missing or malformed.
+    pub fn from_policy(spec: &Spec) -> Option<Self> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Targeted {
+            target_ref: TargetRef,
+        }
+        serde_json::from_str(spec.json()).ok().map(|policy: Targeted| policy.target_ref)
     }
 
     /// The same proxies. Those of a MeshGateway are the Dataplanes with its name in the label [`GATEWAY`].

@@ -48,6 +48,7 @@ pub fn check_change<'a, I>(versions: [&Resource; 2], unchanged: impl Fn(Kind) ->
 where
     I: Iterator<Item = &'a Arc<Resource>>,
 {
+    // Most routes and permissions protect no port. This cheap test avoids decoding them for each changed Dataplane.
     let is_candidate = |resource: &&Arc<Resource>| match resource.spec::<MeshHttpRoute>() {
         Some(route) => route.list_authorizations().next().is_some(),
         None => resource

@@ -15,7 +15,7 @@ use model::labels::{LISTENER_ZONE_EGRESS, NAMESPACE, SERVICE_ACCOUNT, WORKLOAD};
 use model::{Kind, Labels, Resource, registry};
 use policy::label_index::LabelIndex;
 use policy::policy_spec::PolicySpecError;
-use policy::selection::{Selection, required_labels, select};
+use policy::selection::{Selection, collect_required_labels, select};
 use policy::{Policy, ProxySubject};
 
 pub use self::gateway::{GatewayEntry, find_gateway};
@@ -281,7 +281,7 @@ impl Dataplanes {
         if *touched == Touched::All || !matches!(target.kind, RefKind::Mesh | RefKind::Dataplane) {
             return;
         }
-        let wanted: Labels = required_labels(policy).map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let wanted = collect_required_labels(policy);
         if wanted.is_empty() && target.section().is_none() {
             *touched = Touched::All;
             return;

@@ -10,7 +10,7 @@ use model::kinds::target_ref::RefKind;
 use model::labels::{GATEWAY, WORKLOAD};
 use policy::Policy;
 use policy::selection::protection::{is_protecting, selects_section};
-use policy::selection::{matches_labels, required_labels};
+use policy::selection::{collect_required_labels, matches_labels};
 
 use crate::view::{DataplaneEntry, MeshView};
 
@@ -19,8 +19,7 @@ pub(super) fn check(view: &MeshView, policy: &Policy) -> Option<Fault> {
     if !is_protecting(policy) {
         return None;
     }
-    let labels = required_labels(policy).map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-    let names = view.dataplanes.select(&labels);
+    let names = view.dataplanes.select(&collect_required_labels(policy));
     let entries = names.iter().filter_map(|name| view.dataplane(name));
     let proxies = Vec::from_iter(entries.filter(|entry| matches_labels(policy, &entry.subject)));
     let key = &policy.resource.key;
