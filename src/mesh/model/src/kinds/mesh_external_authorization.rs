@@ -179,6 +179,8 @@ impl ExternalAuthorizationConf {
                 violations.add(field, format!("{name:?} is set by proxies: remove it"));
             } else if field == protected && self.list_sent_headers().any(|it| it.eq_ignore_ascii_case(&name)) {
                 violations.add(field, format!("{name:?} is removed from requests: remove it from '{sent}', or here"));
+            } else if field == protected {
+                rules::check_protected_header(violations, field, &name);
             }
         }
     }
@@ -225,6 +227,8 @@ mod tests {
             ("http", json!({"allowedHeaders": ["x-*"]}), "http.allowedHeaders"),
             ("http", both("Authorization"), ""),
             ("http", both("x-user"), "http.allowedResponseHeaders"),
+            ("http", json!({"allowedResponseHeaders": ["x-a-b-c-d-e"]}), ""),
+            ("http", json!({"allowedResponseHeaders": ["x-a-b-c-d-e_f"]}), "http.allowedResponseHeaders"),
             ("grpc", json!({}), "grpc"),
             ("localPort", json!(null), "backendRef"),
             ("forwardBody", json!({"maxSize": 0}), "forwardBody.maxSize"),

@@ -202,6 +202,7 @@ impl JwtRule {
             if is_reserved || !header.chars().all(|it| it.is_ascii_alphanumeric() || it == '-') {
                 violations.add(format!("outputClaimToHeaders[{i}].header"), "must be a custom header such as x-user");
             }
+            rules::check_protected_header(&mut violations, &format!("outputClaimToHeaders[{i}].header"), header);
             if claim.is_empty() {
                 violations.add(format!("outputClaimToHeaders[{i}].claim"), MUST_NOT_BE_EMPTY);
             }

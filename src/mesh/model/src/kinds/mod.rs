@@ -65,3 +65,5 @@ pub mod zone_insight;
 
 #[cfg(test)]
 mod tests;
+
+pub use rules::PROTECTED_HEADER_WORDS_MAX;

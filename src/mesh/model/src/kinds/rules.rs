@@ -8,6 +8,10 @@ use crate::envoy::re2;
 use crate::identifiers::names::is_host;
 use crate::violation::Violations;
 
+/// The maximum number of words in the name of a protected header. An Envoy before 1.39.1 needs a list of all spellings of the
+/// name, which triples with each word.
+pub const PROTECTED_HEADER_WORDS_MAX: usize = 6;
+
 pub(crate) const MUST_BE_DEFINED: &str = "must be defined";
 pub(crate) const MUST_NOT_BE_DEFINED: &str = "must not be defined";
 pub(crate) const MUST_NOT_BE_EMPTY: &str = "must not be empty";
@@ -104,6 +108,14 @@ pub(crate) fn port(violations: &mut Violations, path: &str, number: i64) {
 pub(crate) fn host(violations: &mut Violations, path: &str, text: &str) {
     if !is_host(text) {
         violations.add(path, HOST);
+    }
+}
+
+/// Checks the name of a header that proxies remove from requests, so that no client can forge it.
+pub(crate) fn check_protected_header(violations: &mut Violations, path: &str, name: &str) {
+    if name.split(|character: char| !character.is_ascii_alphanumeric()).count() > PROTECTED_HEADER_WORDS_MAX {
+        let why = format!("{name:?} has more than {PROTECTED_HEADER_WORDS_MAX} words: use a shorter name");
+        violations.add(path, why);
     }
 }
 

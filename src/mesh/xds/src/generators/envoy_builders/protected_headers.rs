@@ -9,6 +9,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutation;
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::{Action, RemoveOnMatch};
+use model::kinds::PROTECTED_HEADER_WORDS_MAX;
 
 use crate::envoy::hcm::HttpFilter;
 use crate::envoy::http::header_mutation::v3::{HeaderMutation as Filter, HeaderMutationPerRoute, Mutations};
@@ -21,8 +22,6 @@ const SEPARATOR: &str = "[^a-z0-9]";
 const OTHER_SEPARATOR: &str = "[^a-z0-9-]";
 /// The separators that known servers confuse.
 const KNOWN_SEPARATORS: [&str; 3] = ["-", "_", "."];
-/// A longer name has too many combinations of [`KNOWN_SEPARATORS`]. Only its spellings with one kind of separator are listed.
-const COMBINED_WORDS_MAX: usize = 6;
 
 /// Names that are removed from the headers and trailers of requests.
 #[derive(Clone, Debug, Default)]
@@ -97,7 +96,8 @@ impl ProtectedHeaders {
         if !self.has_old_envoy {
             return vec![words.join(SEPARATOR)];
         }
-        if words.len() > COMBINED_WORDS_MAX {
+        // Only a policy that release 0.2.0 has stored can have a longer name.
+        if words.len() > PROTECTED_HEADER_WORDS_MAX {
             return KNOWN_SEPARATORS.map(|separator| words.join(separator)).into();
         }
         words[1..].iter().fold(vec![words[0].to_owned()], |starts, word| {
