@@ -30,7 +30,7 @@ use crate::resource_set::CallerRules;
 const EVERYONE: &str = "spiffe://";
 
 /// The grants of the chain `name`, and a text for the denials that take only a part of a grant. No key can express those.
-pub(super) fn collect_grants(
+pub(crate) fn collect_grants(
     listener: &str,
     name: &str,
     chain: &FilterChain,

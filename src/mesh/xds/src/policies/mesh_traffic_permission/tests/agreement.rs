@@ -87,7 +87,8 @@ proptest! {
                 if expected {
                     prop_assert!(has_runtime_key(&for_http, caller, is_http));
                     // A scope knows neither the protocol, nor the request, nor the server name.
-                    prop_assert!(for_http.decide(MeshCaller { server_name: None, ..caller }, None).may_allow());
+                    let in_scope = for_http.decide(MeshCaller { server_name: None, ..caller }, None);
+ prop_assert!(in_scope.may_allow());
                 }
             }
         }
