@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use call_stats::{
     CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, GATEWAY_PORT_PREFIX, OTHER_PORTS, PASSTHROUGH,
     PortSection, ReportEnvelope, ReportRequest, ReportedCaller, ReportedPort, ReportingProxy, TargetCalls, TrafficGap,
-    TrafficTable, has_identity,
+    TrafficTable, UnixSeconds, has_identity,
 };
 use model::kinds::dataplane::ListenerType;
 use model::labels::WORKLOAD;
@@ -26,12 +26,12 @@ const EXPIRY_INTERVAL: Duration = Duration::from_mins(1);
 
 static START: LazyLock<(Instant, Timestamp)> = LazyLock::new(|| (Instant::now(), Timestamp::now()));
 
-/// The current time for the traffic table, in seconds since 1970. This clock does not follow jumps of the system clock.
-pub fn read_traffic_clock() -> u32 {
+/// The current time for the traffic table. This clock does not follow jumps of the system clock.
+pub fn read_traffic_clock() -> UnixSeconds {
     to_table_time(START.0.elapsed())
 }
 
-fn to_table_time(since_start: Duration) -> u32 {
+fn to_table_time(since_start: Duration) -> UnixSeconds {
     (START.1.as_duration().unsigned_abs() + since_start).as_secs() as u32
 }
 
@@ -57,7 +57,7 @@ pub(super) struct CallReports {
     is_unbound: bool,
     requested: Option<ReportRequest>,
     /// When the proxy last reported calls. Always `None` on Kubernetes, where its Dataplane shows that a proxy is lost.
-    last_report: Option<u32>,
+    last_report: Option<UnixSeconds>,
     is_end_announced: bool,
 }
 
@@ -110,7 +110,7 @@ impl CallReports {
     }
 
     /// Records who has called the proxy. A proxy can name any caller, but only for its own ports.
-    fn record_callers(&self, now: u32, view: &MeshView, own: &DataplaneEntry, report: &CallReport) {
+    fn record_callers(&self, now: UnixSeconds, view: &MeshView, own: &DataplaneEntry, report: &CallReport) {
         let find_section = |port: &str| {
             if let Some((_, section)) = own.subject.inbounds().find(|(key, _)| port.parse() == Ok(key.port)) {
                 return Some(PortSection::Inbound(section.to_owned()));
@@ -136,7 +136,13 @@ impl CallReports {
     }
 
     /// Records the requests that a gateway has received. It is the server of all of them, even of those that reach no backend.
-    fn record_gateway_requests(&self, now: u32, own: &DataplaneEntry, proxy: &ReportingProxy, calls: &TargetCalls) {
+    fn record_gateway_requests(
+        &self,
+        now: UnixSeconds,
+        own: &DataplaneEntry,
+        proxy: &ReportingProxy,
+        calls: &TargetCalls,
+    ) {
         if let Some((gateway, port)) = own.gateway.as_ref().zip(calls.port.strip_prefix(GATEWAY_PORT_PREFIX))
             && gateway.spec.conf.listeners.iter().any(|it| it.port.to_string() == port)
         {

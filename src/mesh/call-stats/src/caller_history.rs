@@ -1,4 +1,4 @@
-//! Who has called which port of a workload, and when last. Times are seconds since 1970.
+//! Who has called which port of a workload, and when last.
 //!
 //! Histories can be merged in any order and any number of times, so each replica adds its own to the stored one.
 
@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
+
+use crate::timeline::UnixSeconds;
 
 /// How long a caller is kept after its last call. It covers a monthly job.
 pub const CALLER_RETENTION_S: u32 = 45 * 24 * 3600;
@@ -66,9 +68,9 @@ impl WorkloadPort {
 #[serde(rename_all = "camelCase")]
 pub struct PortCallers {
     /// Earlier calls are unknown.
-    pub since: u32,
+    pub since: UnixSeconds,
     /// By SPIFFE ID or IP address.
-    pub last_calls: BTreeMap<String, u32>,
+    pub last_calls: BTreeMap<String, UnixSeconds>,
 }
 
 /// The callers of some ports. Its JSON is stored, and sent to other replicas.
@@ -78,7 +80,7 @@ pub struct CallerHistory {
     #[serde(serialize_with = "write_pairs", deserialize_with = "read_pairs")]
     pub ports: Ports,
     /// The last call of a caller that was lost.
-    pub lost_until: Option<u32>,
+    pub lost_until: Option<UnixSeconds>,
 }
 
 type Ports = BTreeMap<WorkloadPort, PortCallers>;
@@ -93,7 +95,7 @@ fn read_pairs<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Ports
 
 impl CallerHistory {
     /// Notes a call.
-    pub fn add(&mut self, port: WorkloadPort, caller: String, time: u32) {
+    pub fn add(&mut self, port: WorkloadPort, caller: String, time: UnixSeconds) {
         self.add_port(port, PortCallers { since: time, last_calls: [(caller, time)].into() });
     }
 
@@ -119,7 +121,9 @@ impl CallerHistory {
 
     /// Whether it has a caller that `stored` lacks, or a much later call. Addresses change often, so they count as one caller.
     pub fn is_ahead_of(&self, stored: &Self) -> bool {
-        let is_ahead = |time: u32, known: Option<u32>| known.is_none_or(|it| time.saturating_sub(it) > STORED_LAG_S);
+        let is_ahead = |time: UnixSeconds, known: Option<UnixSeconds>| {
+            known.is_none_or(|it| time.saturating_sub(it) > STORED_LAG_S)
+        };
         let is_port_ahead = |(port, own): (_, &PortCallers)| {
             let Some(PortCallers { last_calls: known, .. }) = stored.ports.get(port) else { return true };
             let anonymous = known.iter().filter(|(caller, _)| !has_identity(caller)).map(|(_, time)| *time).max();
@@ -130,7 +134,7 @@ impl CallerHistory {
     }
 
     /// Forgets the calls before a time. Returns whether there were any.
-    pub fn expire(&mut self, oldest: u32) -> bool {
+    pub fn expire(&mut self, oldest: UnixSeconds) -> bool {
         let mut has_expired = self.lost_until.take_if(|time| *time < oldest).is_some();
         self.ports.retain(|_, port| {
             has_expired |= port.last_calls.extract_if(.., |_, time| *time < oldest).count() > 0;
@@ -142,7 +146,7 @@ impl CallerHistory {
 
     /// Drops the oldest callers until its JSON has about this size, and notes their loss.
     pub fn shrink_to(&mut self, bytes_max: usize) {
-        let mut sizes = BTreeMap::<u32, usize>::new();
+        let mut sizes = BTreeMap::<UnixSeconds, usize>::new();
         for (port, PortCallers { last_calls, .. }) in &self.ports {
             last_calls.iter().for_each(|(caller, time)| *sizes.entry(*time).or_default() += caller.len() + ITEM_BYTES);
             let labels: usize = port.labels.iter().map(|(key, value)| key.len() + value.len() + ITEM_BYTES).sum();
@@ -174,7 +178,7 @@ impl CallerHistory {
 mod tests {
     use super::*;
 
-    fn record(calls: impl IntoIterator<Item = (impl Into<String>, u32)>) -> CallerHistory {
+    fn record(calls: impl IntoIterator<Item = (impl Into<String>, UnixSeconds)>) -> CallerHistory {
         let port = WorkloadPort {
             mesh: "m".into(),
             labels: [].into(),

@@ -48,4 +48,4 @@ pub use table::query::{LostProxy, MeshCoverage, PortSnapshot, SeriesFilter, Traf
 pub use table::stage::{CallViewpoint, ComparedCalls, ProxyActivity, StageQuery, StageTraffic};
 pub use table::storage::{TrafficGap, TrafficTable};
 pub use tally::{CallTally, FailureCount};
-pub use timeline::{RETENTION_S, TimeBucket, Timeline, bucket_length_s, window_start};
+pub use timeline::{RETENTION_S, TimeBucket, Timeline, UnixSeconds, bucket_length_s, window_start};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::report::FailureSample;
+use crate::timeline::UnixSeconds;
 
 /// Stands for the service in calls to addresses that are no service.
 pub const PASSTHROUGH: &str = "passthrough";
@@ -63,7 +64,7 @@ impl SeriesSubject {
 /// A sample, with who reported it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedFailure {
-    pub time: u32,
+    pub time: UnixSeconds,
     /// The Dataplane that reported it.
     pub proxy: Arc<str>,
     /// Its workload, if it made the call; `None` if it received it.

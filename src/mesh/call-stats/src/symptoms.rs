@@ -9,7 +9,7 @@ use crate::agent::line::PENDING_INTERVAL_S;
 use crate::cause::FailureCause;
 use crate::series::SeriesSubject;
 use crate::tally::CallTally;
-use crate::timeline::{TimeBucket, Timeline, window_start};
+use crate::timeline::{TimeBucket, Timeline, UnixSeconds, window_start};
 
 /// A symptom ends at the latest when no call has had it for this long.
 pub const CURRENT_S: u32 = 60;
@@ -69,7 +69,7 @@ pub enum Symptom {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Episode {
     pub symptom: Symptom,
-    pub since: u32,
+    pub since: UnixSeconds,
     /// Its calls of the last minute, or of a longer time if there are few.
     pub recent: CallTally,
     /// The calls of the last hour before it.
@@ -103,7 +103,7 @@ impl Counts {
 
 impl TrafficThresholds {
     /// The symptoms of the series of one port, each with the index of its series.
-    pub fn find_symptoms(&self, series: &[(&SeriesSubject, &Timeline)], now: u32) -> Vec<(usize, Episode)> {
+    pub fn find_symptoms(&self, series: &[(&SeriesSubject, &Timeline)], now: UnixSeconds) -> Vec<(usize, Episode)> {
         let instances = series.iter().filter(|(subject, _)| matches!(subject, SeriesSubject::Instance(_)));
         let typical =
             self.find_typical(instances.map(|(_, timeline)| timeline.sum_since(window_start(now, CURRENT_S))));
@@ -129,7 +129,12 @@ impl TrafficThresholds {
     }
 
     /// Failures of an authorization service among all calls that a port has received, even if other failures are more frequent.
-    pub fn find_failing_authorizer(&self, subject: &SeriesSubject, timeline: &Timeline, now: u32) -> Option<Episode> {
+    pub fn find_failing_authorizer(
+        &self,
+        subject: &SeriesSubject,
+        timeline: &Timeline,
+        now: UnixSeconds,
+    ) -> Option<Episode> {
         let judge = (*subject == SeriesSubject::Received).then_some(Judge { thresholds: self, timeline, now })?;
         let count =
             |tally: &CallTally| Counts { bad: tally.failed(FailureCause::is_of_authorizer), all: tally.calls() };
@@ -174,7 +179,7 @@ impl TrafficThresholds {
 struct Judge<'a> {
     thresholds: &'a TrafficThresholds,
     timeline: &'a Timeline,
-    now: u32,
+    now: UnixSeconds,
 }
 
 impl Judge<'_> {
@@ -238,7 +243,7 @@ impl Judge<'_> {
     }
 
     /// The start of the shortest time up to now in which the bad calls exceed `share`; `None` if they have stopped since.
-    fn find_evidence(&self, share: f64, count: impl Fn(&CallTally) -> Counts) -> Option<u32> {
+    fn find_evidence(&self, share: f64, count: impl Fn(&CallTally) -> Counts) -> Option<UnixSeconds> {
         self.timeline.since(window_start(self.now, CURRENT_S)).iter().find(|bucket| count(&bucket.tally).bad > 0.0)?;
         let buckets = self.timeline.since(window_start(self.now, LOOK_BACK_S));
         let (sums, parts) = (Vec::from_iter(Counts::accumulate(buckets, count)), f64::from(self.thresholds.replicas));
@@ -253,7 +258,12 @@ impl Judge<'_> {
     }
 
     /// The episode began where the share of bad calls rose to half of what it is since `evidence_start`.
-    fn describe(&self, symptom: Symptom, evidence_start: u32, count: impl Fn(&CallTally) -> Counts) -> Option<Episode> {
+    fn describe(
+        &self,
+        symptom: Symptom,
+        evidence_start: UnixSeconds,
+        count: impl Fn(&CallTally) -> Counts,
+    ) -> Option<Episode> {
         let evidence = Counts::accumulate(self.timeline.since(evidence_start), &count).last()?;
         let half = evidence.bad / evidence.all / 2.0;
         let (mut first, mut best) = (None, 0.0);

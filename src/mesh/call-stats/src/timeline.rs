@@ -1,4 +1,4 @@
-//! The tallies of one series over time. Times are seconds since 1970.
+//! The tallies of one series over time.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -6,6 +6,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::packed::{push_item, take_item};
 use crate::tally::CallTally;
+
+/// A point in time, in seconds since 1970. Durations are plain numbers whose names end in `_s`.
+pub type UnixSeconds = u32;
 
 /// How long calls are kept.
 pub const RETENTION_S: u32 = 3600;
@@ -19,24 +22,24 @@ const BUCKETS_MAX: usize = 2 * (RETENTION_S / STEPS_S[0]) as usize;
 const GROWTH_BYTES: usize = 256;
 
 /// The start of a window that ends now, moved back to the start of a bucket.
-pub fn window_start(now: u32, length_s: u32) -> u32 {
+pub fn window_start(now: UnixSeconds, length_s: u32) -> UnixSeconds {
     let start = now.saturating_sub(length_s);
     round_down(start, bucket_length_s(now, start))
 }
 
 /// How long a bucket with this start can be.
-pub fn bucket_length_s(now: u32, start: u32) -> u32 {
+pub fn bucket_length_s(now: UnixSeconds, start: UnixSeconds) -> u32 {
     STEPS_S[AGES_S.iter().filter(|age| now.saturating_sub(start) > **age).count()]
 }
 
-fn round_down(time: u32, step: u32) -> u32 {
+fn round_down(time: UnixSeconds, step: u32) -> UnixSeconds {
     time - time % step
 }
 
 /// The calls that were reported in some seconds or minutes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TimeBucket {
-    pub start: u32,
+    pub start: UnixSeconds,
     /// The seconds from `start` to the first report with a failure.
     pub first_failure_s: Option<u32>,
     pub tally: CallTally,
@@ -48,12 +51,12 @@ impl TimeBucket {
             .push_to(list);
     }
 
-    fn add_failure_time(&mut self, first_failure: Option<u32>) {
+    fn add_failure_time(&mut self, first_failure: Option<UnixSeconds>) {
         let added = first_failure.map(|time| time.saturating_sub(self.start));
         self.first_failure_s = self.first_failure_s.into_iter().chain(added).min();
     }
 
-    pub(crate) fn first_failure(&self) -> Option<u32> {
+    pub(crate) fn first_failure(&self) -> Option<UnixSeconds> {
         Some(self.start.saturating_add(self.first_failure_s?))
     }
 }
@@ -64,7 +67,10 @@ pub struct Timeline(pub Vec<TimeBucket>);
 
 impl Timeline {
     /// Adds up the buckets for which `start_of` gives the same time.
-    pub fn regroup<'a>(buckets: impl IntoIterator<Item = &'a TimeBucket>, start_of: impl Fn(u32) -> u32) -> Self {
+    pub fn regroup<'a>(
+        buckets: impl IntoIterator<Item = &'a TimeBucket>,
+        start_of: impl Fn(UnixSeconds) -> UnixSeconds,
+    ) -> Self {
         let mut all = Vec::<TimeBucket>::new();
         for bucket in buckets {
             let start = start_of(bucket.start);
@@ -79,17 +85,17 @@ impl Timeline {
     }
 
     /// The buckets that start at this time or later.
-    pub fn since(&self, start: u32) -> &[TimeBucket] {
+    pub fn since(&self, start: UnixSeconds) -> &[TimeBucket] {
         &self.0[self.0.partition_point(|bucket| bucket.start < start)..]
     }
 
     /// Their sum.
-    pub fn sum_since(&self, start: u32) -> CallTally {
+    pub fn sum_since(&self, start: UnixSeconds) -> CallTally {
         CallTally::sum(self.since(start).iter().map(|bucket| &bucket.tally))
     }
 
     /// The sum of the others.
-    pub fn sum_before(&self, start: u32) -> CallTally {
+    pub fn sum_before(&self, start: UnixSeconds) -> CallTally {
         CallTally::sum(self.0.iter().take_while(|bucket| bucket.start < start).map(|bucket| &bucket.tally))
     }
 
@@ -103,7 +109,7 @@ impl Timeline {
 /// A bucket in a list of bytes.
 #[derive(Clone, Copy)]
 struct PackedBucket<'a> {
-    start: u32,
+    start: UnixSeconds,
     first_failure_s: Option<u32>,
     tally: &'a [u8],
 }
@@ -151,12 +157,12 @@ pub(crate) struct StoredTimeline {
     closed: Vec<u8>,
     open: TimeBucket,
     /// When a call last failed.
-    pub(crate) last_failure: u32,
+    pub(crate) last_failure: UnixSeconds,
 }
 
 impl StoredTimeline {
     /// Buckets get longer as they age, but not longer than `step_max_s`.
-    pub(crate) fn add(&mut self, now: u32, tally: &CallTally, step_max_s: u32) {
+    pub(crate) fn add(&mut self, now: UnixSeconds, tally: &CallTally, step_max_s: u32) {
         let start = round_down(now, STEPS_S[0]);
         if start > self.open.start {
             let previous = std::mem::replace(&mut self.open, TimeBucket { start, ..TimeBucket::default() });
@@ -176,7 +182,7 @@ impl StoredTimeline {
         self.last_failure = failure.unwrap_or(self.last_failure);
     }
 
-    fn merge_aged(&mut self, now: u32, step_max_s: u32) {
+    fn merge_aged(&mut self, now: UnixSeconds, step_max_s: u32) {
         let [minutes, longest] = [1, 2].map(|at| round_down(now.saturating_sub(AGES_S[at - 1]), STEPS_S[at]));
         let step = |time| STEPS_S[usize::from(time < minutes) + usize::from(time < longest)].min(step_max_s);
         let start_of = |bucket: &PackedBucket<'_>| round_down(bucket.start, step(bucket.start));
@@ -200,18 +206,18 @@ impl StoredTimeline {
         self.closed.clone_from(&merged);
     }
 
-    fn iter_closed(&self, start: u32) -> impl Iterator<Item = PackedBucket<'_>> {
+    fn iter_closed(&self, start: UnixSeconds) -> impl Iterator<Item = PackedBucket<'_>> {
         PackedBucket::iter(&self.closed).filter(move |bucket| bucket.start >= start)
     }
 
     /// The buckets that start at this time or later.
-    pub(crate) fn read_since(&self, start: u32) -> Timeline {
+    pub(crate) fn read_since(&self, start: UnixSeconds) -> Timeline {
         let open = (self.open.start >= start).then(|| self.open.clone());
         Timeline(self.iter_closed(start).map(PackedBucket::unpack).chain(open).collect())
     }
 
     /// Adds the buckets that start in this period to a sum.
-    pub(crate) fn add_period_to(&self, sum: &mut CallTally, period: &std::ops::Range<u32>) {
+    pub(crate) fn add_period_to(&self, sum: &mut CallTally, period: &std::ops::Range<UnixSeconds>) {
         self.iter_closed(period.start).take_while(|it| it.start < period.end).for_each(|it| sum.add_packed(it.tally));
         if period.contains(&self.open.start) {
             sum.add(&self.open.tally);
@@ -219,7 +225,7 @@ impl StoredTimeline {
     }
 
     /// Whether the newest bucket meets a condition, or the sum of the newest two, and so on back to `start`.
-    pub(crate) fn has_recent_sum(&self, start: u32, condition: impl Fn(&CallTally) -> bool) -> bool {
+    pub(crate) fn has_recent_sum(&self, start: UnixSeconds, condition: impl Fn(&CallTally) -> bool) -> bool {
         let (mut sum, mut older) = (self.open.tally.clone(), Vec::from_iter(self.iter_closed(start)));
         while !condition(&sum) {
             let Some(bucket) = older.pop() else { return false };
@@ -229,7 +235,7 @@ impl StoredTimeline {
     }
 
     /// The start of its newest bucket.
-    pub(crate) fn last_report(&self) -> u32 {
+    pub(crate) fn last_report(&self) -> UnixSeconds {
         self.open.start
     }
 }

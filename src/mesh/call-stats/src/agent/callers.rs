@@ -7,6 +7,9 @@ use super::line::{CallLine, Event};
 use crate::caller_history::has_identity;
 use crate::report::{CallSide, ReportedCaller};
 
+/// A point in time, in seconds since `kuma-dp` started to collect calls.
+type UptimeSeconds = u32;
+
 /// A known caller is reported at most this often.
 const REFRESH_S: u32 = 60;
 /// Each new stream gets the callers of this time again, because a replica can fail before it stores them.
@@ -27,14 +30,14 @@ pub struct CallerLog {
 
 #[derive(Debug, Default)]
 struct Activity {
-    last_call: u32,
+    last_call: UptimeSeconds,
     open_connections: u32,
     /// When the current stream was last told.
-    reported: Option<u32>,
+    reported: Option<UptimeSeconds>,
 }
 
 impl Activity {
-    fn find_due_time(&self) -> Option<u32> {
+    fn find_due_time(&self) -> Option<UptimeSeconds> {
         let Some(reported) = self.reported else { return Some(0) };
         (self.open_connections > 0 || self.last_call > reported).then_some(reported + REFRESH_S)
     }
@@ -42,7 +45,7 @@ impl Activity {
 
 impl CallerLog {
     /// Notes the caller in a line of Envoy, if its call got past the permissions.
-    pub fn add_line(&mut self, now: u32, line: &CallLine<'_>) {
+    pub fn add_line(&mut self, now: UptimeSeconds, line: &CallLine<'_>) {
         let (caller, is_identity) = (line.caller, has_identity(line.caller));
         if !is_accepted(line) || !is_identity && caller.parse::<IpAddr>().is_err() {
             return;
@@ -63,12 +66,12 @@ impl CallerLog {
     }
 
     /// When there is something to report, even without further calls.
-    pub fn find_due_time(&self) -> Option<u32> {
+    pub fn find_due_time(&self) -> Option<UptimeSeconds> {
         self.ports.values().flatten().flat_map(BTreeMap::values).filter_map(Activity::find_due_time).min()
     }
 
     /// The callers that are due, and whether any were dropped since the last report.
-    pub fn take_due(&mut self, now: u32) -> (Vec<ReportedCaller>, bool) {
+    pub fn take_due(&mut self, now: UptimeSeconds) -> (Vec<ReportedCaller>, bool) {
         let mut due = Vec::new();
         for (port, lists) in &mut self.ports {
             for callers in lists.iter_mut() {
@@ -101,7 +104,7 @@ fn is_accepted(line: &CallLine<'_>) -> bool {
 mod tests {
     use super::*;
 
-    fn take(log: &mut CallerLog, now: u32) -> Vec<String> {
+    fn take(log: &mut CallerLog, now: UptimeSeconds) -> Vec<String> {
         log.take_due(now).0.iter().map(|it| format!("{} {}", it.caller, it.age_s)).collect()
     }
 

@@ -9,7 +9,7 @@ use crate::packed::{push_item, take_item};
 use crate::report::{CallSide, TargetCalls, sum_endpoints};
 use crate::series::{CallingWorkload, RecordedFailure, ReportedPort, SeriesSubject};
 use crate::tally::CallTally;
-use crate::timeline::{RETENTION_S, STEPS_S, StoredTimeline, window_start};
+use crate::timeline::{RETENTION_S, STEPS_S, StoredTimeline, UnixSeconds, window_start};
 
 /// The samples of a port. The newest one of each caller and cause goes last.
 const FAILURES_MAX: usize = 40;
@@ -52,12 +52,19 @@ pub(super) struct PortSeries {
     /// The endpoints in the reports of one second, as an item for each report. Callers name the same endpoints, so their
     /// series are looked up once for all of them.
     batch: Vec<u8>,
-    batch_time: u32,
+    batch_time: UnixSeconds,
 }
 
 impl TrafficTable {
     /// Adds calls to a port. The caller has checked that the proxy has this role.
-    pub fn record(&self, now: u32, proxy: &ReportingProxy, port: &StoredPort, role: CallRole, calls: &TargetCalls) {
+    pub fn record(
+        &self,
+        now: UnixSeconds,
+        proxy: &ReportingProxy,
+        port: &StoredPort,
+        role: CallRole,
+        calls: &TargetCalls,
+    ) {
         let (total, mut stored) = (calls.read_total(), lock(&port.series));
         let failed_share = total.failed(|_| true) / total.calls().max(1.0);
         if failed_share >= SAMPLED_SHARE || stored.failures.back().is_none_or(|newest| newest.time < now) {
@@ -110,7 +117,7 @@ impl TrafficTable {
 
     fn add_tally(
         &self,
-        now: u32,
+        now: UnixSeconds,
         port: &StoredPort,
         stored: &mut PortSeries,
         subject: SeriesSubject,
@@ -129,7 +136,7 @@ impl TrafficTable {
 
 impl PortSeries {
     /// Returns the number of series that it has removed.
-    pub(super) fn expire(&mut self, now: u32) -> usize {
+    pub(super) fn expire(&mut self, now: UnixSeconds) -> usize {
         let (before, oldest) = (self.series.len(), window_start(now, RETENTION_S));
         self.series.retain(|subject, timeline| match subject {
             SeriesSubject::FailingCaller(..) => timeline.last_failure >= window_start(now, FAILING_CALLER_S),

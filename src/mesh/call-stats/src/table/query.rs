@@ -9,7 +9,7 @@ use super::port::PortSeries;
 use super::storage::{TrafficGap, TrafficTable, lock};
 use crate::series::{RecordedFailure, ReportedPort, SeriesSubject};
 use crate::symptoms::{CURRENT_S, LOOK_BACK_S, TrafficThresholds};
-use crate::timeline::{RETENTION_S, STEPS_S, Timeline, bucket_length_s, window_start};
+use crate::timeline::{RETENTION_S, STEPS_S, Timeline, UnixSeconds, bucket_length_s, window_start};
 
 /// When an answer has about this many bytes, it gets only totals and series with current failures; at twice as many, only totals.
 const ANSWER_BYTES: usize = 5 << 20;
@@ -26,7 +26,7 @@ pub struct TrafficQuery {
     pub services: Option<BTreeSet<String>>,
     pub series: SeriesFilter,
     /// The clock of the one who asks. The times of the answer refer to it.
-    pub now: u32,
+    pub now: UnixSeconds,
 }
 
 /// Which series of those services are wanted.
@@ -51,13 +51,13 @@ pub struct TrafficSnapshot {
     pub ports: Vec<PortSnapshot>,
     pub coverage: MeshCoverage,
     /// When each gap last occurred.
-    pub gaps: BTreeMap<TrafficGap, u32>,
+    pub gaps: BTreeMap<TrafficGap, UnixSeconds>,
     /// Only for [`SeriesFilter::Suspects`].
     pub lost: Vec<LostProxy>,
     /// The table that has answered.
     table: u32,
     /// Tables with earlier calls of its proxies, and until when.
-    previous_tables: Vec<(u32, u32)>,
+    previous_tables: Vec<(u32, UnixSeconds)>,
 }
 
 /// A proxy whose stream broke while it had calls.
@@ -65,7 +65,7 @@ pub struct TrafficSnapshot {
 pub struct LostProxy {
     pub mesh: Arc<str>,
     pub name: Arc<str>,
-    pub time: u32,
+    pub time: UnixSeconds,
 }
 
 /// The selected series of a port.
@@ -127,14 +127,14 @@ impl TrafficQuery {
 /// One query on one table.
 struct Reader<'a> {
     query: &'a TrafficQuery,
-    now: u32,
+    now: UnixSeconds,
     bytes: usize,
     is_truncated: bool,
 }
 
 impl Reader<'_> {
     /// Converts a time of this table to the clock of the query, by whole buckets.
-    fn shift(&self, time: u32) -> u32 {
+    fn shift(&self, time: UnixSeconds) -> UnixSeconds {
         let skew = i64::from(self.query.now) - i64::from(self.now);
         u32::try_from(i64::from(time) + skew - skew % i64::from(STEPS_S[0])).unwrap_or_default()
     }
@@ -183,7 +183,7 @@ impl Reader<'_> {
 }
 
 /// Unpacks only the series that may have a symptom, and the instances that they are compared with.
-fn has_symptom(stored: MutexGuard<'_, PortSeries>, thresholds: &TrafficThresholds, now: u32) -> bool {
+fn has_symptom(stored: MutexGuard<'_, PortSeries>, thresholds: &TrafficThresholds, now: UnixSeconds) -> bool {
     let [current, recent, oldest] = [CURRENT_S, LOOK_BACK_S, RETENTION_S].map(|length| window_start(now, length));
     let active = stored.series.iter().filter(|(_, timeline)| timeline.last_report() >= current);
     let (mut wanted, healthy): (Vec<_>, Vec<_>) =
@@ -199,7 +199,7 @@ fn has_symptom(stored: MutexGuard<'_, PortSeries>, thresholds: &TrafficThreshold
 
 impl TrafficTable {
     /// With [`SeriesFilter::Suspects`] it reads the whole table, so call it on a blocking thread.
-    pub fn query(&self, now: u32, query: &TrafficQuery) -> TrafficSnapshot {
+    pub fn query(&self, now: UnixSeconds, query: &TrafficQuery) -> TrafficSnapshot {
         let mut reader = Reader { query, now, bytes: 0, is_truncated: false };
         let ports = self.list_ports().into_iter().filter(|it| query.has_mesh(&it.port.mesh));
         let ports = ports.map(|it| reader.read_port(Arc::clone(&it.port), self.lock_series(&it)));
@@ -256,7 +256,7 @@ impl TrafficSnapshot {
         all
     }
 
-    fn add_gap(&mut self, gap: TrafficGap, time: u32) {
+    fn add_gap(&mut self, gap: TrafficGap, time: UnixSeconds) {
         self.gaps.entry(gap).and_modify(|known| *known = time.max(*known)).or_insert(time);
     }
 }

@@ -10,7 +10,7 @@ use super::storage::{TrafficTable, lock};
 use crate::series::{ReportedPort, SeriesSubject};
 use crate::symptoms::CURRENT_S;
 use crate::tally::CallTally;
-use crate::timeline::window_start;
+use crate::timeline::{UnixSeconds, window_start};
 
 /// So much of the time before a rollout is compared with.
 const BASELINE_S: u32 = 600;
@@ -81,7 +81,7 @@ pub struct StageTraffic {
 
 impl TrafficTable {
     /// It reads all series of a mesh, so call it on a blocking thread.
-    pub fn compare_stage(&self, now: u32, query: &StageQuery) -> StageTraffic {
+    pub fn compare_stage(&self, now: UnixSeconds, query: &StageQuery) -> StageTraffic {
         // The first report after a change still has calls from before it.
         let current = now.saturating_sub(query.stage_age_s) + self.request().interval_s..u32::MAX;
         let start = window_start(now, query.rollout_age_s);
@@ -124,7 +124,7 @@ impl TrafficTable {
         StageTraffic { ports: ports.into_iter().collect(), proxies }
     }
 
-    fn list_activity(&self, now: u32, query: &StageQuery) -> BTreeMap<Arc<str>, ProxyActivity> {
+    fn list_activity(&self, now: UnixSeconds, query: &StageQuery) -> BTreeMap<Arc<str>, ProxyActivity> {
         let meshes = lock(&self.meshes);
         let Some(mesh) = meshes.get(&*query.mesh) else { return BTreeMap::new() };
         let connected = query.proxies.keys().filter(|name| mesh.proxies.contains_key(*name));

@@ -10,7 +10,7 @@ use super::port::StoredPort;
 use crate::caller_history::CallerHistory;
 use crate::report::{REPORT_INTERVAL_MAX_S, ReportRequest};
 use crate::series::ReportedPort;
-use crate::timeline::{RETENTION_S, window_start};
+use crate::timeline::{RETENTION_S, UnixSeconds, window_start};
 
 /// A lost proxy may have been replaced, so it is named only for this long.
 const LOST_PROXY_S: u32 = 900;
@@ -49,13 +49,13 @@ pub(super) struct MeshState {
     ports: HashMap<String, Arc<StoredPort>>,
     pub(super) proxies: BTreeMap<Arc<str>, ProxyStream>,
     /// When the last stream of each proxy ended, and whether that was announced.
-    pub(super) ends: BTreeMap<Arc<str>, (u32, bool)>,
+    pub(super) ends: BTreeMap<Arc<str>, (UnixSeconds, bool)>,
     /// The proxies whose streams broke while they had calls, and when.
-    pub(super) lost: BTreeMap<Arc<str>, u32>,
+    pub(super) lost: BTreeMap<Arc<str>, UnixSeconds>,
     /// When each gap last occurred.
-    pub(super) gaps: BTreeMap<TrafficGap, u32>,
+    pub(super) gaps: BTreeMap<TrafficGap, UnixSeconds>,
     /// The tables that proxies came from, and when.
-    pub(super) previous_tables: BTreeMap<u32, u32>,
+    pub(super) previous_tables: BTreeMap<u32, UnixSeconds>,
 }
 
 #[derive(Debug)]
@@ -64,7 +64,7 @@ pub(super) struct ProxyStream {
     /// Whether its Envoy is new, and has not only reconnected.
     pub(super) has_started: bool,
     /// When it last reported calls that it made.
-    pub(super) last_sent: u32,
+    pub(super) last_sent: UnixSeconds,
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -89,28 +89,28 @@ impl TrafficTable {
     }
 
     /// `is_announced` if the proxy was stopped, or the control plane has ended the stream.
-    pub fn disconnect(&self, now: u32, mesh: &Arc<str>, name: &Arc<str>, is_announced: bool) {
+    pub fn disconnect(&self, now: UnixSeconds, mesh: &Arc<str>, name: &Arc<str>, is_announced: bool) {
         self.edit_mesh(mesh, |mesh| {
             (mesh.proxies.remove(name), mesh.ends.insert(Arc::clone(name), (now, is_announced)))
         });
     }
 
     /// Notes that a proxy makes calls. The series only tell that of its workload.
-    pub fn add_sender(&self, now: u32, mesh: &Arc<str>, name: &str) {
+    pub fn add_sender(&self, now: UnixSeconds, mesh: &Arc<str>, name: &str) {
         self.edit_mesh(mesh, |mesh| mesh.proxies.get_mut(name).map(|stream| stream.last_sent = now));
     }
 
     /// Notes that a busy proxy has disconnected without being stopped.
-    pub fn add_lost(&self, now: u32, mesh: &Arc<str>, name: &Arc<str>) {
+    pub fn add_lost(&self, now: UnixSeconds, mesh: &Arc<str>, name: &Arc<str>) {
         self.edit_mesh(mesh, |mesh| mesh.lost.insert(Arc::clone(name), now));
     }
 
-    pub fn add_gap(&self, now: u32, mesh: &Arc<str>, gap: TrafficGap) {
+    pub fn add_gap(&self, now: UnixSeconds, mesh: &Arc<str>, gap: TrafficGap) {
         self.edit_mesh(mesh, |mesh| mesh.gaps.insert(gap, now));
     }
 
     /// Notes that the earlier calls of a proxy are in another table.
-    pub fn add_previous_table(&self, now: u32, mesh: &Arc<str>, id: u32) {
+    pub fn add_previous_table(&self, now: UnixSeconds, mesh: &Arc<str>, id: u32) {
         self.edit_mesh(mesh, |mesh| {
             if mesh.previous_tables.len() < PREVIOUS_TABLES_MAX {
                 mesh.previous_tables.insert(id, now)
@@ -138,7 +138,7 @@ impl TrafficTable {
     }
 
     /// Counts a new series, or notes that the table is full.
-    pub(super) fn reserve_series(&self, now: u32, mesh: &Arc<str>, is_total: bool) -> bool {
+    pub(super) fn reserve_series(&self, now: UnixSeconds, mesh: &Arc<str>, is_total: bool) -> bool {
         let has_room = is_total || self.series() < self.series_max;
         if has_room {
             self.series.fetch_add(1, Ordering::Relaxed);
@@ -166,7 +166,7 @@ impl TrafficTable {
 
     /// Frees what is older than an hour. Call it about once a minute. `is_online` tells by mesh and name whether a proxy is
     /// connected to any replica.
-    pub fn expire(&self, now: u32, is_online: impl Fn(&str, &str) -> bool) {
+    pub fn expire(&self, now: UnixSeconds, is_online: impl Fn(&str, &str) -> bool) {
         let oldest = window_start(now, RETENTION_S);
         for port in self.list_ports() {
             self.series.fetch_sub(self.lock_series(&port).expire(now), Ordering::Relaxed);

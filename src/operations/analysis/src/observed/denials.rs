@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::{Excerpt, SeenCall};
-use call_stats::{CallerHistory, WorkloadPort};
+use call_stats::{CallerHistory, UnixSeconds, WorkloadPort};
 use model::Resource;
 use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
 use xds::{MeshView, Touched};
@@ -74,7 +74,7 @@ pub fn list_newly_denied(
 /// The most recent first. A warning opens nothing, so it includes the callers that are only claimed.
 fn select_calls(
     mut history: CallerHistory,
-    select: impl Fn(&WorkloadPort, &str, u32) -> Option<SeenCall>,
+    select: impl Fn(&WorkloadPort, &str, UnixSeconds) -> Option<SeenCall>,
 ) -> Excerpt<SeenCall> {
     accept_claims(&mut history, |_, _| true);
     let mut calls = Vec::new();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::{GeneratedPermission, ObservedPeriod, ObservedPermissions, SeenCall};
-use call_stats::{PortSection, WorkloadPort, has_identity};
+use call_stats::{PortSection, UnixSeconds, WorkloadPort, has_identity};
 use model::labels::{ORIGIN, ORIGIN_ZONE, Site, ZONE};
 use model::{Kri, sni};
 use serde_json::json;
@@ -34,7 +34,7 @@ pub fn generate_permissions(site: &Site, zones: &BTreeMap<String, ZoneCallers>) 
             .extend(review.gaps.iter().map(|gap| zone.map_or(gap.clone(), |zone| format!("Zone {zone}: {gap}"))));
         report.periods.push(ObservedPeriod { zone: name.clone(), since: review.since.map(to_timestamp) });
         for ReviewedPort { port, is_multizone, callers, restricted, accepted } in &review.ports {
-            let describe = |(zone, callers): (Option<&str>, &BTreeMap<String, u32>)| {
+            let describe = |(zone, callers): (Option<&str>, &BTreeMap<String, UnixSeconds>)| {
                 Vec::from_iter(callers.iter().map(|(caller, time)| describe_call(port, zone, caller, *time)))
             };
             let sources = shared.get(port).filter(|_| *is_multizone).cloned().unwrap_or(vec![(zone, callers)]);

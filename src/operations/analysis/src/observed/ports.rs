@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::SeenCall;
-use call_stats::{CallerHistory, OTHER_PORTS, PortSection, WorkloadPort, has_identity};
+use call_stats::{CallerHistory, OTHER_PORTS, PortSection, UnixSeconds, WorkloadPort, has_identity};
 use model::kinds::dataplane::{ListenerType, ProxyRole};
 use model::kinds::mesh_service::MeshServiceSelector;
 use model::labels::DISPLAY_NAME;
@@ -135,7 +135,7 @@ pub(super) fn name_port(WorkloadPort { labels, section, .. }: &WorkloadPort, zon
     format!("{workload}{}:{section}", zone.map(|zone| format!("@{zone}")).unwrap_or_default())
 }
 
-pub(super) fn describe_call(port: &WorkloadPort, zone: Option<&str>, caller: &str, time: u32) -> SeenCall {
+pub(super) fn describe_call(port: &WorkloadPort, zone: Option<&str>, caller: &str, time: UnixSeconds) -> SeenCall {
     SeenCall {
         caller: caller.to_owned(),
         server: name_port(port, zone),
@@ -144,6 +144,6 @@ pub(super) fn describe_call(port: &WorkloadPort, zone: Option<&str>, caller: &st
     }
 }
 
-pub(super) fn to_timestamp(time: u32) -> Timestamp {
+pub(super) fn to_timestamp(time: UnixSeconds) -> Timestamp {
     Timestamp::from_second(time.into()).unwrap_or_default()
 }

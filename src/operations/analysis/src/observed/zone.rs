@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::PolicyField;
-use call_stats::{CallerHistory, PortSection, WorkloadPort, has_identity};
+use call_stats::{CallerHistory, PortSection, UnixSeconds, WorkloadPort, has_identity};
 use serde::{Deserialize, Serialize};
 use xds::MeshView;
 use xds::view::Details;
@@ -28,7 +28,7 @@ pub enum CallerReporting {
 pub struct ZoneCallers {
     /// Why callers may be missing, as sentences.
     pub gaps: Vec<String>,
-    pub(super) since: Option<u32>,
+    pub(super) since: Option<UnixSeconds>,
     pub(super) ports: Vec<ReviewedPort>,
     /// The items of `allow` that match a caller at some port, and those that match none.
     pub(super) used: BTreeSet<PolicyField>,
@@ -42,9 +42,9 @@ pub(super) struct ReviewedPort {
     pub(super) port: WorkloadPort,
     /// Whether a MeshMultiZoneService leads to it.
     pub(super) is_multizone: bool,
-    pub(super) callers: BTreeMap<String, u32>,
+    pub(super) callers: BTreeMap<String, UnixSeconds>,
     /// Those that must get no permission, because it could allow more than the current ones do.
-    pub(super) restricted: BTreeMap<String, u32>,
+    pub(super) restricted: BTreeMap<String, UnixSeconds>,
     /// The [`FailoverCallers`] that may get a permission here.
     pub(super) accepted: BTreeSet<String>,
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use call_stats::{
     CallTally, FailureCause, PortSnapshot, REPORT_INTERVAL_MAX_S, RecordedFailure, ReportedPort, SeriesSubject,
-    Timeline, TrafficThresholds, bucket_length_s, window_start,
+    Timeline, TrafficThresholds, UnixSeconds, bucket_length_s, window_start,
 };
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_SERVICE};
 use model::{Kri, Timestamp};
@@ -16,19 +16,19 @@ use super::directory::MeshDirectory;
 /// The present, by the clock of the table and by the system clock.
 #[derive(Clone, Copy, Debug)]
 pub struct TrafficClock {
-    pub now: u32,
+    pub now: UnixSeconds,
     pub system: Timestamp,
 }
 
 impl TrafficClock {
     /// Converts a time of the table.
-    pub fn to_timestamp(self, time: u32) -> Timestamp {
+    pub fn to_timestamp(self, time: UnixSeconds) -> Timestamp {
         let now = Timestamp::from_second(self.system.as_second()).unwrap_or(self.system);
         now.checked_sub(Duration::from_secs(self.now.saturating_sub(time).into())).unwrap_or(now)
     }
 
     /// The start of a window that ends now.
-    pub fn start_of(self, window_s: u32) -> u32 {
+    pub fn start_of(self, window_s: u32) -> UnixSeconds {
         window_start(self.now, window_s)
     }
 }
@@ -118,7 +118,7 @@ impl<'a> TrafficFacts<'a> {
     }
 }
 
-fn blame_refusals(timeline: &mut Timeline, refused: &Timeline, now: u32) {
+fn blame_refusals(timeline: &mut Timeline, refused: &Timeline, now: UnixSeconds) {
     // Scanners fail TLS handshakes all the time.
     let is_meant = |cause| cause != FailureCause::Tls;
     let (mut blamed, mut others) = (Vec::new(), CallTally::default());

@@ -8,7 +8,8 @@ use api_types::{
     TrafficEdge, TrafficPoint, TrafficRates,
 };
 use call_stats::{
-    CallTally, CallingWorkload, FailureCause, PASSTHROUGH, PENDING_INTERVAL_S, RETENTION_S, ReportedPort, SeriesSubject,
+    CallTally, CallingWorkload, FailureCause, PASSTHROUGH, PENDING_INTERVAL_S, RETENTION_S, ReportedPort,
+    SeriesSubject, UnixSeconds,
 };
 
 use super::facts::{TrafficFacts, ZoneSeries};
@@ -49,7 +50,11 @@ impl TrafficFacts<'_> {
     }
 
     /// Only callers see the calls that never arrive, and only instances see those of clients that do not report.
-    fn sum_totals(&self, service: &str, group: impl Fn(u32) -> Option<u32>) -> BTreeMap<u32, CallTally> {
+    fn sum_totals(
+        &self,
+        service: &str,
+        group: impl Fn(UnixSeconds) -> Option<UnixSeconds>,
+    ) -> BTreeMap<UnixSeconds, CallTally> {
         let mut sums = BTreeMap::<_, [CallTally; 2]>::new();
         for series in self.ports_of(service).flat_map(|(_, facts)| &facts.series).filter(|it| it.subject.is_total()) {
             for (start, tally) in series.timeline.0.iter().filter_map(|it| Some((group(it.start)?, &it.tally))) {

@@ -7,7 +7,7 @@ use analysis::traffic::{MeshDirectory, TrafficClock, TrafficFacts};
 use api_types::{ProxyCoverage, UnreachablePeer};
 use call_stats::{
     LostProxy, MeshCoverage, PASSTHROUGH, PortSnapshot, ReportedPort, SeriesFilter, TrafficGap, TrafficQuery,
-    TrafficThresholds,
+    TrafficThresholds, UnixSeconds,
 };
 use model::registry::DATAPLANE;
 use model::{Kri, Timestamp};
@@ -23,7 +23,7 @@ pub(super) struct TrafficCollector<'a> {
     /// The proxies that the first query has covered.
     coverage: Option<MeshCoverage>,
     /// When each gap last occurred in each zone.
-    gaps: BTreeMap<(Arc<str>, TrafficGap), u32>,
+    gaps: BTreeMap<(Arc<str>, TrafficGap), UnixSeconds>,
     /// With their zones.
     pub(super) lost: Vec<(Arc<str>, LostProxy)>,
     pub(super) unreachable: Vec<UnreachablePeer>,
