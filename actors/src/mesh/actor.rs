@@ -10,7 +10,9 @@ use model::{Change, Timestamp};
 use store::{ChangeBatch, Event, KindFilter, Revision, State};
 use tokio::sync::oneshot;
 use tokio_stream::wrappers::ReceiverStream;
-use tracing::{debug, error};
+use tracing::field::Empty;
+use tracing::span::EnteredSpan;
+use tracing::{Span, debug, error, info_span};
 
 use xds::view::ViewSettings;
 use xds::{MeshView, Touched};
@@ -86,7 +88,7 @@ impl MeshActor {
         let stored_addresses = StoredAddresses::new(Arc::clone(&shared.store), &mesh);
         let names_ttl = shared.settings.names_ttl.max(NAMES_TTL_MIN);
         let verifier = shared.settings.verify_views.then(|| Arc::clone(shared));
-        let actor = shared.mesh_arbiters.spawn(tracing::Span::none(), move |ctx: &mut Context<Self>| {
+        let actor = shared.mesh_arbiters.spawn(Span::none(), move |ctx: &mut Context<Self>| {
             ctx.add_stream(events.boxed());
             ctx.add_stream(ReceiverStream::new(results).ready_chunks(FOUND_LEN_MAX).map(LookupResults));
             Self {
@@ -235,6 +237,19 @@ impl MeshActor {
         self.publish(folded);
     }
 
+    /// Enters the span `update_mesh`, unless the events concern only other meshes.
+    fn start_update_span(&self, events: &[Event]) -> EnteredSpan {
+        let concerns_mesh = events.iter().any(|event| match event {
+            Event::Snapshot(_) => true,
+            Event::Batch(batch) => view::concerns(&self.mesh, batch),
+        });
+        if !concerns_mesh {
+            return Span::none().entered();
+        }
+        let first_revision = self.revision.0.cast_signed() + 1;
+        info_span!(parent: None, "update_mesh", mesh = &*self.mesh, first_revision, revision = Empty).entered()
+    }
+
     /// Updates the view with the events, and publishes it.
     fn apply_events(&mut self, burst: StoreEvents, ctx: &mut Context<Self>) {
         let began_at = Instant::now();
@@ -244,6 +259,7 @@ impl MeshActor {
                 self.publish_address_changes(&moved);
             }
         }
+        let span = self.start_update_span(&burst.0);
         let mut folded = None::<Folded>;
         let mut urgent = Touched::None;
         for event in burst.0 {
@@ -274,6 +290,8 @@ impl MeshActor {
             folded.changes.urgent = urgent;
             self.publish(folded);
         }
+        span.record("revision", self.revision.0.cast_signed());
+        drop(span);
         self.look_up_new(ctx);
         self.save_addresses(ctx);
     }

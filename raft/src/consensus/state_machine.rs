@@ -11,6 +11,7 @@ use openraft::storage::RaftStateMachine;
 use openraft::{EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder, RaftTypeConfig, Snapshot};
 use store::{Feed, State};
 use tokio::sync::watch;
+use tracing::field::Empty;
 
 use crate::consensus::compaction::Growth;
 use crate::format::codec::CodecError;
@@ -116,6 +117,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         I::IntoIter: OptionalSend,
     {
         let before = self.state.revision();
+        let span = tracing::info_span!(parent: None, "apply_batch", first_revision = Empty, revision = Empty).entered();
         let mut responses = Vec::new();
         for entry in entries {
             let outcomes = match &entry.payload {
@@ -138,6 +140,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             responses.push(Response { outcomes });
         }
         if self.state.revision() != before {
+            span.record("first_revision", before.0.cast_signed() + 1);
+            span.record("revision", self.state.revision().0.cast_signed());
             self.feed.publish(self.state.clone());
         }
         Ok(responses)

@@ -14,7 +14,8 @@ pub fn in_commit_span(
         let result = commit.await;
         match &result {
             Ok(committed) => {
-                recorded.record("revision", committed.revision.0);
+                // OpenTelemetry would export an unsigned number as a text.
+                recorded.record("revision", committed.revision.0.cast_signed());
                 tracing::debug!(changes = committed.batch.changes.len(), "transaction stored");
             }
             Err(error) => tracing::debug!(%error, "transaction failed"),

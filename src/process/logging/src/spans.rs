@@ -26,7 +26,7 @@ fn visibility(span: &str) -> Option<Visibility> {
         // These two fields are part of the format of the audit log.
         "request" => Visibility::Info(&["method", "path"]),
         "commit" => Visibility::Info(&["revision"]),
-        "task" | "push" | "http" | "admission" => Visibility::Diagnostic,
+        "task" | "push" | "http" | "admission" | "update_mesh" => Visibility::Diagnostic,
         "xds" | "hds" => Visibility::DiagnosticUnless("proxy"),
         "zone_stream" => Visibility::DiagnosticUnless("zone"),
         _ => return None,

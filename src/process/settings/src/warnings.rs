@@ -48,7 +48,8 @@ pub(crate) const WITHOUT_EFFECT: Successors = Successors(&[
     ("policies.pluginPoliciesEnabled coreResources.enabled", "all kinds are always enabled"),
     ("dnsServer.*", "use a HostnameGenerator; services keep their own ports"),
     ("reports.enabled", "no usage reports are sent"),
-    ("tracing.* *kds.tracing.enabled metrics.openTelemetry.enabled", "the control plane does not export to OpenTelemetry"),
+    ("*kds.tracing.enabled", "the streams between zones are not traced"),
+    ("metrics.openTelemetry.enabled", "the control plane does not push metrics; scrape them on port 5680"),
     ("diagnostics.debugEndpoints *kds.logPayloads interCp.catalog.instanceVersion interCp.catalog.writerInterval", "it is not implemented"),
     ("metrics.dataplane.subscriptionLimit metrics.zone.compactFinishedSubscriptions metrics.controlPlane.*", "it is not configurable"),
 ]);

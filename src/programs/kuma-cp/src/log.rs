@@ -3,16 +3,17 @@
 use anyhow::{Result, anyhow};
 use logging::Limits;
 use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::reload;
+use tracing_subscriber::{Layer, reload};
 
 use crate::cli::LogFlags;
 use crate::log_levels::{self, LogLevels};
+use crate::span_export::SpanExport;
 
-/// Starts logging. The returned value changes levels later.
+/// Starts logging, and passes spans to `export`. The returned value changes levels later.
 ///
 /// # Errors
 /// If the level is unknown or the log file cannot be opened.
-pub(crate) fn start(flags: &LogFlags) -> Result<LogLevels> {
+pub(crate) fn start(flags: &LogFlags, export: Option<&SpanExport>) -> Result<LogLevels> {
     let level = log_levels::level(&flags.log_level)
         .map_err(|_| anyhow!("--log-level: unknown log level {:?}; use off, info or debug", flags.log_level))?;
     let limits = Limits::from_flags(flags.log_max_size, flags.log_max_retained_files, flags.log_max_age);
@@ -26,6 +27,6 @@ pub(crate) fn start(flags: &LogFlags) -> Result<LogLevels> {
     let levels = [("openraft", openraft), ("sled", sled), ("rustls", rustls)];
     let base = Targets::new().with_default(level).with_targets(levels);
     let (filter, handle) = reload::Layer::new(base.clone());
-    logging::start(filter, writer)?;
+    logging::start(filter.and_then(export.map(SpanExport::build_layer)), writer)?;
     Ok(LogLevels::new(handle, base))
 }

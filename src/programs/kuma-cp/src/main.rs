@@ -36,6 +36,7 @@ mod run;
 mod server;
 mod services;
 mod settings;
+mod span_export;
 mod tasks;
 mod zones;
 
@@ -46,9 +47,10 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use command_docs::Documented;
 
-use crate::cli::{Cli, Command, Migration};
+use crate::cli::{Cli, Command, LogFlags, Migration};
 use crate::replica::offline_recovery;
 use crate::settings::{Loaded, StoreSettings};
+use crate::span_export::SpanExport;
 
 /// The allocator of the C library takes a tenth of the CPU time for a new proxy.
 #[global_allocator]
@@ -94,15 +96,11 @@ fn execute(cli: Cli) -> Result<()> {
             migrate(&load_and_warn(flag)?, &direction)?;
         }
         Command::Run(flags) | Command::Join { flags, .. } => {
-            let log_levels = log::start(&cli.log)?;
-            for warning in ::settings::unknown_variables() {
-                tracing::warn!("{warning}");
-            }
-            let loaded = load(flags.config.config_file.as_deref(), &flags.join)?;
-            runtime()?.block_on(run::run(loaded, log_levels))?;
+            let loaded = load(flags.config.config_file.as_deref(), &flags.join);
+            run_control_plane(loaded, &cli.log)?;
         }
         Command::IngressReplica(flags) => {
-            log::start(&cli.log)?;
+            log::start(&cli.log, None)?;
             runtime()?.block_on(replica::ingress::run(flags))?;
         }
         Command::Import(flags) => {
@@ -119,6 +117,20 @@ fn execute(cli: Cli) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Starts the log even if the settings are invalid, because a misspelled variable may be the cause.
+fn run_control_plane(loaded: Result<Loaded>, log_flags: &LogFlags) -> Result<()> {
+    let runtime = runtime()?;
+    let export = match &loaded {
+        Ok(loaded) => runtime.block_on(async { SpanExport::start(&loaded.settings.tree) })?,
+        Err(_) => None,
+    };
+    let log_levels = log::start(log_flags, export.as_ref())?;
+    for warning in ::settings::unknown_variables() {
+        tracing::warn!("{warning}");
+    }
+    runtime.block_on(run::run(loaded?, log_levels))
 }
 
 fn runtime() -> Result<tokio::runtime::Runtime> {

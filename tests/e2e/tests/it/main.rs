@@ -38,6 +38,7 @@ mod retries;
 mod rotation;
 mod routes;
 mod services;
+mod spans;
 mod spread;
 mod stateful_set;
 mod statistics;

@@ -60,7 +60,9 @@ settings! {
     REPORTS_ENABLED: bool = false, "reports.enabled", "REPORTS_ENABLED";
     /// Accepts the experimental settings of Kuma with a warning. None has an effect.
     EXPERIMENTAL: Structs = "{}", "experimental", "";
+    /// Sends the spans of requests and writes to the OpenTelemetry collector that the variable `OTEL_EXPORTER_OTLP_ENDPOINT` names.
     TRACING_OPEN_TELEMETRY_ENABLED: bool = false, "tracing.openTelemetry.enabled", "TRACING_OPENTELEMETRY_ENABLED";
+    /// Sends the spans of requests and writes to the OpenTelemetry collector at this `HOST:PORT`, with OTLP over gRPC in plaintext.
     TRACING_OPEN_TELEMETRY_ENDPOINT: str = "", "tracing.openTelemetry.endpoint", "TRACING_OPENTELEMETRY_ENDPOINT";
     EVENT_BUS_BUFFER_SIZE: u32 = 100, "eventBus.bufferSize", "EVENT_BUS_BUFFER_SIZE";
 }

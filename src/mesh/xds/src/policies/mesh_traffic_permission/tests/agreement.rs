@@ -18,15 +18,16 @@ const METHODS: [&str; 2] = ["GET", "PUT"];
 /// A rule; `None` is an invalid one.
 type Rule = Option<TrafficPermissionConf>;
 
-fn any_rule() -> impl Strategy<Value = Rule> {
-    let entry = (option::weighted(0.9, any_match()), option::of(0..METHODS.len())).prop_map(|(caller, method)| {
+fn any_entry() -> impl Strategy<Value = PermissionEntry> {
+    (option::weighted(0.9, any_match()), option::of(0..METHODS.len())).prop_map(|(caller, method)| {
         let method = method.or(caller.is_none().then_some(0)).map(|index| METHODS[index].to_owned());
-        PermissionEntry {
-            caller: caller.unwrap_or_default(),
-            request: RequestConditions { method, ..Default::default() },
-        }
-    });
-    let list = |len_max| option::of(vec(entry.clone(), 0..=len_max));
+        let request = RequestConditions { method, ..Default::default() };
+        PermissionEntry { caller: caller.unwrap_or_default(), request }
+    })
+}
+
+fn any_rule() -> impl Strategy<Value = Rule> {
+    let list = |len_max| option::of(vec(any_entry(), 0..=len_max));
     let conf = (list(1), list(3), list(2)).prop_map(|(deny, allow, allow_with_shadow_deny)| TrafficPermissionConf {
         deny,
         allow_with_shadow_deny,
