@@ -31,7 +31,7 @@ pub fn unpack<T: Message + Name + Default>(any: &Any) -> Option<T> {
 }
 
 /// Whether an `Any` has this type.
-pub(crate) fn is_packed<T: Name>(any: &Any) -> bool {
+pub fn is_packed<T: Name>(any: &Any) -> bool {
     any.type_url == T::type_url()
 }
 

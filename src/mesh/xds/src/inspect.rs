@@ -16,7 +16,7 @@ use crate::proxy_builder::{IdentitySource, ProxyCache, ProxyInputs, WorkloadIden
 use crate::proxy_config::{ProxyConfig, ResourceType};
 use crate::view::{DataplaneEntry, MeshView};
 
-pub use document::{ConfigDocument, resource_json};
+pub use document::{ConfigDocument, decode_resource};
 
 /// The configuration of a proxy with this `metadata`; `None` when its Dataplane does not exist.
 pub fn config(

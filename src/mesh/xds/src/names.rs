@@ -30,6 +30,8 @@ pub const SPIRE_AGENT: &str = "system_identity_sds-spire-agent";
 pub const DIRECT_ACCESS: &str = "direct_access";
 /// Cluster and filter chain for calls to the addresses of Pods.
 pub const POD_ADDRESSES: &str = "self_pod_addresses";
+/// Key in the filter state for the SPIFFE IDs of the Pod that a connection goes to.
+pub const POD_IDENTITY_KEY: &str = "kuma.pod_identity";
 /// Cluster without endpoints, for redirected connections without a destination.
 pub const NO_DESTINATION_INBOUND: &str = "self_transparentproxy_no_destination_inbound";
 /// How the names of [`passthrough_inbound`] begin.

@@ -1,4 +1,4 @@
-//! Reads the JSON of Envoy resources, which leaves out empty fields.
+//! Reads JSON that leaves out empty fields: the configuration in policies, and the documents that a preview compares.
 
 use serde_json::Value;
 

@@ -16,6 +16,7 @@
 //! | `traffic` | rates of calls, and which of them fail, where and why |
 
 mod callers;
+mod envoy_config;
 pub mod explain;
 pub mod gateways;
 mod json;

@@ -3,6 +3,7 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
+use prost::Message;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use serde::ser::{Error, SerializeMap, SerializeSeq};
 use serde::{Serialize, Serializer};
@@ -33,11 +34,11 @@ pub struct ConfigDocument<'a> {
     pub malformed: &'a OnceCell<JsonError>,
 }
 
-/// The JSON of one resource, with its secrets; `None` if it is too large or malformed.
-pub fn resource_json(entry: ProxyResource<'_>) -> Option<Value> {
+/// The message of one resource, with its secrets; `None` if it is too large or malformed.
+pub fn decode_resource<T: Message + Default>(entry: ProxyResource<'_>) -> Option<T> {
     let bytes = entry.bytes();
     let limit = if parse_gateway_port(&entry.resource.name).is_some() { GATEWAY_VALUES_MAX } else { VALUES_MAX };
-    (values_in(&bytes) <= limit).then(|| json::bytes_to_json(full_name(entry.resource.ty), &bytes).ok())?
+    (values_in(&bytes) <= limit).then(|| T::decode(&*bytes).ok())?
 }
 
 fn values_in(resource: &[u8]) -> usize {

@@ -12,16 +12,18 @@ use model::{Kind, Kri};
 use policy::selection::{Selection, select};
 use policy::{InboundKey, Policy, Rules};
 use serde_json::{Value, json};
+use xds::Protocol;
+use xds::envoy::listener::Listener;
+use xds::envoy::route::RouteMatch;
 use xds::view::{Destination, Port};
-use xds::{Protocol, ResourceType};
 
-use super::generated::{Configured, MeshFacts, host_port, is_http, routes};
+use super::generated::{Configured, MeshFacts, host_port};
 use super::names::{ExplainError, describe_port, find_service, service_name};
 use super::outbound::Outbound;
 use super::request::is_of_route;
 use super::verdict::{is_partial, shortened};
 use super::{probes, values};
-use crate::json::list;
+use crate::envoy_config::{TerminalFilter, forwarding_of};
 use crate::policy_field::{namespaced_name, policy_field};
 
 /// The kinds that can refer to a MeshHTTPRoute.
@@ -120,13 +122,13 @@ fn explain_inbound(
     let of_kinds =
         rules.iter().filter_map(|it| Some(values::collect_for_inbound(it.kind, &it.inbound.get(key)?.rules)));
     let mut values: Vec<_> = of_kinds.flatten().collect();
-    let filter = proxy.resource(ResourceType::Listener, &xds::names::inbound(name))?.terminal_filter();
+    let filter = proxy.resource::<Listener>(&xds::names::inbound(name))?.narrow(TerminalFilter::from_listener);
     // The listener of a zone proxy has a chain for each service instead.
-    if filter.json.is_object() {
-        probes::cluster(&mut values, &proxy.resource(ResourceType::Cluster, &xds::names::inbound(name))?);
+    if filter.actual.is_some() {
+        probes::cluster(&mut values, &proxy.resource(&xds::names::inbound(name))?);
         probes::filter(&mut values, &filter, Protocol::Http);
-        if let Some(for_all) = routes(&filter.json).last() {
-            probes::timeouts(&mut values, &filter.route(for_all), &[]);
+        if let Some(for_all) = filter.routes().last() {
+            probes::timeouts(&mut values, &filter.find_route(for_all), &[]);
         }
         add_default(proxy, &mut values, MESH_TLS, "mode", json!("Strict"));
         add_default(proxy, &mut values, MESH_TRAFFIC_PERMISSION, "allow", json!([]));
@@ -171,7 +173,8 @@ fn explain_port(
     ignored: &mut Vec<IgnoredPolicy>,
 ) -> Result<Vec<ValueSection>, ExplainError> {
     let outbound = Outbound::new(proxy, service, port)?;
-    let (kri, filter) = (&outbound.kri, &outbound.filter.json);
+    let kri = &outbound.kri;
+    let routes = outbound.filter.routes();
     let title = format!("To {}", describe_port(service, port).name);
     let of_all = |values| ValueSection { scope: Some(outbound.scope.clone()), ..section(title.clone(), kri, values) };
     if outbound.scope.address.is_none() {
@@ -179,7 +182,7 @@ fn explain_port(
     }
     let (unused, why) = if proxy.entry.gateway.is_some() {
         (MESH_HTTP_ROUTE, "a gateway uses only its own routes")
-    } else if is_http(filter) {
+    } else if outbound.filter.is_http() {
         (MESH_TCP_ROUTE, "a MeshHTTPRoute takes precedence")
     } else {
         (MESH_HTTP_ROUTE, "the port is not HTTP")
@@ -188,21 +191,21 @@ fn explain_port(
         proxy.rules(unused).to.compute(kri).into_iter().flat_map(|it| &it.origin).map(|it| ignore(&it.policy, why)),
     );
     // Methods that change something have a copy of each route, with fewer retries.
-    let is_original = |route: &&Value| list(&route["match"]["headers"]).iter().all(|it| it["invertMatch"] != true);
-    let originals = routes(filter).iter().filter(is_original).filter(|it| it["match"]["runtimeFraction"].is_null());
-    let default = routes(filter).last().filter(|it| it["route"].is_object() && outbound.source_of(it).is_none());
+    let is_original = |it: &RouteMatch| it.runtime_fraction.is_none() && it.headers.iter().all(|it| !it.invert_match);
+    let originals = routes.iter().filter(|route| route.r#match.as_ref().is_none_or(is_original));
+    let default = routes.last().filter(|it| forwarding_of(it).is_some() && outbound.source_of(it).is_none());
     let mut values = outbound.values(&ROUTE_KINDS, default, &[]);
     for kind in [MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_TCP_ROUTE].into_iter().filter(|kind| *kind != unused) {
         values.extend(proxy.rules(kind).to.compute(kri).into_iter().flat_map(|it| values::collect_for_destination(it)));
     }
-    let cluster = proxy.resource(ResourceType::Cluster, proxy.find_gateway_cluster(kri).unwrap_or(&kri.to_string()))?;
+    let cluster = proxy.resource(proxy.find_gateway_cluster(kri).unwrap_or(&kri.to_string()))?;
     probes::cluster(&mut values, &cluster);
     probes::load_balancer(&mut values, &cluster);
     let (mut sections, mut seen) = (vec![of_all(values)], BTreeSet::new());
     for route in originals {
         let Some(rule) = outbound.source_of(route).filter(|rule| seen.insert(rule.origin.clone())) else { continue };
         let mut own =
-            route.get("route").map(|_| outbound.values(&ROUTE_KINDS, Some(route), &rule.values)).unwrap_or_default();
+            forwarding_of(route).map(|_| outbound.values(&ROUTE_KINDS, Some(route), &rule.values)).unwrap_or_default();
         own.retain(|value| is_of_route(value) && !sections[0].values.contains(value));
         own.extend(rule.values);
         sections.push(section(format!("{title}, on the route of {}", rule.origin), &rule.origin.kri, own));

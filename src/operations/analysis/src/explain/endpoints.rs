@@ -5,17 +5,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::{Caveat, EndpointGroup, ExplainedBackend, ExplainedService, RequestVerdict};
 use model::Kri;
 use model::registry::{MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_LOAD_BALANCING_STRATEGY, MESH_TIMEOUT};
-use serde_json::Value;
+use xds::MeshView;
+use xds::envoy::cluster::Cluster;
+use xds::envoy::cluster::cluster::DiscoveryType;
+use xds::envoy::core::transport_socket::ConfigType;
+use xds::envoy::endpoint::lb_endpoint::HostIdentifier;
+use xds::envoy::endpoint::{ClusterLoadAssignment, LbEndpoint};
+use xds::envoy::matcher::string_matcher::MatchPattern;
+use xds::envoy::tls::common_tls_context::ValidationContextType;
+use xds::envoy::tls::{SubjectAltNameMatcher, UpstreamTlsContext};
+use xds::envoy::{unpack, value};
 use xds::generators::outbound::PLAINTEXT_TAG;
 use xds::names::port_of_cluster;
 use xds::view::{DataplaneEntry, Destination, Details, Port};
-use xds::{MeshView, ResourceType};
 
-use super::generated::{Configured, address_of};
+use super::generated::{Configured, format_address};
 use super::names::{ExplainError, describe_port};
 use super::server::{ArrivingCall, ClientTls, Instance, ServerSide, empty_group, instances, trusted_domains};
 use super::{probes, values};
-use crate::json::{list, text};
+use crate::envoy_config::has_discovery;
 use crate::permissions::{ArrivingRequest, identity_of};
 
 /// Explains backends, and collects what concerns the whole answer.
@@ -50,8 +58,9 @@ impl<'a> Backends<'a> {
         let view = self.proxy.facts.view;
         let known = Kri::parse(port_of_cluster(name))
             .and_then(|kri| view.destination(&kri).and_then(|it| Some((it, it.port(&kri.section)?))));
-        let cluster = self.proxy.resource(ResourceType::Cluster, name)?;
-        let Some((service, port)) = known.filter(|_| cluster.json["type"] == "EDS") else {
+        let cluster = self.proxy.resource::<Cluster>(name)?;
+        let with_eds = cluster.actual.as_ref().filter(|it| has_discovery(it, DiscoveryType::Eds));
+        let Some(((service, port), with_eds)) = known.zip(with_eds) else {
             let message = "unknown: the cluster is missing, or a MeshProxyPatch sets its endpoints";
             let service = ExplainedService { name: name.to_owned(), kri: name.to_owned() };
             let endpoints = vec![empty_group(view, RequestVerdict::Unknown, message)];
@@ -70,10 +79,10 @@ impl<'a> Backends<'a> {
         values.retain(|it| it.is(MESH_TIMEOUT, "connectionTimeout") || it.kind != MESH_TIMEOUT.name);
         let call = ArrivingCall {
             port: service.port_kri(port).to_string(),
-            tls: client_tls(view, self.proxy.entry, &cluster.json),
+            tls: client_tls(view, self.proxy.entry, with_eds),
             request: request.cloned(),
         };
-        let assignment = self.proxy.resource(ResourceType::Endpoint, name)?.json;
+        let assignment = self.proxy.resource::<ClusterLoadAssignment>(name)?.actual.unwrap_or_default();
         let mut endpoints = self.endpoints(service, port, &call, &assignment);
         if endpoints.is_empty() {
             let message = format!("no endpoints: {}", why_none(view, self.proxy.entry, service, port));
@@ -87,7 +96,7 @@ impl<'a> Backends<'a> {
         service: &Destination,
         port: &Port,
         call: &ArrivingCall,
-        assignment: &Value,
+        assignment: &ClusterLoadAssignment,
     ) -> Vec<EndpointGroup> {
         let facts = self.proxy.facts;
         let local = instances(facts.view, service, port);
@@ -130,7 +139,7 @@ pub(super) enum Location<'a> {
     /// The ingress of another zone.
     Zone {
         name: String,
-        priority: u64,
+        priority: u32,
     },
 }
 
@@ -139,31 +148,38 @@ pub(super) fn locate<'a>(
     view: &MeshView,
     local: &'a BTreeMap<String, Instance<'a>>,
     uses_tls: bool,
-    assignment: &Value,
+    assignment: &ClusterLoadAssignment,
 ) -> Vec<LocatedEndpoint<'a>> {
-    let localities = list(&assignment["endpoints"]).iter();
-    let all = localities.flat_map(|locality| list(&locality["lbEndpoints"]).iter().map(move |it| (locality, it)));
-    let priority = |locality: &Value| locality["priority"].as_u64().unwrap_or_default();
-    let first = all.clone().map(|(locality, _)| priority(locality)).min();
-    let located = all.map(|(locality, endpoint)| {
-        let (zone, address) = (text(&locality["locality"]["zone"]), address_of(&endpoint["endpoint"]));
+    let all = assignment.endpoints.iter().flat_map(|group| group.lb_endpoints.iter().map(move |it| (group, it)));
+    let first = all.clone().map(|(group, _)| group.priority).min();
+    let located = all.map(|(group, endpoint)| {
+        let zone = group.locality.as_ref().map_or("", |it| &it.zone);
+        let address = match &endpoint.host_identifier {
+            Some(HostIdentifier::Endpoint(host)) => format_address(host.address.as_ref()),
+            Some(HostIdentifier::EndpointName(_)) | None => String::new(),
+        };
         // A Dataplane can have a former name of this zone, and the networks of zones can overlap.
         let is_in_zone = |own: &str| zone.is_empty() || zone == own;
-        let tags = &endpoint["metadata"]["filterMetadata"]["envoy.transport_socket_match"];
         let location = match local.get(&address).filter(|it| is_in_zone(&Kri::from_resource(&it.entry.resource).zone)) {
             Some(instance) => Location::Proxy(instance),
             None if !is_in_zone(&view.settings().zone) => {
-                Location::Zone { name: zone.to_owned(), priority: priority(locality) }
+                Location::Zone { name: zone.to_owned(), priority: group.priority }
             }
-            None if !uses_tls || tags[PLAINTEXT_TAG.0] == PLAINTEXT_TAG.1 => Location::WithoutProxy(
+            None if !uses_tls || has_plaintext_tag(endpoint) => Location::WithoutProxy(
                 RequestVerdict::Allowed,
                 "allowed in plaintext: without a sidecar, no permission is checked",
             ),
             None => Location::WithoutProxy(RequestVerdict::Unknown, "unknown: no Dataplane has this address"),
         };
-        LocatedEndpoint { address, standby: Some(priority(locality)) != first, location }
+        LocatedEndpoint { address, standby: Some(group.priority) != first, location }
     });
     located.collect()
+}
+
+fn has_plaintext_tag(endpoint: &LbEndpoint) -> bool {
+    let tags = endpoint.metadata.as_ref().and_then(|it| it.filter_metadata.get("envoy.transport_socket_match"));
+    let tag = tags.and_then(|tags| tags.fields.get(PLAINTEXT_TAG.0)?.kind.as_ref());
+    matches!(tag, Some(value::Kind::StringValue(text)) if text == PLAINTEXT_TAG.1)
 }
 
 /// Why a caller has no endpoints for a port.
@@ -185,14 +201,32 @@ pub(super) fn why_none(view: &MeshView, caller: &DataplaneEntry, service: &Desti
 }
 
 /// `None` if the cluster uses plaintext.
-pub(super) fn client_tls(view: &MeshView, caller: &DataplaneEntry, cluster: &Value) -> Option<ClientTls> {
-    let context = cluster["transportSocket"].get("typedConfig")?;
-    let validation = &context["commonTlsContext"]["combinedValidationContext"]["defaultValidationContext"];
-    let accepted = list(&validation["matchTypedSubjectAltNames"]).iter();
+pub(super) fn client_tls(view: &MeshView, caller: &DataplaneEntry, cluster: &Cluster) -> Option<ClientTls> {
+    let ConfigType::TypedConfig(config) = cluster.transport_socket.as_ref()?.config_type.as_ref()?;
+    let context: UpstreamTlsContext = unpack(config).unwrap_or_default();
     Some(ClientTls {
         spiffe_id: identity_of(view, caller)?,
-        server_name: text(&context["sni"]).to_owned(),
-        accepted_ids: accepted.map(|name| text(&name["matcher"]["exact"]).to_owned()).collect(),
+        accepted_ids: list_accepted_ids(&context).unwrap_or_default(),
+        server_name: context.sni,
         trusted_domains: trusted_domains(view, caller),
     })
+}
+
+/// The exact names that a client accepts in certificates; `None` if it does not validate them in the generated way.
+fn list_accepted_ids(context: &UpstreamTlsContext) -> Option<BTreeSet<String>> {
+    let validation = context.common_tls_context.as_ref()?.validation_context_type.as_ref()?;
+    let ValidationContextType::CombinedValidationContext(combined) = validation else { return None };
+    let read_exact = |name: &SubjectAltNameMatcher| {
+        let MatchPattern::Exact(id) = name.matcher.as_ref()?.match_pattern.as_ref()? else { return None };
+        Some(id.clone())
+    };
+    Some(
+        combined
+            .default_validation_context
+            .as_ref()?
+            .match_typed_subject_alt_names
+            .iter()
+            .filter_map(read_exact)
+            .collect(),
+    )
 }

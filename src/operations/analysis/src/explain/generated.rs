@@ -1,4 +1,4 @@
-//! A proxy and the Envoy configuration that is generated for it, as JSON.
+//! A proxy and the Envoy configuration that is generated for it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,14 +8,17 @@ use model::kri::display_name;
 use model::registry::MESH_PROXY_PATCH;
 use model::{Key, Kind, Kri};
 use policy::{Rules, Shadow};
-use serde_json::Value;
 use xds::bootstrap::{Feature, ProxyMetadata};
+use xds::envoy::core::socket_address::PortSpecifier;
+use xds::envoy::core::{Address, address};
+use xds::envoy::listener::Listener;
+use xds::envoy::route::Route;
 use xds::names::port_of_cluster;
 use xds::view::DataplaneEntry;
 use xds::{MeshView, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, WorkloadIdentity, inspect};
 
 use super::names::ExplainError;
-use crate::json::{list, text};
+use crate::envoy_config::{ResourceMessage, TerminalFilter, Unreadable, read_resource};
 use crate::permissions::identity_of;
 use crate::policy_field::namespaced_name;
 
@@ -114,8 +117,8 @@ impl<'a> Configured<'a> {
     pub(super) fn listener_at(&self, addresses: &[&str]) -> Option<&str> {
         let mut all =
             self.config.resources(ResourceType::Listener).iter().filter(|it| Kri::parse(&it.resource.name).is_none());
-        let found =
-            all.find(|it| inspect::resource_json(*it).is_some_and(|json| addresses.contains(&&*address_of(&json))));
+        let has_address = |listener: Listener| addresses.contains(&&*format_address(listener.address.as_ref()));
+        let found = all.find(|it| inspect::decode_resource(*it).is_some_and(has_address));
         found.map(|it| &*it.resource.name)
     }
 
@@ -135,57 +138,66 @@ impl<'a> Configured<'a> {
         self.is_transparent() || self.metadata.has(Feature::BindOutbounds)
     }
 
-    /// A resource; null if the proxy does not get it.
-    pub(super) fn resource(&self, ty: ResourceType, name: &str) -> Result<Fragment, ExplainError> {
+    pub(super) fn resource<T: ResourceMessage>(&self, name: &str) -> Result<Fragment<T>, ExplainError> {
         let read = |config: &ProxyConfig| {
-            let json = config.get(ty, name).map_or(Some(Value::Null), inspect::resource_json);
-            json.ok_or_else(|| {
+            read_resource(config, name).map_err(|Unreadable| {
                 ExplainError::Invalid(format!("the configuration of {name} is too large to be explained"))
             })
         };
-        Ok(Fragment { json: read(&self.config)?, unpatched: self.unpatched.as_deref().map(read).transpose()? })
+        Ok(Fragment { actual: read(&self.config)?, unpatched: self.unpatched.as_deref().map(read).transpose()? })
     }
 }
 
 /// A part of the configuration of a proxy. It may contain secrets, so only single fields are shown.
 #[derive(Clone)]
-pub(super) struct Fragment {
-    pub(super) json: Value,
-    /// The same part without MeshProxyPatches, if the proxy has any.
-    pub(super) unpatched: Option<Value>,
+pub(super) struct Fragment<T> {
+    /// `None` if the proxy does not get this part.
+    pub(super) actual: Option<T>,
+    /// The same without MeshProxyPatches, if the proxy has any.
+    unpatched: Option<Option<T>>,
 }
 
-impl Fragment {
-    fn part(&self, find: impl Fn(&Value) -> Option<&Value>) -> Self {
-        let part = |whole: &Value| find(whole).cloned().unwrap_or_default();
-        Self { json: part(&self.json), unpatched: self.unpatched.as_ref().map(part) }
+impl<T> Fragment<T> {
+    /// Finds a smaller part, both with and without MeshProxyPatches.
+    pub(super) fn narrow<U>(&self, find: impl Fn(&T) -> Option<U>) -> Fragment<U> {
+        let narrow = |whole: &Option<T>| whole.as_ref().and_then(&find);
+        Fragment { actual: narrow(&self.actual), unpatched: self.unpatched.as_ref().map(narrow) }
     }
 
-    /// The HTTP connection manager or TCP proxy of a listener. The last chain of an inbound is that for sidecars.
-    pub(super) fn terminal_filter(&self) -> Self {
-        self.part(|listener| terminal_filter(list(&listener["filterChains"]).last()?))
+    /// Whether the proxy would get this part without its MeshProxyPatches; `None` if it has none.
+    pub(super) fn exists_unpatched(&self) -> Option<bool> {
+        self.unpatched.as_ref().map(Option::is_some)
     }
 
-    /// One of the [`routes`] of a connection manager.
-    pub(super) fn route(&self, route: &Value) -> Self {
-        self.part(|filter| {
-            routes(filter).iter().find(|it| it["match"] == route["match"] && it["name"] == route["name"])
+    /// Whether a value is another one without MeshProxyPatches. A missing part reads as an empty one.
+    pub(super) fn is_patched<V: PartialEq>(&self, read: impl Fn(&T) -> V) -> bool
+    where
+        T: Default,
+    {
+        let read = |part: &Option<T>| part.as_ref().map_or_else(|| read(&T::default()), &read);
+        self.unpatched.as_ref().is_some_and(|unpatched| read(unpatched) != read(&self.actual))
+    }
+}
+
+impl Fragment<TerminalFilter> {
+    pub(super) fn is_http(&self) -> bool {
+        self.actual.as_ref().is_some_and(TerminalFilter::is_http)
+    }
+
+    pub(super) fn routes(&self) -> &[Route] {
+        self.actual.as_ref().map_or(&[], TerminalFilter::routes)
+    }
+
+    pub(super) fn tcp_clusters(&self) -> Vec<(&str, f64)> {
+        self.actual.as_ref().map(TerminalFilter::tcp_clusters).unwrap_or_default()
+    }
+
+    /// One of the [`Self::routes`], with the route of the same name and match without MeshProxyPatches.
+    pub(super) fn find_route(&self, route: &Route) -> Fragment<Route> {
+        self.narrow(|filter| {
+            filter.routes().iter().find(|it| it.r#match == route.r#match && it.name == route.name).cloned()
         })
     }
-}
-
-/// The last filter of a chain.
-pub(super) fn terminal_filter(chain: &Value) -> Option<&Value> {
-    list(&chain["filters"]).last()?.get("typedConfig")
-}
-
-/// The routes of a connection manager.
-pub(super) fn routes(filter: &Value) -> &[Value] {
-    list(&filter["routeConfig"]["virtualHosts"][0]["routes"])
-}
-
-pub(super) fn is_http(filter: &Value) -> bool {
-    text(&filter["@type"]).ends_with(".HttpConnectionManager")
 }
 
 /// `host:port`, with brackets around an IPv6 address.
@@ -194,14 +206,14 @@ pub fn host_port(host: &str, port: impl std::fmt::Display) -> String {
 }
 
 /// The address of a listener or an endpoint.
-pub(super) fn address_of(owner: &Value) -> String {
-    let socket = &owner["address"]["socketAddress"];
-    host_port(text(&socket["address"]), &socket["portValue"])
-}
-
-/// The clusters of a route action or a TCP proxy, with their weights.
-pub(super) fn clusters(action: &Value) -> Vec<(&str, f64)> {
-    let weighted = list(&action["weightedClusters"]["clusters"]).iter();
-    let weighted = weighted.filter_map(|it| Some((text(&it["name"]), it["weight"].as_f64().filter(|it| *it > 0.0)?)));
-    action["cluster"].as_str().map(|name| (name, 1.0)).into_iter().chain(weighted).collect()
+pub(super) fn format_address(address: Option<&Address>) -> String {
+    match address.and_then(|it| it.address.as_ref()) {
+        Some(address::Address::SocketAddress(socket)) => match &socket.port_specifier {
+            Some(PortSpecifier::PortValue(port)) => host_port(&socket.address, port),
+            Some(PortSpecifier::NamedPort(name)) => host_port(&socket.address, name),
+            None => socket.address.clone(),
+        },
+        Some(address::Address::Pipe(pipe)) => pipe.path.clone(),
+        Some(address::Address::EnvoyInternalAddress(_)) | None => String::new(),
+    }
 }

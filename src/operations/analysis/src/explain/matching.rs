@@ -6,12 +6,14 @@ use std::collections::BTreeMap;
 
 use model::kinds::mesh_request_authentication::{BEARER, read_unverified_claims};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use xds::envoy::route::route_match::PathSpecifier;
+use xds::envoy::route::{Route, RouteAction, RouteMatch};
+use xds::envoy::types::fractional_percent::DenominatorType;
 
-use super::generated::routes;
 use super::names::ExplainError;
-use crate::json::{list, text};
+use crate::envoy_config::{RouteClusters, TerminalFilter, forwarding_of};
 use crate::permissions::ArrivingRequest;
+use crate::route_match::{Comparison, Condition, Pattern, Requirement, has_patched_condition};
 
 /// The request to explain.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -73,28 +75,38 @@ impl SampleRequest {
     }
 
     /// The same after a route has rewritten its path; `None` also if the route may change its token.
-    pub(super) fn forward(&self, route: &Value) -> Option<ArrivingRequest> {
-        let (action, mut request) = (&route["route"], self.to_arriving());
-        if let Some(prefix) = action["prefixRewrite"].as_str() {
-            request.path = format!("{prefix}{}", self.path.strip_prefix(route["match"]["prefix"].as_str()?)?);
-        } else if let Some(rewrite) = action.get("regexRewrite") {
-            request.path = rewrite["substitution"].as_str().filter(|_| rewrite["pattern"]["regex"] == ".*")?.to_owned();
+    pub(super) fn forward(&self, route: &Route) -> Option<ArrivingRequest> {
+        let path = self.rewrite_path(route.r#match.as_ref()?, forwarding_of(route)?)?;
+        (!changes_header(route, "authorization")).then(|| ArrivingRequest { path, ..self.to_arriving() })
+    }
+
+    fn rewrite_path(&self, wanted: &RouteMatch, action: &RouteAction) -> Option<String> {
+        if action.path_rewrite_policy.is_some() || !action.path_rewrite.is_empty() {
+            None
+        } else if !action.prefix_rewrite.is_empty() {
+            let Some(PathSpecifier::Prefix(prefix)) = &wanted.path_specifier else { return None };
+            Some(format!("{}{}", action.prefix_rewrite, self.path.strip_prefix(prefix)?))
+        } else if let Some(rewrite) = &action.regex_rewrite {
+            let replaces_all = rewrite.pattern.as_ref()?.regex == ".*" && !rewrite.substitution.is_empty();
+            replaces_all.then(|| rewrite.substitution.clone())
+        } else {
+            Some(self.path.clone())
         }
-        let mut changed = list(&action["weightedClusters"]["clusters"]).iter().chain([route]).flat_map(|part| {
-            let added = list(&part["requestHeadersToAdd"]).iter().map(|it| &it["header"]["key"]);
-            added.chain(list(&part["requestHeadersToRemove"]))
-        });
-        (!changed.any(|name| text(name).eq_ignore_ascii_case("authorization"))).then_some(request)
     }
 
     /// The routes of a connection manager that take the request, each with its share in percent.
-    pub(super) fn select<'a>(&self, filter: &'a Value, regexes: &Regexes) -> Option<Vec<(&'a Value, f64)>> {
-        let [_] = list(&filter["routeConfig"]["virtualHosts"]) else { return None };
-        let (mut selected, mut taken) = (Vec::new(), 0.0);
-        for route in routes(filter) {
+    pub(super) fn select<'a>(&self, filter: &'a TerminalFilter, regexes: &Regexes) -> Option<Vec<(&'a Route, f64)>> {
+        let [host] = filter.virtual_hosts() else { return None };
+        if host.matcher.is_some() {
+            return None;
+        }
+        let mut selected = Vec::new();
+        let mut taken = 0.0;
+        for route in &host.routes {
+            let wanted = route.r#match.as_ref()?;
             // Envoy draws one random number for all routes.
-            let share = route["match"].get("runtimeFraction").map_or(100.0, |it| percent(&it["defaultValue"]));
-            if share > taken && self.matches(&route["match"], regexes)? {
+            let share = percent_of(wanted);
+            if share > taken && self.matches(wanted, regexes)? {
                 selected.push((route, share - taken));
                 taken = share;
             }
@@ -102,36 +114,51 @@ impl SampleRequest {
         Some(selected)
     }
 
-    pub(super) fn matches(&self, wanted: &Value, regexes: &Regexes) -> Option<bool> {
-        all(wanted.as_object()?.iter().map(|(field, value)| match field.as_str() {
-            "path" => Some(self.path == text(value)),
-            "prefix" => Some(self.path.starts_with(text(value))),
-            "safeRegex" => regexes.is_full_match(value, &self.path),
-            "headers" => all(list(value).iter().map(|header| self.has_header(header, regexes))),
-            "queryParameters" => all(list(value).iter().map(|parameter| self.has_parameter(parameter, regexes))),
-            "runtimeFraction" => Some(true),
-            _ => None,
-        }))
+    /// Whether the request meets the conditions of a match, regardless of the share of the requests that it takes.
+    pub(super) fn matches(&self, wanted: &RouteMatch, regexes: &Regexes) -> Option<bool> {
+        let path = matches_text(Pattern::from_path(wanted), &self.path, regexes);
+        let headers = wanted.headers.iter().map(|it| self.has_header(Condition::from_header(it), regexes));
+        let parameters = wanted.query_parameters.iter();
+        let parameters = parameters.map(|it| self.has_parameter(Condition::from_parameter(it), regexes));
+        let others = (!has_patched_condition(wanted)).then_some(true);
+        all([path, others].into_iter().chain(headers).chain(parameters))
     }
 
-    fn has_header(&self, wanted: &Value, regexes: &Regexes) -> Option<bool> {
-        let name = text(&wanted["name"]).to_ascii_lowercase();
+    fn has_header(&self, wanted: Condition<'_>, regexes: &Regexes) -> Option<bool> {
+        let name = wanted.name.to_ascii_lowercase();
         let target = if self.query.is_empty() { self.path.clone() } else { format!("{}?{}", self.path, self.query) };
         let value = if name == ":path" { Some(&target) } else { self.headers.get(&name) };
-        let is_inverted = wanted["invertMatch"] == true;
-        if let Some(present) = wanted["presentMatch"].as_bool() {
-            return Some((value.is_some() == present) != is_inverted);
+        match (wanted.requirement, value) {
+            (_, None) if wanted.treats_missing_as_empty => None,
+            (Requirement::Present(is_present), _) => Some((value.is_some() == is_present) != wanted.is_inverted),
+            (Requirement::Value(pattern), Some(value)) => {
+                Some(matches_text(pattern, value, regexes)? != wanted.is_inverted)
+            }
+            (Requirement::Value(_), None) => Some(false),
+            (Requirement::Unknown, _) => None,
         }
-        let pattern = wanted.get("stringMatch")?;
-        value.map_or(Some(false), |value| Some(matches_text(pattern, value, regexes)? != is_inverted))
     }
 
     /// Envoy compares the first value, without decoding it.
-    fn has_parameter(&self, wanted: &Value, regexes: &Regexes) -> Option<bool> {
+    fn has_parameter(&self, wanted: Condition<'_>, regexes: &Regexes) -> Option<bool> {
         let mut pairs = self.query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-        let first = pairs.find(|(name, _)| wanted["name"] == *name);
-        first.map_or(Some(false), |(_, value)| matches_text(&wanted["stringMatch"], value, regexes))
+        match (wanted.requirement, pairs.find(|(name, _)| *name == wanted.name)) {
+            (Requirement::Value(pattern), Some((_, value))) => matches_text(pattern, value, regexes),
+            (Requirement::Value(_) | Requirement::Present(true) | Requirement::Unknown, None) => Some(false),
+            (Requirement::Present(_) | Requirement::Unknown, _) => None,
+        }
     }
+}
+
+/// Whether a route, or one of its clusters, adds or removes this request header.
+fn changes_header(route: &Route, header: &str) -> bool {
+    let weighted = match RouteClusters::from_route(route) {
+        RouteClusters::Weighted(all) => all,
+        RouteClusters::Single(_) | RouteClusters::Unnamed => &[],
+    };
+    let added = weighted.iter().flat_map(|it| &it.request_headers_to_add).chain(&route.request_headers_to_add);
+    let removed = weighted.iter().flat_map(|it| &it.request_headers_to_remove).chain(&route.request_headers_to_remove);
+    added.flat_map(|it| &it.header).map(|it| &it.key).chain(removed).any(|name| name.eq_ignore_ascii_case(header))
 }
 
 fn is_normalized(path: &str) -> bool {
@@ -154,15 +181,15 @@ pub(super) fn all(conditions: impl Iterator<Item = Option<bool>>) -> Option<bool
     result
 }
 
-pub(super) fn matches_text(pattern: &Value, value: &str, regexes: &Regexes) -> Option<bool> {
-    let (field, wanted) = pattern.as_object().filter(|fields| fields.len() == 1)?.iter().next()?;
-    match field.as_str() {
-        "exact" => Some(value == text(wanted)),
-        "prefix" => Some(value.starts_with(text(wanted))),
-        "suffix" => Some(value.ends_with(text(wanted))),
-        "contains" => Some(value.contains(text(wanted))),
-        "safeRegex" => regexes.is_full_match(wanted, value),
-        _ => None,
+pub(super) fn matches_text(pattern: Pattern<'_>, value: &str, regexes: &Regexes) -> Option<bool> {
+    match pattern.comparison {
+        _ if pattern.ignores_case => None,
+        Comparison::Exact => Some(value == pattern.text),
+        Comparison::Prefix => Some(value.starts_with(pattern.text)),
+        Comparison::Suffix => Some(value.ends_with(pattern.text)),
+        Comparison::Contains => Some(value.contains(pattern.text)),
+        Comparison::Regex => regexes.is_full_match(pattern.text, value),
+        Comparison::Unknown => None,
     }
 }
 
@@ -171,19 +198,22 @@ pub(super) fn matches_text(pattern: &Value, value: &str, regexes: &Regexes) -> O
 pub(super) struct Regexes(RefCell<BTreeMap<String, Option<regex::Regex>>>);
 
 impl Regexes {
-    fn is_full_match(&self, matcher: &Value, value: &str) -> Option<bool> {
+    fn is_full_match(&self, regex: &str, value: &str) -> Option<bool> {
         let mut known = self.0.borrow_mut();
         // Only RE2 knows `\C`, which matches any byte.
         let compile = |pattern: &String| regex::Regex::new(&format!(r"\A(?:{})\z", pattern.replace(r"\C*", ".*"))).ok();
-        Some(known.entry(text(&matcher["regex"]).to_owned()).or_insert_with_key(compile).as_ref()?.is_match(value))
+        Some(known.entry(regex.to_owned()).or_insert_with_key(compile).as_ref()?.is_match(value))
     }
 }
 
-fn percent(fraction: &Value) -> f64 {
-    let divisor = match text(&fraction["denominator"]) {
-        "MILLION" => 10_000.0,
-        "TEN_THOUSAND" => 100.0,
-        _ => 1.0,
+/// The share of the matching requests that a route takes.
+fn percent_of(wanted: &RouteMatch) -> f64 {
+    let Some(runtime) = &wanted.runtime_fraction else { return 100.0 };
+    let fraction = runtime.default_value.unwrap_or_default();
+    let divisor = match fraction.denominator() {
+        DenominatorType::Million => 10_000.0,
+        DenominatorType::TenThousand => 100.0,
+        DenominatorType::Hundred => 1.0,
     };
-    (fraction["numerator"].as_f64().unwrap_or_default() / divisor).min(100.0)
+    (f64::from(fraction.numerator) / divisor).min(100.0)
 }

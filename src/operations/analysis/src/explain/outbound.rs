@@ -7,15 +7,17 @@ use model::kinds::mesh_http_route::MeshHttpRoute;
 use model::registry::{MESH_HTTP_ROUTE, MESH_SCOPE};
 use model::{Kind, Kri};
 use policy::ResourceRule;
-use serde_json::Value;
+use xds::Protocol;
+use xds::envoy::listener::Listener;
+use xds::envoy::route::Route;
 use xds::names::port_of_cluster;
 use xds::policies::mesh_http_route::{HttpRouteConf, HttpRules, RuleSource};
 use xds::view::{Destination, Port};
-use xds::{Protocol, ResourceType};
 
-use super::generated::{Configured, Fragment, address_of, clusters};
+use super::generated::{Configured, Fragment, format_address};
 use super::names::ExplainError;
 use super::{probes, values};
+use crate::envoy_config::{TerminalFilter, clusters_of};
 use crate::json::text;
 
 pub(super) struct Outbound<'a> {
@@ -23,8 +25,8 @@ pub(super) struct Outbound<'a> {
     protocol: Protocol,
     pub(super) kri: Kri,
     pub(super) scope: ScopeDecision,
-    /// Its connection manager or TCP proxy; null if it has none.
-    pub(super) filter: Fragment,
+    /// Its connection manager or TCP proxy.
+    pub(super) filter: Fragment<TerminalFilter>,
     http_rules: Option<(Arc<ResourceRule>, HttpRules)>,
 }
 
@@ -37,7 +39,7 @@ pub(super) struct SourceRule {
 impl<'a> Outbound<'a> {
     pub(super) fn new(proxy: &'a Configured<'a>, service: &Destination, port: &'a Port) -> Result<Self, ExplainError> {
         let kri = service.port_kri(port);
-        let listener = proxy.resource(ResourceType::Listener, &kri.to_string())?;
+        let listener = proxy.resource::<Listener>(&kri.to_string())?;
         let merged = proxy.rules(MESH_HTTP_ROUTE).to.compute(&kri).cloned();
         let http_rules = merged.and_then(|rule| HttpRules::from_rule(&rule, &mut Vec::new()).map(|read| (rule, read)));
         let scope = if proxy.entry.gateway.is_some() {
@@ -45,12 +47,23 @@ impl<'a> Outbound<'a> {
         } else {
             scope(proxy, service, port, &listener)
         };
-        Ok(Self { proxy, protocol: port.protocol, kri, scope, filter: listener.terminal_filter(), http_rules })
+        Ok(Self {
+            proxy,
+            protocol: port.protocol,
+            kri,
+            scope,
+            filter: listener.narrow(TerminalFilter::from_listener),
+            http_rules,
+        })
     }
 
-    /// A route action or TCP proxy of a gateway has the policies of its first backend.
-    pub(super) fn for_gateway(proxy: &'a Configured<'a>, filter: &Fragment, action: &Value) -> Self {
-        let first = clusters(action).first().and_then(|(name, _)| Kri::parse(port_of_cluster(name)));
+    /// A route or TCP proxy of a gateway has the policies of its first backend.
+    pub(super) fn for_gateway(
+        proxy: &'a Configured<'a>,
+        filter: &Fragment<TerminalFilter>,
+        clusters: &[(&str, f64)],
+    ) -> Self {
+        let first = clusters.first().and_then(|(name, _)| Kri::parse(port_of_cluster(name)));
         let kri = first.unwrap_or_else(|| Kri::mesh(proxy.view().mesh()));
         let protocol = proxy
             .view()
@@ -61,8 +74,9 @@ impl<'a> Outbound<'a> {
     }
 
     /// The routes of a gateway are not merged.
-    fn find_gateway_rule(&self, route: &Value) -> Option<SourceRule> {
-        let (name, routes) = (text(&route["name"]), self.proxy.rules(MESH_HTTP_ROUTE).policies);
+    fn find_gateway_rule(&self, route: &Route) -> Option<SourceRule> {
+        let name = route.name.as_str();
+        let routes = self.proxy.rules(MESH_HTTP_ROUTE).policies;
         let mut items = routes.iter().flat_map(|policy| (0..policy.spec.to.len()).map(move |item| (policy, item)));
         let (policy, item) = items.find(|(policy, item)| RuleSource::new(policy, *item).route_name == name)?;
         let rules = policy.resource.spec::<MeshHttpRoute>()?.to.get(item)?.rules.clone();
@@ -70,17 +84,17 @@ impl<'a> Outbound<'a> {
             sources: vec![RuleSource::new(policy, item); rules.len()],
             conf: Arc::new(HttpRouteConf { rules }),
         };
-        let index = rules.rule_of(name, &xds::json::from_json(&route["match"]).ok()?)?;
+        let index = rules.rule_of(name, route.r#match.as_ref()?)?;
         let (origin, values) = values::collect_for_gateway_rule(policy, item, index);
         Some(SourceRule { origin, values })
     }
 
-    pub(super) fn source_of(&self, route: &Value) -> Option<SourceRule> {
+    pub(super) fn source_of(&self, route: &Route) -> Option<SourceRule> {
         if self.proxy.entry.gateway.is_some() {
             return self.find_gateway_rule(route);
         }
         let (merged, rules) = self.http_rules.as_ref()?;
-        let index = rules.rule_of(text(&route["name"]), &xds::json::from_json(&route["match"]).ok()?)?;
+        let index = rules.rule_of(&route.name, route.r#match.as_ref()?)?;
         let (origin, values) = values::collect_for_http_rule(merged, &merged.conf.value()["rules"][index]);
         Some(SourceRule { origin: origin?, values })
     }
@@ -89,13 +103,12 @@ impl<'a> Outbound<'a> {
     pub(super) fn values(
         &self,
         kinds: &[Kind],
-        route: Option<&Value>,
+        route: Option<&Route>,
         of_rule: &[EffectiveValue],
     ) -> Vec<EffectiveValue> {
-        let action = route.map_or(&self.filter.json, |route| &route["route"]);
-        let backends: Vec<_> =
-            clusters(action).into_iter().filter_map(|(name, _)| Kri::parse(port_of_cluster(name))).collect();
-        let name = route.and_then(|route| Kri::parse(text(&route["name"])));
+        let clusters = route.map_or_else(|| self.filter.tcp_clusters(), clusters_of);
+        let backends: Vec<_> = clusters.into_iter().filter_map(|(name, _)| Kri::parse(port_of_cluster(name))).collect();
+        let name = route.and_then(|route| Kri::parse(&route.name));
         let mut all = Vec::new();
         for kind in kinds {
             let to = self.proxy.rules(*kind).to;
@@ -109,10 +122,10 @@ impl<'a> Outbound<'a> {
             );
         }
         // Without a URL, the filter of a gateway is unknown.
-        if !self.filter.json.is_null() {
+        if self.filter.actual.is_some() {
             probes::filter(&mut all, &self.filter, self.protocol);
         }
-        if let Some(route) = route.map(|route| self.filter.route(route)) {
+        if let Some(route) = route.map(|route| self.filter.find_route(route)) {
             probes::timeouts(&mut all, &route, of_rule);
             probes::retries(&mut all, &route, of_rule, self.protocol);
         }
@@ -131,8 +144,8 @@ fn find_gateway_scope(proxy: &Configured<'_>, port: &Kri) -> ScopeDecision {
 }
 
 /// The listener decides. The rest finds the words.
-fn scope(proxy: &Configured<'_>, service: &Destination, port: &Port, listener: &Fragment) -> ScopeDecision {
-    let address = listener.json.is_object().then(|| address_of(&listener.json));
+fn scope(proxy: &Configured<'_>, service: &Destination, port: &Port, listener: &Fragment<Listener>) -> ScopeDecision {
+    let address = listener.actual.as_ref().map(|it| format_address(it.address.as_ref()));
     let spec = &proxy.entry.spec;
     let redirection = spec.networking.as_ref().and_then(|it| it.transparent_proxying.as_ref());
     let of_scopes = proxy.rules(MESH_SCOPE).proxy.map(|conf| values::collect_for_proxy(&conf)).unwrap_or_default();
@@ -160,9 +173,7 @@ fn scope(proxy: &Configured<'_>, service: &Destination, port: &Port, listener: &
     };
     let message = match &address {
         Some(address) => format!("in scope at {address}, by {source}"),
-        None if listener.unpatched.as_ref().is_some_and(Value::is_object) => {
-            "a MeshProxyPatch removes the listener".to_owned()
-        }
+        None if listener.exists_unpatched() == Some(true) => "a MeshProxyPatch removes the listener".to_owned(),
         None if !proxy.uses_scope() && spec.outbounds().is_empty() => {
             policy = None;
             "out of scope: the proxy is not transparent, so add the service to networking.outbound of the Dataplane"

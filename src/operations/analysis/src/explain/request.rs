@@ -3,18 +3,18 @@
 use api_types::{EffectiveValue, ExplainedRoute, PolicyField, RequestExplanation, RequestVerdict};
 use model::Timestamp;
 use model::registry::{MESH_RETRY, MESH_TCP_ROUTE, MESH_TIMEOUT};
-use serde_json::Value;
+use xds::envoy::route::Route;
 
 use super::address::passthrough;
 use super::address::target::Target;
 use super::endpoints::Backends;
-use super::generated::{Configured, MeshFacts, clusters, is_http};
+use super::generated::{Configured, MeshFacts};
 use super::matching::{Regexes, SampleRequest};
 use super::names::{ExplainError, describe_port};
 use super::outbound::Outbound;
 use super::verdict::CallerSide;
 use super::{gateway, values};
-use crate::json::text;
+use crate::envoy_config::{clusters_of, status_of};
 
 pub(super) const NO_TCP_BACKEND: &str = "closes the connection: none of its backends exists and has a weight";
 
@@ -60,12 +60,12 @@ pub fn request(
         let (message, values) =
             ("any with this backend".to_owned(), outbound.values(&[MESH_TIMEOUT, MESH_RETRY], None, &[]));
         vec![ExplainedRoute { percent: 100.0, message, values, backends, ..ExplainedRoute::default() }]
-    } else if !is_http(&outbound.filter.json) {
+    } else if !outbound.filter.is_http() {
         let rules = proxy.rules(MESH_TCP_ROUTE).to;
         let rule = rules.compute(&outbound.kri).and_then(|rule| values::collect_for_destination(rule).pop()?.policy);
         vec![tcp_route(&outbound, rule, &mut backends, sample)?]
-    } else if let Some(selected) =
-        sample.select(&outbound.filter.json, &Regexes::default()).filter(|routes| !routes.is_empty())
+    } else if let Some(filter) = &outbound.filter.actual
+        && let Some(selected) = sample.select(filter, &Regexes::default()).filter(|routes| !routes.is_empty())
     {
         let routes =
             selected.into_iter().map(|(route, percent)| http_route(&outbound, &mut backends, route, percent, sample));
@@ -100,7 +100,7 @@ pub(super) fn tcp_route(
 ) -> Result<ExplainedRoute, ExplainError> {
     let name = rule.as_ref().map_or_else(|| "default route".to_owned(), ToString::to_string);
     let mut route = ExplainedRoute { percent: 100.0, rule, ..ExplainedRoute::default() };
-    route.backends = backends.follow(&clusters(&outbound.filter.json), route.percent, Some(&sample.to_arriving()))?;
+    route.backends = backends.follow(&outbound.filter.tcp_clusters(), route.percent, Some(&sample.to_arriving()))?;
     if route.backends.is_empty() {
         route.message = format!("{name} {NO_TCP_BACKEND}");
         route.verdict = Some(RequestVerdict::Failed);
@@ -115,12 +115,12 @@ pub(super) fn tcp_route(
 pub(super) fn http_route(
     outbound: &Outbound<'_>,
     backends: &mut Backends<'_>,
-    generated: &Value,
+    generated: &Route,
     percent: f64,
     sample: &SampleRequest,
 ) -> Result<ExplainedRoute, ExplainError> {
     let (rule, of_rule) = outbound.source_of(generated).map(|it| (Some(it.origin), it.values)).unwrap_or_default();
-    let is_added = outbound.filter.route(generated).unpatched.is_some_and(|it| it.is_null());
+    let is_added = outbound.filter.find_route(generated).exists_unpatched() == Some(false);
     let unnamed = if is_added { "route of a MeshProxyPatch" } else { "default route" };
     let message = rule.as_ref().map_or_else(|| unnamed.to_owned(), ToString::to_string);
     let mut route =
@@ -130,8 +130,7 @@ pub(super) fn http_route(
         route.message += &format!(" answers {status}{cause}");
         route.verdict = Some(if status < 400 { RequestVerdict::Redirected } else { RequestVerdict::Failed });
     } else {
-        route.backends =
-            backends.follow(&clusters(&generated["route"]), percent, sample.forward(generated).as_ref())?;
+        route.backends = backends.follow(&clusters_of(generated), percent, sample.forward(generated).as_ref())?;
         route.verdict = route.backends.is_empty().then_some(RequestVerdict::Unknown);
         route.values = outbound.values(&[MESH_TIMEOUT, MESH_RETRY], Some(generated), &of_rule);
         route.values.retain(is_of_route);
@@ -148,18 +147,6 @@ pub(super) fn http_route(
 /// Whether a value can differ between the routes of a listener.
 pub(super) fn is_of_route(value: &EffectiveValue) -> bool {
     value.kind != MESH_TIMEOUT.name || ["http.requestTimeout", "http.streamIdleTimeout"].contains(&value.field.as_str())
-}
-
-/// The status of a route that does not forward.
-pub(super) fn status_of(route: &Value) -> Option<u64> {
-    let Some(redirect) = route.get("redirect") else { return route["directResponse"]["status"].as_u64() };
-    Some(match text(&redirect["responseCode"]) {
-        "FOUND" => 302,
-        "SEE_OTHER" => 303,
-        "TEMPORARY_REDIRECT" => 307,
-        "PERMANENT_REDIRECT" => 308,
-        _ => 301,
-    })
 }
 
 /// Why a generated route answers with a status, as the text that follows the number.

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod denials;
+mod matching;
 
 use std::sync::Arc;
 
@@ -371,7 +372,7 @@ fn what_cannot_be_evaluated_is_not_guessed() {
     for (matched, expected) in
         [(json!({"prefix": "/", "grpc": {}}), None), (json!({"prefix": "/b", "grpc": {}}), Some(0))]
     {
-        let filter = json!({"routeConfig": {"virtualHosts": [{"routes": [{"match": matched}]}]}});
+        let filter = matching::build_manager(json!([{"match": matched}]));
         assert_eq!(sample.select(&filter, &Default::default()).map(|routes| routes.len()), expected);
     }
 }

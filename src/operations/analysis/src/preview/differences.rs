@@ -6,7 +6,9 @@ use std::rc::Rc;
 
 use api_types::{ConfigDifference, Excerpt, FieldChange, ProxyGroup};
 use model::Kri;
+use prost::Message;
 use serde_json::{Map, Value, json};
+use xds::envoy::listener::Listener;
 use xds::json::JsonError;
 use xds::{ProxyConfig, ProxyResource, ProxyValues, Redactor, ResourceType};
 
@@ -95,20 +97,28 @@ impl<'a> Differences<'a> {
             [None, _] => return whole(" added"),
             [_, None] => return whole(" removed"),
         };
-        let document = |resource: ProxyResource<'_>| {
+        let mut encoded = [before, after].map(|resource| {
             let mut bytes = Vec::new();
             if is_shared {
                 resource.resource.body.write(&self.placeholders, &mut bytes);
             } else {
                 bytes = resource.bytes().into_owned();
             }
-            let json = xds::json::bytes_to_json(ty.type_url().rsplit('/').next().unwrap_or_default(), &bytes)?;
+            bytes
+        });
+        let mut found = Vec::new();
+        if ty == ResourceType::Listener
+            && let [Ok(mut old), Ok(mut new)] = encoded.each_ref().map(|bytes| Listener::decode(bytes.as_slice()))
+        {
+            found = routes::take_unpaired([&mut old, &mut new], self.secrets);
+            encoded = [old, new].map(|listener| listener.encode_to_vec());
+        }
+        let document = |bytes: &[u8]| {
+            let json = xds::json::bytes_to_json(ty.type_url().rsplit('/').next().unwrap_or_default(), bytes)?;
             Ok::<_, JsonError>(if ty == ResourceType::Endpoint { by_address(&json) } else { json })
         };
-        let (mut before, mut after, mut found) = (document(before)?, document(after)?, Vec::new());
-        if ty == ResourceType::Listener {
-            routes::take_unpaired([&mut before, &mut after], self.secrets, &mut found);
-        }
+        let before = document(&encoded[0])?;
+        let after = document(&encoded[1])?;
         found.extend(field_changes(&before, &after, self.secrets).into_iter().map(|it| wording::setting(ty, it)));
         if found.is_empty() { whole(" changed") } else { Ok(found) }
     }

@@ -82,11 +82,17 @@ impl Comparison<'_> {
 }
 
 /// A copy without secrets.
-pub(super) fn redacted(value: &Value, secrets: &[Redactor]) -> Value {
+fn redacted(value: &Value, secrets: &[Redactor]) -> Value {
     let mut value = value.clone();
     hide_fields(&mut value);
     secrets.iter().chain([&Redactor::default()]).for_each(|secrets| secrets.mask(&mut value));
     value
+}
+
+/// The text, or a placeholder if it contains a secret.
+pub(super) fn redact_text(text: &str, secrets: &[Redactor]) -> String {
+    let is_secret = secrets.iter().chain([&Redactor::default()]).any(|secrets| secrets.hides(text));
+    if is_secret { REDACTED } else { text }.to_owned()
 }
 
 pub(super) fn shortened_value(text: String) -> String {

@@ -4,103 +4,195 @@ use std::collections::BTreeSet;
 
 use api_types::FieldChange;
 use model::Kri;
-use serde_json::Value;
 use xds::Redactor;
+use xds::envoy::hcm::HttpConnectionManager;
+use xds::envoy::listener::filter::ConfigType;
+use xds::envoy::listener::{Filter, FilterChain, Listener};
+use xds::envoy::route::route::Action;
+use xds::envoy::route::{Route, VirtualHost};
+use xds::envoy::{pack, unpack};
 use xds::generators::gateway::AMBIGUOUS_SPELLING;
 use xds::names::port_of_cluster;
 
-use super::fields::{redacted, shortened_value};
+use super::fields::{redact_text, shortened_value};
 use super::wording;
-use crate::json::{list, text};
+use crate::envoy_config::{RouteClusters, virtual_hosts_mut};
 use crate::route_match;
 
-/// Moves those that only one of two listeners has into `found`, each with the name of its setting.
-pub(super) fn take_unpaired(pair: [&mut Value; 2], secrets: &[Redactor], found: &mut Vec<(String, FieldChange)>) {
-    match pair {
-        [Value::Array(old), Value::Array(new)] => {
-            old.iter_mut().zip(new).for_each(|(old, new)| take_unpaired([old, new], secrets, found));
+/// Removes the filter chains, virtual hosts and routes that only one of two listeners has. Returns each with the name of its setting.
+pub(super) fn take_unpaired([old, new]: [&mut Listener; 2], secrets: &[Redactor]) -> Vec<(String, FieldChange)> {
+    let mut unpaired = Unpaired { secrets, found: Vec::new() };
+    unpaired.take_items([&mut old.filter_chains, &mut new.filter_chains]);
+    let by_position = old.filter_chains.iter_mut().zip(&mut new.filter_chains);
+    for (old, new) in by_position.chain(old.default_filter_chain.iter_mut().zip(&mut new.default_filter_chain)) {
+        for (old, new) in old.filters.iter_mut().zip(&mut new.filters).filter(|(old, new)| old != new) {
+            unpaired.take_from_filters([old, new]);
         }
-        [Value::Object(old), Value::Object(new)] => {
-            for (field, old) in old {
-                let Some(new) = new.get_mut(field).filter(|new| **new != *old) else { continue };
-                if let (Value::Array(old), Value::Array(new)) = (&mut *old, &mut *new) {
-                    take_from_lists(field, [old, new], secrets, found);
+    }
+    unpaired.found
+}
+
+struct Unpaired<'a> {
+    secrets: &'a [Redactor],
+    found: Vec<(String, FieldChange)>,
+}
+
+impl Unpaired<'_> {
+    fn take_from_filters(&mut self, filters: [&mut Filter; 2]) {
+        let [Some(ConfigType::TypedConfig(old)), Some(ConfigType::TypedConfig(new))] =
+            filters.map(|filter| &mut filter.config_type)
+        else {
+            return;
+        };
+        let [Some(mut before), Some(mut after)] = [&*old, &*new].map(unpack::<HttpConnectionManager>) else { return };
+        if let [Some(old_hosts), Some(new_hosts)] = [&mut before, &mut after].map(virtual_hosts_mut) {
+            self.take_from_hosts([old_hosts, new_hosts]);
+            *old = pack(&before);
+            *new = pack(&after);
+        }
+    }
+
+    fn take_from_hosts(&mut self, [old, new]: [&mut Vec<VirtualHost>; 2]) {
+        self.take_items([old, new]);
+        for (old, new) in old.iter_mut().zip(new) {
+            self.take_items([&mut old.routes, &mut new.routes]);
+        }
+    }
+
+    fn take_items<T: Item>(&mut self, mut lists: [&mut Vec<T>; 2]) {
+        // A list that is added or removed as a whole is one changed field.
+        if lists[0] == lists[1] || lists.iter().any(|list| list.is_empty()) {
+            return;
+        }
+        lists.iter_mut().for_each(|list| list.retain(T::is_shown));
+        let show = |text: &str| redact_text(text, self.secrets);
+        let texts = lists.each_ref().map(|list| Vec::from_iter(list.iter().map(|item| item.describe(show))));
+        for (side, list) in lists.into_iter().enumerate() {
+            let others: BTreeSet<_> = texts[1 - side].iter().collect();
+            for (item, text) in std::mem::take(list).into_iter().zip(&texts[side]) {
+                if others.contains(text) {
+                    list.push(item);
+                } else {
+                    let [before, after] = [0, 1].map(|at| (at == side).then(|| shortened_value(text.clone())));
+                    self.found.push((T::SETTING.to_owned(), FieldChange { field: T::FIELD.to_owned(), before, after }));
                 }
-                take_unpaired([old, new], secrets, found);
-            }
-        }
-        _ => {}
-    }
-}
-
-fn take_from_lists(
-    field: &str,
-    mut lists: [&mut Vec<Value>; 2],
-    secrets: &[Redactor],
-    found: &mut Vec<(String, FieldChange)>,
-) {
-    let (setting, describe): (_, fn(&Value) -> String) = match field {
-        "routes" => ("route", route),
-        "virtualHosts" => ("hostname", |host| Vec::from_iter(list(&host["domains"]).iter().map(text)).join(", ")),
-        "filterChains" => ("filter chain", filter_chain),
-        _ => return,
-    };
-    // These routes follow from the `externalAuth` of others, which is shown.
-    lists.iter_mut().for_each(|list| list.retain(|item| item["name"] != AMBIGUOUS_SPELLING));
-    let texts = lists.each_ref().map(|list| {
-        let described = ["match", "route", "directResponse", "filterChainMatch", "domains"];
-        let part = |item: &Value| described.into_iter().map(|name| (name, redacted(&item[name], secrets))).collect();
-        list.iter().map(|item| describe(&part(item))).collect::<Vec<_>>()
-    });
-    for (side, list) in lists.into_iter().enumerate() {
-        let others: BTreeSet<_> = texts[1 - side].iter().collect();
-        for (item, text) in std::mem::take(list).into_iter().zip(&texts[side]) {
-            if others.contains(text) {
-                list.push(item);
-            } else {
-                let [before, after] = [0, 1].map(|at| (at == side).then(|| shortened_value(text.clone())));
-                found.push((setting.to_owned(), FieldChange { field: field.to_owned(), before, after }));
             }
         }
     }
 }
 
-/// Such as `/v2/* goes to orders:8080`.
-fn route(route: &Value) -> String {
-    let (text, action) = (route_match::describe(&route["match"]), &route["route"]);
-    let backend = |name: &Value| {
-        let name = name.as_str().unwrap_or_default();
-        Kri::parse(port_of_cluster(name)).map_or_else(|| name.to_owned(), |kri| wording::service(&kri))
-    };
-    let weighted = list(&action["weightedClusters"]["clusters"])
-        .iter()
-        .map(|it| format!("{} (weight {})", backend(&it["name"]), it["weight"]));
-    let backends: Vec<_> = weighted.chain(action.get("cluster").map(backend)).collect();
-    match route["directResponse"].get("status") {
-        Some(status) => format!("{text} gets status {status}"),
-        None if backends.is_empty() => format!("{text} is redirected"),
-        None => format!("{text} goes to {}", backends.join(", ")),
+/// An item of a list in a listener. Two items are paired if they have the same description.
+trait Item: PartialEq {
+    const SETTING: &'static str;
+    /// The name of the list in JSON.
+    const FIELD: &'static str;
+
+    /// Each text of the item passes `show`, which hides secrets.
+    fn describe(&self, show: impl Fn(&str) -> String) -> String;
+
+    fn is_shown(&self) -> bool {
+        true
     }
 }
 
-/// Such as `for plaintext`.
-fn filter_chain(chain: &Value) -> String {
-    let wanted = &chain["filterChainMatch"];
-    let protocol = match wanted["transportProtocol"].as_str() {
-        Some("raw_buffer") => "plaintext",
-        Some(_) if wanted["applicationProtocols"][0] == "kuma" => "mTLS",
-        Some(_) => "TLS",
-        None => "all protocols",
-    };
-    // A list of several addresses is compared item by item.
-    let hosts = list(&wanted["serverNames"]).iter().chain(
-        list(&wanted["prefixRanges"])
-            .iter()
-            .map(|it| &it["addressPrefix"])
-            .filter(|_| wanted["prefixRanges"][1].is_null()),
-    );
-    let mut text = format!("for {protocol}");
-    text.extend(hosts.filter_map(Value::as_str).map(|host| format!(" to {host}")));
-    text.extend(wanted.get("destinationPort").map(|port| format!(" on port {port}")));
-    text
+impl Item for Route {
+    const SETTING: &'static str = "route";
+    const FIELD: &'static str = "routes";
+
+    /// Such as `/v2/* goes to orders:8080`.
+    fn describe(&self, show: impl Fn(&str) -> String) -> String {
+        let text = self.r#match.as_ref().map_or_else(|| "*".to_owned(), |it| route_match::describe(it, &show));
+        if let Some(Action::DirectResponse(response)) = &self.action {
+            return format!("{text} gets status {}", response.status);
+        }
+        let backend = |name: &str| {
+            let name = show(name);
+            Kri::parse(port_of_cluster(&name)).map_or(name, |kri| wording::service(&kri))
+        };
+        let backends = match RouteClusters::from_route(self) {
+            RouteClusters::Single(name) => vec![backend(name)],
+            RouteClusters::Weighted(all) => all
+                .iter()
+                .map(|it| format!("{} (weight {})", backend(&it.name), it.weight.unwrap_or_default().value))
+                .collect(),
+            RouteClusters::Unnamed => return format!("{text} is redirected"),
+        };
+        format!("{text} goes to {}", backends.join(", "))
+    }
+
+    /// The routes for ambiguous spellings follow from the `externalAuth` of others, which is shown.
+    fn is_shown(&self) -> bool {
+        self.name != AMBIGUOUS_SPELLING
+    }
+}
+
+impl Item for VirtualHost {
+    const SETTING: &'static str = "hostname";
+    const FIELD: &'static str = "virtualHosts";
+
+    fn describe(&self, show: impl Fn(&str) -> String) -> String {
+        Vec::from_iter(self.domains.iter().map(|domain| show(domain))).join(", ")
+    }
+}
+
+impl Item for FilterChain {
+    const SETTING: &'static str = "filter chain";
+    const FIELD: &'static str = "filterChains";
+
+    /// Such as `for plaintext`.
+    fn describe(&self, show: impl Fn(&str) -> String) -> String {
+        let wanted = self.filter_chain_match.clone().unwrap_or_default();
+        let protocol = match wanted.transport_protocol.as_str() {
+            "" => "all protocols",
+            "raw_buffer" => "plaintext",
+            _ if wanted.application_protocols.first().is_some_and(|it| it == "kuma") => "mTLS",
+            _ => "TLS",
+        };
+        // A list of several addresses is compared item by item.
+        let address = wanted.prefix_ranges.first().filter(|_| wanted.prefix_ranges.len() == 1);
+        let hosts = wanted.server_names.iter().chain(address.map(|range| &range.address_prefix));
+        let mut text = format!("for {protocol}");
+        text.extend(hosts.map(|host| format!(" to {}", show(host))));
+        text.extend(wanted.destination_port.map(|port| format!(" on port {}", port.value)));
+        text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn build_listener(routes: &[&Value]) -> Listener {
+        let manager = json!({"routeConfig": {"virtualHosts": [{"domains": ["*"], "routes": routes}]}});
+        let config = pack(&xds::json::from_json::<HttpConnectionManager>(&manager).unwrap());
+        let filters = vec![Filter { config_type: Some(ConfigType::TypedConfig(config)), ..Filter::default() }];
+        Listener { filter_chains: vec![FilterChain { filters, ..FilterChain::default() }], ..Listener::default() }
+    }
+
+    #[test]
+    fn an_added_route_is_described_without_secrets_and_taken_out() {
+        const SECRET: &str = "a-password-of-the-service";
+        let mut secrets = Redactor::default();
+        secrets.hide(SECRET.as_bytes());
+        let kept = json!({"match": {"prefix": "/"}, "route": {"cluster": "a"}});
+        let weighted = json!({"clusters": [{"name": "a", "weight": 1}, {"name": "b", "weight": 0}]});
+        let with_secret = json!({"path": "/a", "headers": [{"name": "key", "stringMatch": {"exact": SECRET}}]});
+        for (added, expected) in [
+            (json!({"match": {"path": "/a"}, "directResponse": {"status": 500}}), "/a gets status 500"),
+            (
+                json!({"match": {"prefix": "/a"}, "route": {"weightedClusters": weighted}}),
+                "/a* goes to a (weight 1), b (weight 0)",
+            ),
+            (json!({"match": with_secret, "redirect": {}}), "/a if header key is [redacted] is redirected"),
+        ] {
+            let mut old = build_listener(&[&kept]);
+            let mut new = build_listener(&[&added, &kept]);
+            let found = take_unpaired([&mut old, &mut new], std::slice::from_ref(&secrets));
+            let change = FieldChange { field: "routes".to_owned(), before: None, after: Some(expected.to_owned()) };
+            assert_eq!(found, [("route".to_owned(), change)]);
+            assert_eq!(old, new);
+        }
+    }
 }

@@ -14,7 +14,7 @@ use crate::envoy::core::{ExtensionConfigSource, TypedExtensionConfig};
 use crate::envoy::listener::{ListenerFilter, listener_filter::ConfigType};
 use crate::envoy::{pack, required_ads_source};
 use crate::generators::envoy_builders::filter_state_value;
-use crate::names::POD_ADDRESSES;
+use crate::names::{POD_ADDRESSES, POD_IDENTITY_KEY};
 
 /// With more shards a change is smaller, but each costs every outbound connection about 3 microseconds. With a multiple of 10,
 /// the IPv4 addresses of a shard have the same last digit.
@@ -22,7 +22,7 @@ pub(crate) const SHARDS: usize = 30;
 /// Envoy refuses an expression of 100,000 characters. After this many bytes, a shard continues with another expression.
 const TEXT_LEN_MAX: usize = 32 << 10;
 /// The key in the filter state for the result: SPIFFE IDs, separated by commas.
-pub(super) const RESULT: &str = "kuma.pod_identity";
+pub(super) const RESULT: &str = POD_IDENTITY_KEY;
 /// The end of the result for a port that bypasses the sidecar.
 pub(super) const EXCLUDED: &str = "!";
 /// No certificate has this ID.

@@ -1,13 +1,33 @@
 //! Chooses the filter chain of a generated listener for a connection, as Envoy does. `None` means that a condition cannot be
 //! evaluated, because only a MeshProxyPatch sets it.
 
+use std::cmp::Reverse;
 use std::net::IpAddr;
 
+use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::{
+    ApplicationProtocolInput, DestinationIpInput, DestinationPortInput, FilterStateInput, ServerNameInput,
+    TransportProtocolInput,
+};
+use envoy_types::pb::envoy::extensions::matching::input_matchers::ip::v3::Ip;
+use envoy_types::pb::google::protobuf::StringValue;
+use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::predicate::{
+    MatchType, SinglePredicate, single_predicate,
+};
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherType, OnMatch, on_match};
 use ipnet::IpNet;
-use serde_json::Value;
+use xds::envoy::core::CidrRange;
+use xds::envoy::listener::listener_filter_chain_match_predicate::Rule;
+use xds::envoy::listener::{
+    FilterChain, FilterChainMatch, Listener, ListenerFilter, ListenerFilterChainMatchPredicate,
+};
+use xds::envoy::route::{Route, VirtualHost};
+use xds::envoy::{Any, is_packed, unpack};
+use xds::names::POD_IDENTITY_KEY;
 
 use crate::explain::matching::{Regexes, all, matches_text};
-use crate::json::{list, text};
+use crate::route_match::Pattern;
 
 /// What a client sends first.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,40 +50,28 @@ pub(super) struct Connection<'a> {
     pub(super) pod_identity: &'a str,
 }
 
-/// The conditions of filter chains, in the order in which Envoy applies them.
-const CONDITIONS: [&str; 5] =
-    ["destinationPort", "prefixRanges", "serverNames", "transportProtocol", "applicationProtocols"];
+/// How specific each condition of a filter chain is, in the order in which Envoy applies them: port, address, server name,
+/// transport protocol, application protocol. A condition that is not set has rank 0, and one that fails has none.
+type Ranks = [Option<usize>; 5];
 
 impl Connection<'_> {
-    /// The chain; null if the connection is closed.
-    pub(super) fn chain(mut self, listener: &Value) -> Option<&Value> {
-        let inspects = |it: &Value| text(&it["name"]).ends_with("_inspector") && !self.has_port(&it["filterDisabled"]);
-        if !list(&listener["listenerFilters"]).iter().any(inspects) {
+    /// The inner value is `None` if no chain takes the connection, so that it is closed.
+    pub(super) fn choose_chain(mut self, listener: &Listener) -> Option<Option<&FilterChain>> {
+        if !listener.listener_filters.iter().any(|filter| self.is_inspected_by(filter)) {
             self.protocol = ClientProtocol::Tcp;
         }
-        let mut chains = Vec::from_iter(list(&listener["filterChains"]));
-        if let Some(matcher) = listener.get("filterChainMatcher") {
-            let name = self.chosen_by(matcher)?;
-            chains.retain(|chain| chain["name"] == name);
-        } else {
-            let mut fields = chains.iter().filter_map(|chain| chain["filterChainMatch"].as_object()).flatten();
-            fields.all(|(field, _)| CONDITIONS.contains(&field.as_str())).then_some(())?;
-            // Envoy keeps the most specific chains for each condition, and never goes back.
-            for field in CONDITIONS {
-                let rank =
-                    |chain: &&Value| chain["filterChainMatch"].get(field).map_or(Some(0), |it| self.rank(field, it));
-                let best = chains.iter().filter_map(rank).max();
-                chains.retain(|chain| best.is_some() && rank(chain) == best);
-            }
-        }
-        Some(chains.first().copied().unwrap_or(&listener["defaultFilterChain"]))
+        let chains = &listener.filter_chains;
+        let chosen = match &listener.filter_chain_matcher {
+            Some(matcher) => self.choose_name(matcher)?.and_then(|name| chains.iter().find(|chain| chain.name == name)),
+            None => find_most_specific(chains.iter().map(|it| Some((self.rank(it)?, it))).collect::<Option<_>>()?),
+        };
+        Some(chosen.or(listener.default_filter_chain.as_ref()))
     }
 
     /// The first route of the virtual host that a connection manager chooses.
-    pub(super) fn route(self, filter: &Value) -> Option<&Value> {
-        let hosts = list(&filter["routeConfig"]["virtualHosts"]).iter();
-        let ranked = hosts.filter_map(|host| Some((name_rank(&host["domains"], self.host)?, host)));
-        list(&ranked.max_by_key(|(rank, _)| *rank)?.1["routes"]).first()
+    pub(super) fn choose_route(self, hosts: &[VirtualHost]) -> Option<&Route> {
+        let ranked = hosts.iter().filter_map(|host| Some((rank_name(&host.domains, self.host)?, host)));
+        ranked.max_by_key(|(rank, _)| *rank)?.1.routes.first()
     }
 
     /// The server name, the transport protocol and the application protocol.
@@ -75,81 +83,140 @@ impl Connection<'_> {
         }
     }
 
-    /// How specific a condition is, if it holds.
-    fn rank(self, field: &str, wanted: &Value) -> Option<usize> {
-        let [name, transport, application] = self.inspected();
-        match field {
-            "destinationPort" => (*wanted == self.port).then_some(1),
-            "prefixRanges" => self.prefix_len(wanted),
-            "serverNames" => name_rank(wanted, name),
-            "transportProtocol" => (wanted == transport).then_some(1),
-            _ => list(wanted).iter().any(|it| it == application).then_some(1),
+    fn rank(self, chain: &FilterChain) -> Option<Ranks> {
+        let Some(wanted) = &chain.filter_chain_match else { return Some([Some(0); 5]) };
+        let FilterChainMatch {
+            destination_port,
+            prefix_ranges,
+            server_names,
+            transport_protocol,
+            application_protocols,
+            address_suffix,
+            suffix_len,
+            source_type,
+            source_ports,
+            source_prefix_ranges,
+            direct_source_prefix_ranges,
+        } = wanted;
+        let has_suffix = !address_suffix.is_empty() || suffix_len.is_some();
+        let has_source_range = !source_prefix_ranges.is_empty() || !direct_source_prefix_ranges.is_empty();
+        if has_suffix || has_source_range || *source_type != 0 || !source_ports.is_empty() {
+            return None;
         }
+        let [name, transport, application] = self.inspected();
+        let if_set = |is_empty: bool, rank: Option<usize>| if is_empty { Some(0) } else { rank };
+        Some([
+            destination_port.map_or(Some(0), |port| (port.value == u32::from(self.port)).then_some(1)),
+            if_set(prefix_ranges.is_empty(), self.prefix_len(prefix_ranges)),
+            if_set(server_names.is_empty(), rank_name(server_names, name)),
+            if_set(transport_protocol.is_empty(), (transport_protocol == transport).then_some(1)),
+            if_set(
+                application_protocols.is_empty(),
+                application_protocols.iter().any(|it| it == application).then_some(1),
+            ),
+        ])
     }
 
-    /// That of the smallest range with the address.
-    fn prefix_len(self, ranges: &Value) -> Option<usize> {
-        let lengths = list(ranges).iter().filter_map(|range| {
-            let len = u8::try_from(range["prefixLen"].as_u64().unwrap_or_default()).ok()?;
-            let range = IpNet::new(text(&range["addressPrefix"]).parse().ok()?, len).ok()?;
+    /// The prefix length of the smallest range with the address.
+    fn prefix_len(self, ranges: &[CidrRange]) -> Option<usize> {
+        let lengths = ranges.iter().filter_map(|range| {
+            let len = u8::try_from(range.prefix_len.unwrap_or_default().value).ok()?;
+            let range = IpNet::new(range.address_prefix.parse().ok()?, len).ok()?;
             self.ip.map_or(len == 0, |ip| range.contains(&ip)).then_some(usize::from(len))
         });
         lengths.max()
     }
 
-    fn has_port(self, rule: &Value) -> bool {
-        let [start, end] = ["start", "end"].map(|it| rule["destinationPortRange"][it].as_u64().unwrap_or_default());
-        (start..end).contains(&u64::from(self.port))
-            || rule["anyMatch"] == true
-            || rule.get("notMatch").is_some_and(|rule| !self.has_port(rule))
-            || list(&rule["orMatch"]["rules"]).iter().any(|rule| self.has_port(rule))
+    fn is_inspected_by(self, filter: &ListenerFilter) -> bool {
+        filter.name.ends_with("_inspector") && !filter.filter_disabled.as_ref().is_some_and(|it| self.has_port(it))
     }
 
-    /// The name of a chain; empty for none.
-    fn chosen_by(self, matcher: &Value) -> Option<&str> {
-        let mut outcome = &matcher["onNoMatch"];
-        for rule in list(&matcher.get("matcherList")?["matchers"]) {
-            if self.holds(&rule["predicate"])? {
-                outcome = &rule["onMatch"];
+    fn has_port(self, predicate: &ListenerFilterChainMatchPredicate) -> bool {
+        match &predicate.rule {
+            Some(Rule::DestinationPortRange(range)) => (range.start..range.end).contains(&i32::from(self.port)),
+            Some(Rule::AnyMatch(holds)) => *holds,
+            Some(Rule::NotMatch(inner)) => !self.has_port(inner),
+            Some(Rule::OrMatch(set)) => set.rules.iter().any(|it| self.has_port(it)),
+            Some(Rule::AndMatch(set)) => set.rules.iter().all(|it| self.has_port(it)),
+            None => false,
+        }
+    }
+
+    /// The name of a chain. The inner value is `None` if the matcher chooses none.
+    fn choose_name(self, Matcher { matcher_type, on_no_match }: &Matcher) -> Option<Option<String>> {
+        let rules = match matcher_type.as_ref()? {
+            MatcherType::MatcherList(list) => &list.matchers,
+            MatcherType::MatcherTree(_) => return None,
+        };
+        let mut outcome = on_no_match.as_deref();
+        for rule in rules {
+            if self.holds(rule.predicate.as_ref()?)? {
+                outcome = rule.on_match.as_ref();
                 break;
             }
         }
-        outcome.get("matcher").map_or(Some(text(&outcome["action"]["typedConfig"]["value"])), |it| self.chosen_by(it))
-    }
-
-    fn holds(self, predicate: &Value) -> Option<bool> {
-        let (kind, body) = predicate.as_object()?.iter().next()?;
-        let parts = list(&body["predicate"]).iter().map(|it| self.holds(it));
-        match kind.as_str() {
-            "andMatcher" => all(parts),
-            "orMatcher" => Some(!all(parts.map(|holds| Some(!holds?)))?),
-            "notMatcher" => Some(!self.holds(body)?),
-            _ => self.has_input(body),
+        let Some(OnMatch { on_match, keep_matching }) = outcome else { return Some(None) };
+        match on_match.as_ref().filter(|_| !keep_matching)? {
+            on_match::OnMatch::Matcher(inner) => self.choose_name(inner),
+            on_match::OnMatch::Action(action) => {
+                let StringValue { value: name } = unpack(action.typed_config.as_ref()?)?;
+                Some(Some(name).filter(|name| !name.is_empty()))
+            }
         }
     }
 
-    fn has_input(self, wanted: &Value) -> Option<bool> {
-        let [name, transport, application] = self.inspected();
-        let is = |value: &str| matches_text(&wanted["valueMatch"], value, &Regexes::default());
-        match text(&wanted["input"]["typedConfig"]["@type"]).rsplit('.').next()? {
-            "DestinationIPInput" => {
-                Some(self.prefix_len(wanted["customMatch"]["typedConfig"].get("cidrRanges")?).is_some())
+    fn holds(self, predicate: &Predicate) -> Option<bool> {
+        match predicate.match_type.as_ref()? {
+            MatchType::AndMatcher(list) => all(list.predicate.iter().map(|it| self.holds(it))),
+            MatchType::OrMatcher(list) => Some(!all(list.predicate.iter().map(|it| Some(!self.holds(it)?)))?),
+            MatchType::NotMatcher(inner) => Some(!self.holds(inner)?),
+            MatchType::SinglePredicate(single) => self.has_input(single),
+        }
+    }
+
+    fn has_input(self, SinglePredicate { input, matcher }: &SinglePredicate) -> Option<bool> {
+        let input = input.as_ref()?.typed_config.as_ref()?;
+        match matcher.as_ref()? {
+            single_predicate::Matcher::ValueMatch(wanted) => {
+                matches_text(Pattern::from_generic(wanted), &self.read_input(input)?, &Regexes::default())
             }
-            "DestinationPortInput" => is(&self.port.to_string()),
-            "ServerNameInput" => is(name),
-            "TransportProtocolInput" => is(transport),
-            "ApplicationProtocolInput" => is(&format!("'{application}'")),
-            "FilterStateInput" => is(self.pod_identity),
-            _ => None,
+            single_predicate::Matcher::CustomMatch(custom) => {
+                let Ip { cidr_ranges, stat_prefix: _ } = unpack(custom.typed_config.as_ref()?)?;
+                is_packed::<DestinationIpInput>(input).then(|| self.prefix_len(&cidr_ranges).is_some())
+            }
+        }
+    }
+
+    /// The text that an input of a matcher has for this connection.
+    fn read_input(self, input: &Any) -> Option<String> {
+        let [name, transport, application] = self.inspected();
+        if is_packed::<DestinationPortInput>(input) {
+            Some(self.port.to_string())
+        } else if is_packed::<ServerNameInput>(input) {
+            Some(name.to_owned())
+        } else if is_packed::<TransportProtocolInput>(input) {
+            Some(transport.to_owned())
+        } else if is_packed::<ApplicationProtocolInput>(input) {
+            Some(format!("'{application}'"))
+        } else {
+            let FilterStateInput { key, field } = unpack(input)?;
+            (key == POD_IDENTITY_KEY && field.is_empty()).then(|| self.pod_identity.to_owned())
         }
     }
 }
 
+/// Envoy keeps the most specific chains for each condition, and never goes back. So the chain with the highest ranks takes the
+/// connection if all its conditions hold, and otherwise none does.
+fn find_most_specific(ranked: Vec<(Ranks, &FilterChain)>) -> Option<&FilterChain> {
+    let (ranks, chain) = ranked.into_iter().min_by_key(|(ranks, _)| Reverse(*ranks))?;
+    ranks.iter().all(Option::is_some).then_some(chain)
+}
+
 /// An exact name comes before the longest wildcard.
-fn name_rank(patterns: &Value, name: &str) -> Option<usize> {
-    let rank = |pattern: &str| match pattern.strip_prefix('*') {
+fn rank_name(patterns: &[String], name: &str) -> Option<usize> {
+    let rank = |pattern: &String| match pattern.strip_prefix('*') {
         Some(suffix) => name.ends_with(suffix).then_some(pattern.len()),
         None => pattern.eq_ignore_ascii_case(name).then_some(usize::MAX),
     };
-    list(patterns).iter().map(text).filter_map(rank).max()
+    patterns.iter().filter_map(rank).max()
 }

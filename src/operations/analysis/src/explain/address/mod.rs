@@ -3,3 +3,5 @@
 mod chains;
 pub(super) mod passthrough;
 pub(super) mod target;
+#[cfg(test)]
+mod tests;

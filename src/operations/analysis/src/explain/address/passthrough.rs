@@ -6,19 +6,21 @@ use std::net::IpAddr;
 use api_types::{Caveat, ExplainedBackend, ExplainedRoute, ExplainedService, RequestExplanation, ScopeDecision};
 use model::registry::MESH_PASSTHROUGH;
 use serde_json::Value;
-use xds::ResourceType;
+use xds::envoy::cluster::Cluster;
+use xds::envoy::cluster::cluster::DiscoveryType;
+use xds::envoy::listener::Listener;
 use xds::names::{POD_ADDRESSES, passthrough_inbound, passthrough_outbound};
 use xds::view::DataplaneEntry;
 
 use super::chains::{ClientProtocol, Connection};
 use super::target::CalledAddress;
+use crate::envoy_config::{TerminalFilter, clusters_of, has_discovery, status_of};
 use crate::explain::endpoints::client_tls;
-use crate::explain::generated::{Configured, host_port, is_http, terminal_filter};
+use crate::explain::generated::{Configured, host_port};
 use crate::explain::matching::SampleRequest;
 use crate::explain::names::ExplainError;
 use crate::explain::server::{ArrivingCall, ClientTls, Instance, ServerSide, empty_group};
 use crate::explain::values;
-use crate::json::text;
 use api_types::RequestVerdict::{Allowed, Denied, Unknown};
 
 const PATCHED: &str = "unknown: a patched filter chain cannot be evaluated";
@@ -65,6 +67,17 @@ pub(in crate::explain) fn explain(
     })
 }
 
+/// What the filter chain and the route of a passthrough do with a connection.
+enum Handling {
+    Close,
+    /// With the status.
+    Respond(u64),
+    /// With the name of the cluster.
+    Forward(String),
+    /// Only a MeshProxyPatch takes connections in other ways.
+    Other,
+}
+
 struct Call<'a> {
     proxy: &'a Configured<'a>,
     sample: &'a SampleRequest,
@@ -90,19 +103,22 @@ impl Call<'_> {
         if let Some(name) = self.proxy.listener_at(&[self.address]) {
             return unknown(route, &format!("unknown: the listener {name} takes the call"));
         }
-        let listener = self.proxy.resource(ResourceType::Listener, &passthrough_outbound(self.ip_version()))?.json;
-        if listener.is_null() {
+        let Some(listener) = self.proxy.resource(&passthrough_outbound(self.ip_version()))?.actual else {
             return unknown(route, "unknown: IPv6 bypasses the proxy");
+        };
+        let mut cluster: Option<Cluster> = None;
+        match self.find_handling(&listener) {
+            None | Some(Handling::Other) => return unknown(route, PATCHED),
+            Some(Handling::Close) => {}
+            Some(Handling::Respond(status)) => route.status = Some(status),
+            Some(Handling::Forward(name)) => cluster = self.proxy.resource(&name)?.actual,
         }
-        let Some(action) = self.action(&listener) else { return unknown(route, PATCHED) };
-        let cluster = action.get("route").unwrap_or(action);
-        let cluster = self.proxy.resource(ResourceType::Cluster, text(&cluster["cluster"]))?.json;
         let mut tls = None;
-        if cluster["name"] == POD_ADDRESSES {
+        if let Some(cluster) = cluster.as_ref().filter(|it| it.name == POD_ADDRESSES) {
             "to the address of a Pod, with mTLS; routes, retries and timeouts of services do not apply"
                 .clone_into(&mut route.message);
             let accepted_ids = self.pod_ids.cloned().unwrap_or_default();
-            tls = client_tls(self.proxy.facts.view, self.proxy.entry, &cluster)
+            tls = client_tls(self.proxy.facts.view, self.proxy.entry, cluster)
                 .map(|tls| ClientTls { accepted_ids, ..tls });
         } else {
             "the passthrough forwards it, without mTLS".clone_into(&mut route.message);
@@ -113,11 +129,14 @@ impl Call<'_> {
                 .map(|conf| values::collect_for_proxy(&conf))
                 .unwrap_or_default();
         }
-        if cluster.is_null() {
-            return Ok(self.refused(ExplainedRoute { status: action["directResponse"]["status"].as_u64(), ..route }));
-        }
+        let Some(cluster) = cluster else { return Ok(self.refused(route)) };
         // For a domain the proxy resolves the name itself.
-        self.with_backend(route, self.owner().filter(|_| cluster["type"] == "ORIGINAL_DST"), tls, caveats)
+        self.with_backend(
+            route,
+            self.owner().filter(|_| has_discovery(&cluster, DiscoveryType::OriginalDst)),
+            tls,
+            caveats,
+        )
     }
 
     /// The proxy at the called address.
@@ -172,10 +191,21 @@ impl Call<'_> {
         }
     }
 
-    /// The TCP proxy or the route that takes the connection; null if there is none.
-    fn action<'a>(&self, listener: &'a Value) -> Option<&'a Value> {
-        let filter = terminal_filter(self.connection.chain(listener)?).unwrap_or(&Value::Null);
-        if is_http(filter) { self.connection.route(filter) } else { Some(filter) }
+    /// `None` if the filter chain or the route that takes the connection is unknown.
+    fn find_handling(&self, listener: &Listener) -> Option<Handling> {
+        let Some(filter) = self.connection.choose_chain(listener)?.and_then(TerminalFilter::from_chain) else {
+            return Some(Handling::Close);
+        };
+        let mut clusters = filter.tcp_clusters();
+        if filter.is_http() {
+            let route = self.connection.choose_route(filter.virtual_hosts())?;
+            // A redirect is no refusal, and is not followed.
+            if let Some(status) = status_of(route).filter(|status| !(300..400).contains(status)) {
+                return Some(Handling::Respond(status));
+            }
+            clusters = clusters_of(route);
+        }
+        Some(if let [(name, _)] = clusters[..] { Handling::Forward(name.to_owned()) } else { Handling::Other })
     }
 
     fn arrival(&self, owner: Option<&DataplaneEntry>, call: &ArrivingCall) -> Result<ServerSide, ExplainError> {
@@ -187,20 +217,22 @@ impl Call<'_> {
         let mut result = (Allowed, "allowed: no sidecar takes this address and port, so no permission is checked");
         if let Some(server) = &server {
             let listener = server.listener_at(&[self.address, &host_port("0.0.0.0", port)]);
-            let passthrough = server.resource(ResourceType::Listener, &passthrough_inbound(self.ip_version()))?.json;
+            let passthrough = server.resource(&passthrough_inbound(self.ip_version()))?.actual;
             if listener.map_or(call.tls.is_some(), |name| name.starts_with(&xds::names::inbound(""))) {
                 side.add_instance(facts, call, &Instance::at(server.entry, port), false);
                 return Ok(side);
             }
             side.caveats.extend(facts.caveats_of(server.entry));
-            result = match self.action(&passthrough) {
+            result = match passthrough.map(|it| self.find_handling(&it)) {
                 _ if listener.is_some() => (Unknown, "unknown: this is a port of the proxy itself"),
-                _ if passthrough.is_null() => result,
-                None => (Unknown, PATCHED),
-                Some(Value::Null) => {
+                None => result,
+                Some(None) => (Unknown, PATCHED),
+                Some(Some(Handling::Close)) => {
                     (Denied, "denied: the call is in plaintext, and strict mTLS closes the ports without an inbound")
                 }
-                Some(_) => (Allowed, "allowed in plaintext: the port has no inbound, so no permission is checked"),
+                Some(Some(_)) => {
+                    (Allowed, "allowed in plaintext: the port has no inbound, so no permission is checked")
+                }
             };
         }
         side.add(

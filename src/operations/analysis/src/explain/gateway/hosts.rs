@@ -1,53 +1,75 @@
 //! Chooses the filter chain and the virtual host of a generated listener, as Envoy does.
 
-use std::collections::BTreeSet;
-
 use model::kinds::mesh_gateway::hostname;
-use serde_json::{Value, json};
+use xds::envoy::hcm::http_connection_manager::RouteSpecifier;
+use xds::envoy::listener::{FilterChain, Listener};
+use xds::envoy::route::{RouteConfiguration, VirtualHost};
 
-use crate::explain::generated::{is_http, terminal_filter};
-use crate::json::{list, text};
+use crate::envoy_config::{TerminalFilter, status_of, virtual_hosts_mut};
 
-const SERVER_NAMES: &str = "/filterChainMatch/serverNames";
-const DOMAINS: &str = "/domains";
-const BAD_REQUEST: u16 = 400;
+const BAD_REQUEST: u64 = 400;
 
-/// The names and wildcards that a listener tells apart.
-pub(crate) fn list_hostnames(listener: &Value) -> BTreeSet<&str> {
-    let chains = list(&listener["filterChains"]).iter();
-    let hosts = chains.clone().filter_map(terminal_filter).flat_map(|it| list(&it["routeConfig"]["virtualHosts"]));
-    chains.flat_map(|it| list_names(it, SERVER_NAMES)).chain(hosts.flat_map(|it| list_names(it, DOMAINS))).collect()
+/// The filter chains of a listener, unpacked once for all of its hosts.
+pub(crate) struct ListenerHosts(Vec<Chain>);
+
+struct Chain {
+    server_names: Vec<String>,
+    /// A connection manager is without its virtual hosts, so that a copy is small.
+    filter: Option<TerminalFilter>,
+    hosts: Vec<VirtualHost>,
 }
 
-/// The TCP proxy for a server name, or its connection manager with only the virtual host for `host`. `None` if the connection is closed.
-pub(crate) fn read_host(listener: &Value, server_name: &str, host: &str) -> Option<Value> {
-    let mut narrowed = read_host_with_refusals(listener, server_name, host)?;
-    // `steps` explains the routes that refuse malformed requests.
-    if let Some(Value::Array(routes)) = narrowed.pointer_mut("/routeConfig/virtualHosts/0/routes") {
-        routes.retain(|route| route["directResponse"]["status"] != BAD_REQUEST);
+impl Chain {
+    fn new(chain: &FilterChain) -> Self {
+        let mut filter = TerminalFilter::from_chain(chain);
+        let mut hosts = Vec::new();
+        if let Some(TerminalFilter::Http(manager)) = &mut filter {
+            hosts = virtual_hosts_mut(manager).map(std::mem::take).unwrap_or_default();
+        }
+        let server_names = chain.filter_chain_match.as_ref().map(|it| it.server_names.clone()).unwrap_or_default();
+        Self { server_names, filter, hosts }
     }
-    Some(narrowed)
 }
 
-/// The same with the routes that refuse malformed requests.
-pub(super) fn read_host_with_refusals(listener: &Value, server_name: &str, host: &str) -> Option<Value> {
-    let filter = terminal_filter(find_most_specific(&listener["filterChains"], SERVER_NAMES, server_name)?)?;
-    let fields = filter.as_object()?.iter().filter(|(name, _)| *name != "routeConfig");
-    let mut narrowed = Value::from_iter(fields.map(|(name, value)| (name.clone(), value.clone())));
-    if is_http(filter) {
-        let host = find_most_specific(&filter["routeConfig"]["virtualHosts"], DOMAINS, host);
-        narrowed["routeConfig"] = json!({"virtualHosts": [host]});
+impl ListenerHosts {
+    pub(crate) fn new(listener: &Listener) -> Self {
+        Self(listener.filter_chains.iter().map(Chain::new).collect())
     }
-    Some(narrowed)
+
+    /// The names and wildcards that the listener tells apart, with repetitions.
+    pub(crate) fn list_hostnames(&self) -> impl Iterator<Item = &str> {
+        let domains = self.0.iter().flat_map(|chain| &chain.hosts).map(|host| &host.domains);
+        self.0.iter().map(|chain| &chain.server_names).chain(domains).flat_map(|names| list_patterns(names))
+    }
+
+    /// The TCP proxy for a server name, or its connection manager with only the virtual host for `host`. `None` if the connection is closed.
+    pub(crate) fn read_host(&self, server_name: &str, host: &str) -> Option<TerminalFilter> {
+        let mut narrowed = self.read_host_with_refusals(server_name, host)?;
+        // `steps` explains the routes that refuse malformed requests.
+        narrowed.retain_routes(|route| status_of(route) != Some(BAD_REQUEST));
+        Some(narrowed)
+    }
+
+    /// The same with the routes that refuse malformed requests.
+    pub(super) fn read_host_with_refusals(&self, server_name: &str, host: &str) -> Option<TerminalFilter> {
+        let chain = find_most_specific(&self.0, |chain| &chain.server_names, server_name)?;
+        let mut narrowed = chain.filter.clone()?;
+        if let TerminalFilter::Http(manager) = &mut narrowed {
+            let host = find_most_specific(&chain.hosts, |host| &host.domains, host).cloned().unwrap_or_default();
+            let config = RouteConfiguration { virtual_hosts: vec![host], ..RouteConfiguration::default() };
+            manager.route_specifier = Some(RouteSpecifier::RouteConfig(config));
+        }
+        Some(narrowed)
+    }
 }
 
-fn list_names<'a>(item: &'a Value, pointer: &str) -> impl Iterator<Item = &'a str> + use<'a> {
-    let names = item.pointer(pointer).map_or(&[][..], list);
-    names.iter().map(text).chain(names.is_empty().then_some(hostname::ANY))
+/// An empty list of names stands for all names.
+fn list_patterns(names: &[String]) -> impl Iterator<Item = &str> {
+    names.iter().map(String::as_str).chain(names.is_empty().then_some(hostname::ANY))
 }
 
-fn find_most_specific<'a>(items: &'a Value, pointer: &str, name: &str) -> Option<&'a Value> {
-    let named = list(items).iter().flat_map(|item| list_names(item, pointer).map(move |pattern| (pattern, item)));
+fn find_most_specific<'a, T>(items: &'a [T], names_of: fn(&T) -> &[String], name: &str) -> Option<&'a T> {
+    let named = items.iter().flat_map(|item| list_patterns(names_of(item)).map(move |pattern| (pattern, item)));
     let covering = named.filter(|(pattern, _)| hostname::covers(pattern, name));
     covering.max_by_key(|(pattern, _)| hostname::rank(pattern)).map(|(_, item)| item)
 }

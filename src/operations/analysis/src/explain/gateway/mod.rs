@@ -7,7 +7,7 @@ mod steps;
 mod url;
 
 pub(crate) use certificates::lacks_name;
-pub(crate) use hosts::{list_hostnames, read_host};
+pub(crate) use hosts::ListenerHosts;
 pub(super) use request::explain;
 pub(super) use steps::build_step;
 pub(crate) use url::{GatewayUrl, Refusal, list_urls};

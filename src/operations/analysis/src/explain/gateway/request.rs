@@ -7,14 +7,15 @@ use model::Timestamp;
 use model::kinds::mesh_gateway::{GatewayListener, hostname};
 use model::registry::MESH_TCP_ROUTE;
 use policy::selection::gateway_routes::attach_routes;
+use xds::names;
 use xds::view::GatewayEntry;
-use xds::{ResourceType, names};
 
-use super::hosts::{read_host, read_host_with_refusals};
+use super::hosts::ListenerHosts;
 use super::steps::{self, build_step};
 use super::url::{GatewayUrl, list_urls};
+use crate::envoy_config::{TerminalFilter, clusters_of};
 use crate::explain::endpoints::Backends;
-use crate::explain::generated::{Configured, Fragment, is_http};
+use crate::explain::generated::{Configured, Fragment};
 use crate::explain::matching::{Regexes, SampleRequest};
 use crate::explain::names::ExplainError;
 use crate::explain::outbound::Outbound;
@@ -47,18 +48,17 @@ pub(in crate::explain) fn explain(
             steps.extend(steps::check_handshake(gateway, listener, &url.host, now));
             steps.extend(steps::check_syntax(&request).filter(|_| listener.is_http()));
             steps.extend(steps::check_access(proxy, listener, &mut request));
-            let whole = proxy.resource(ResourceType::Listener, &names::gateway(url.port))?;
-            let with_refusals = read_host_with_refusals(&whole.json, &url.host, &host);
+            let hosts = proxy.resource(&names::gateway(url.port))?.narrow(|it| Some(ListenerHosts::new(it)));
+            let with_refusals = hosts.actual.as_ref().and_then(|it| it.read_host_with_refusals(&url.host, &host));
             steps.extend(with_refusals.and_then(|filter| steps::check_spelling(&filter, &request)));
-            let narrow = |json| read_host(json, &url.host, &host).unwrap_or_default();
-            let filter = Fragment { json: narrow(&whole.json), unpatched: whole.unpatched.as_ref().map(narrow) };
-            if is_http(&filter.json) {
+            let filter = hosts.narrow(|it| it.read_host(&url.host, &host));
+            if filter.is_http() {
                 routes = follow_http(proxy, &filter, &mut backends, &request)?;
             } else if let Some(rule) =
                 find_tcp_rule(proxy, gateway, listener, &url.host).filter(|_| !has_failed(&steps))
             {
                 routes.push(tcp_route(
-                    &Outbound::for_gateway(proxy, &filter, &filter.json),
+                    &Outbound::for_gateway(proxy, &filter, &filter.tcp_clusters()),
                     Some(rule),
                     &mut backends,
                     &request,
@@ -130,20 +130,21 @@ fn normalize(url: &GatewayUrl, sample: &SampleRequest) -> Result<SampleRequest, 
 
 fn follow_http(
     proxy: &Configured<'_>,
-    filter: &Fragment,
+    filter: &Fragment<TerminalFilter>,
     backends: &mut Backends<'_>,
     request: &SampleRequest,
 ) -> Result<Vec<ExplainedRoute>, ExplainError> {
     let path = request.path.split(';').next().unwrap_or_default().to_owned();
     let without_parameters = SampleRequest { path, ..request.clone() };
-    let Some(selected) = without_parameters.select(&filter.json, &Regexes::default()) else {
+    let Some(selected) = filter.actual.as_ref().and_then(|it| without_parameters.select(it, &Regexes::default()))
+    else {
         return Ok(vec![unknown_route()]);
     };
     if selected.is_empty() {
         return Ok(vec![refuse(Some(404), NO_ROUTE.to_owned())]);
     }
     let routes = selected.into_iter().map(|(route, percent)| {
-        http_route(&Outbound::for_gateway(proxy, filter, &route["route"]), backends, route, percent, request)
+        http_route(&Outbound::for_gateway(proxy, filter, &clusters_of(route)), backends, route, percent, request)
     });
     routes.collect()
 }

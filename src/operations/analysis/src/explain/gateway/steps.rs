@@ -6,11 +6,11 @@ use model::Timestamp;
 use model::kinds::mesh_gateway::{ClientValidationMode, GatewayListener};
 use model::registry::{MESH_FAULT_INJECTION, MESH_RATE_LIMIT};
 use policy::InboundKey;
-use serde_json::Value;
 use xds::generators::gateway::{AMBIGUOUS_PATH, AMBIGUOUS_SPELLING};
 use xds::view::GatewayEntry;
 
 use super::certificates::check_certificates;
+use crate::envoy_config::TerminalFilter;
 use crate::explain::generated::Configured;
 use crate::explain::matching::{Regexes, SampleRequest};
 use crate::explain::values::collect_for_inbound;
@@ -77,11 +77,11 @@ pub(super) fn check_syntax(request: &SampleRequest) -> Option<GatewayStep> {
 }
 
 /// Whether the request is another spelling of one that needs authorization. `filter` is the connection manager for its host.
-pub(super) fn check_spelling(filter: &Value, request: &SampleRequest) -> Option<GatewayStep> {
+pub(super) fn check_spelling(filter: &TerminalFilter, request: &SampleRequest) -> Option<GatewayStep> {
     let message =
         "the gateway answers 400: a server could take the request for one whose rule has another externalAuth";
     let selected = request.select(filter, &Regexes::default())?;
-    selected.iter().any(|(route, _)| route["name"] == AMBIGUOUS_SPELLING).then(|| build_step("HTTP", Failed, message))
+    selected.iter().any(|(route, _)| route.name == AMBIGUOUS_SPELLING).then(|| build_step("HTTP", Failed, message))
 }
 
 /// Tokens and authorization services; `None` if the listener has neither. It removes the token that the gateway does not forward.

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 
 use api_types::RequestVerdict;
 use model::{Kri, sni};
+use xds::envoy::cluster::cluster::DiscoveryType;
 use xds::names::port_of_cluster;
 use xds::view::{DataplaneEntry, Destination, Details, Port};
-use xds::{MeshView, ProxyConfig, ResourceType, inspect};
+use xds::{MeshView, ProxyConfig};
 
+use crate::envoy_config::{has_discovery, read_resource};
 use crate::explain::endpoints::{Location, client_tls, locate, why_none};
 use crate::explain::names::describe_port;
 use crate::explain::server::{ClientTls, Instance, Receiver, instances};
@@ -52,10 +54,11 @@ impl Backend {
         let kri = Kri::parse(port_of_cluster(name))?;
         let service = view.destination(&kri)?;
         let port = service.port(&kri.section)?;
-        let read = |ty| inspect::resource_json(config.get(ty, name)?);
-        let tls = client_tls(view, caller, &read(ResourceType::Cluster).filter(|it| it["type"] == "EDS")?);
+        let cluster = read_resource(config, name).ok()?.filter(|it| has_discovery(it, DiscoveryType::Eds))?;
+        let assignment = read_resource(config, name).ok()??;
+        let tls = client_tls(view, caller, &cluster);
         let local = instances(view, service, port);
-        let mut endpoints = locate(view, &local, tls.is_some(), &read(ResourceType::Endpoint)?);
+        let mut endpoints = locate(view, &local, tls.is_some(), &assignment);
         endpoints.retain(|it| !it.standby);
         let (mut proxies, mut unknown) = (Vec::new(), None);
         for endpoint in &endpoints {

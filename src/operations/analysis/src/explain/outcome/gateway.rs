@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
 use xds::view::GatewayEntry;
-use xds::{ProxyConfig, ResourceType, inspect, names};
+use xds::{ProxyConfig, names};
 
 use super::routing::{Action, Routing};
-use crate::explain::gateway::{GatewayUrl, Refusal, lacks_name, list_hostnames, read_host};
-use crate::explain::generated::{clusters, routes};
+use crate::envoy_config::{TerminalFilter, clusters_of, read_resource};
+use crate::explain::gateway::{GatewayUrl, ListenerHosts, Refusal, lacks_name};
 
 /// The URLs with another listener or other routes, or with a cluster for which `is_changed` holds.
 ///
@@ -21,13 +20,13 @@ pub(crate) fn compare_gateway(
     let (mut found, confs) = (BTreeMap::new(), gateways.iter().flatten().map(|it| &it.spec.conf));
     for (port, any) in BTreeMap::from_iter(confs.clone().flat_map(|conf| &conf.listeners).map(|it| (it.port, it))) {
         let read = |config: &ProxyConfig| {
-            config.get(ResourceType::Listener, &names::gateway(port)).map_or(Some(Value::Null), inspect::resource_json)
+            read_resource(config, &names::gateway(port)).map(|it| ListenerHosts::new(&it.unwrap_or_default()))
         };
-        let [Some(old), Some(new)] = &configs.map(read) else {
+        let [Ok(old), Ok(new)] = &configs.map(read) else {
             found.insert(GatewayUrl::new(any, any.hostname()), Routing { classes: Vec::new(), is_partial: true });
             continue;
         };
-        let hosts = [old, new].into_iter().flat_map(list_hostnames);
+        let hosts = [old, new].into_iter().flat_map(ListenerHosts::list_hostnames);
         let urls = hosts.flat_map(|host| {
             confs.clone().filter_map(move |conf| Some(GatewayUrl::new(conf.find_listener(port, host)?, host)))
         });
@@ -36,10 +35,16 @@ pub(crate) fn compare_gateway(
             if before.is_ok() && gateways.map(|it| lacks_certificate(it, &url)) == [Some(false), Some(true)] {
                 after = Err(Refusal::NoCertificate);
             }
-            let actions = after.iter().flat_map(|filter| routes(filter).iter().map(|it| &it["route"]).chain([filter]));
-            let has_changed_cluster = actions.flat_map(clusters).any(|(name, _)| is_changed(name));
+            let has_changed_cluster = after.as_ref().is_ok_and(|filter| {
+                filter
+                    .routes()
+                    .iter()
+                    .flat_map(clusters_of)
+                    .chain(filter.tcp_clusters())
+                    .any(|(name, _)| is_changed(name))
+            });
             if has_changed_cluster || before != after {
-                found.insert(url, compare_host(before.unwrap_or_default(), after));
+                found.insert(url, compare_host(before.ok(), after));
             }
         }
     }
@@ -47,9 +52,9 @@ pub(crate) fn compare_gateway(
 }
 
 /// The filter that gets the connection, or why there is none.
-fn connect(gateway: Option<&GatewayEntry>, listener: &Value, url: &GatewayUrl) -> Result<Value, Refusal> {
+fn connect(gateway: Option<&GatewayEntry>, hosts: &ListenerHosts, url: &GatewayUrl) -> Result<TerminalFilter, Refusal> {
     url.find_listener(&gateway.ok_or(Refusal::NoGateway)?.spec.conf)?;
-    read_host(listener, &url.host, &url.host).ok_or(Refusal::Closed)
+    hosts.read_host(&url.host, &url.host).ok_or(Refusal::Closed)
 }
 
 /// `None` unless the gateway terminates TLS for the URL.
@@ -57,9 +62,9 @@ fn lacks_certificate(gateway: Option<&GatewayEntry>, url: &GatewayUrl) -> Option
     Some(lacks_name(gateway?, url.find_listener(&gateway?.spec.conf).ok()?.terminated_tls()?, &url.host))
 }
 
-fn compare_host(before: Value, after: Result<Value, Refusal>) -> Routing {
+fn compare_host(before: Option<TerminalFilter>, after: Result<TerminalFilter, Refusal>) -> Routing {
     let refusal = after.as_ref().err().copied();
-    let mut routing = Routing::compare_filters([before, after.unwrap_or_default()]);
+    let mut routing = Routing::compare_filters([before, after.ok()]);
     routing.classes.retain_mut(|class| {
         let [was_served, is_served] =
             class.shares.each_ref().map(|it| !matches!(it[..], [(Action::NoListener | Action::NoRoute, _)]));

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use xds::envoy::route::RouteMatch;
 use xds::view::{Destination, Port};
 use xds::{ProxyResource, inspect};
 
 use super::samples::{make_excluded_request, make_request};
-use crate::explain::generated::{Configured, Fragment, MeshFacts, clusters, is_http, routes};
+use crate::envoy_config::{TerminalFilter, clusters_of, status_of};
+use crate::explain::generated::{Configured, MeshFacts};
 use crate::explain::matching::{Regexes, SampleRequest};
 use crate::explain::names::ExplainError;
 use crate::explain::outbound::Outbound;
-use crate::explain::request::{NO_TCP_BACKEND, explain_status, status_of};
-use crate::json::list;
-use crate::route_match::{self, ALL_REQUESTS, is_for_retries};
+use crate::explain::request::{NO_TCP_BACKEND, explain_status};
+use crate::route_match::{self, ALL_REQUESTS, is_retry_copy};
 
 /// Each sample is tried on each route. So many are made for single matches, and so many for combinations of two.
 const SAMPLES_MAX: usize = 500;
@@ -50,7 +50,7 @@ pub(crate) struct Routing {
 
 impl Routing {
     pub(crate) fn compare(listeners: [Option<ProxyResource<'_>>; 2]) -> Self {
-        let read = |side: usize| listeners[side].map_or(Some(Value::Null), read_filter);
+        let read = |side: usize| listeners[side].map_or(Some(None), |it| read_filter(it).map(Some));
         let ([old, new], before) = (listeners.map(|it| it.map(|it| it.version)), read(0));
         let after = if old == new { before.clone() } else { read(1) };
         let (Some(before), Some(after)) = (before, after) else {
@@ -59,16 +59,18 @@ impl Routing {
         Self::compare_filters([before, after])
     }
 
-    /// Takes connection managers with one virtual host, TCP proxies, or null for a missing listener.
-    pub(super) fn compare_filters(mut filters: [Value; 2]) -> Self {
-        filters.iter_mut().for_each(remove_retry_copies);
-        let (mut routing, regexes, filters) = (Self::default(), Regexes::default(), filters.each_ref());
+    /// Takes connection managers with one virtual host, TCP proxies, or `None` for a missing listener.
+    pub(super) fn compare_filters(mut filters: [Option<TerminalFilter>; 2]) -> Self {
+        filters.iter_mut().flatten().for_each(|filter| filter.retain_routes(|route| !is_retry_copy(route)));
+        let filters = filters.each_ref().map(Option::as_ref);
+        let regexes = Regexes::default();
+        let mut routing = Self::default();
         for sample in routing.make_samples(filters, &regexes) {
             let [Some(old), Some(new)] = filters.map(|filter| follow(filter, &sample, &regexes)) else {
                 routing.is_partial = true;
                 continue;
             };
-            let mut matches = [new.0, old.0].into_iter().flatten().map(route_match::describe);
+            let mut matches = [new.0, old.0].into_iter().flatten().map(|it| route_match::describe(it, str::to_owned));
             let requests = matches.find(|it| it != ALL_REQUESTS).unwrap_or_else(|| "other requests".to_owned());
             let shares = [old.1, new.1];
             match routing.classes.iter_mut().find(|class| class.shares == shares) {
@@ -87,9 +89,11 @@ impl Routing {
         })
     }
 
-    fn make_samples(&mut self, filters: [&Value; 2], regexes: &Regexes) -> BTreeSet<SampleRequest> {
-        self.is_partial |= filters.iter().any(|filter| routes(filter).len() > SAMPLES_MAX);
-        let [old, new] = filters.map(|it| Vec::from_iter(routes(it).iter().take(SAMPLES_MAX).map(|it| &it["match"])));
+    fn make_samples(&mut self, filters: [Option<&TerminalFilter>; 2], regexes: &Regexes) -> BTreeSet<SampleRequest> {
+        let routes = filters.map(|filter| filter.map(TerminalFilter::routes).unwrap_or_default());
+        self.is_partial |= routes.iter().any(|routes| routes.len() > SAMPLES_MAX);
+        let [old, new] =
+            routes.map(|routes| Vec::from_iter(routes.iter().take(SAMPLES_MAX).flat_map(|it| &it.r#match)));
         let mut samples = BTreeSet::from([make_request(&[])]);
         for wanted in old.iter().chain(&new) {
             let sample = make_request(&[wanted]);
@@ -99,50 +103,41 @@ impl Routing {
         // A new rule for a path can take requests from a rule for a header, and the other way round.
         let added = new.iter().filter(|wanted| !old.contains(wanted));
         let pairs = added.flat_map(|new| old.iter().flat_map(move |old| [[*new, *old], [*old, *new]]));
-        let has_conditions = |wanted: &Value| wanted.get("headers").or(wanted.get("queryParameters")).is_some();
+        let has_conditions = |wanted: &RouteMatch| !wanted.headers.is_empty() || !wanted.query_parameters.is_empty();
         samples.extend(pairs.filter(|pair| has_conditions(pair[1])).take(SAMPLES_MAX).map(|pair| make_request(&pair)));
         samples
     }
 }
 
-/// Removes the copies of routes that differ only in their retries.
-fn remove_retry_copies(filter: &mut Value) {
-    if let Some(Value::Array(routes)) = filter.pointer_mut("/routeConfig/virtualHosts/0/routes") {
-        routes.retain(|route| !list(&route["match"]["headers"]).iter().any(is_for_retries));
-    }
-}
-
-/// The connection manager or TCP proxy.
-fn read_filter(listener: ProxyResource<'_>) -> Option<Value> {
-    let filter = Fragment { json: inspect::resource_json(listener)?, unpatched: None }.terminal_filter().json;
-
-    // Null stands for a missing listener.
-    Some(if filter.is_null() { Value::Object(Default::default()) } else { filter })
+/// The connection manager or TCP proxy; `None` if the listener is too large.
+fn read_filter(listener: ProxyResource<'_>) -> Option<TerminalFilter> {
+    Some(TerminalFilter::from_listener(&inspect::decode_resource(listener)?).unwrap_or(TerminalFilter::Other))
 }
 
 /// The match that takes a request, if it is HTTP, and the actions. `None` if they cannot be evaluated.
-fn follow<'a>(filter: &'a Value, sample: &SampleRequest, regexes: &Regexes) -> Option<(Option<&'a Value>, Vec<Share>)> {
-    if filter.is_null() {
-        return Some((None, vec![(Action::NoListener, 100.0)]));
-    }
-    if !is_http(filter) {
+fn follow<'a>(
+    filter: Option<&'a TerminalFilter>,
+    sample: &SampleRequest,
+    regexes: &Regexes,
+) -> Option<(Option<&'a RouteMatch>, Vec<Share>)> {
+    let Some(filter) = filter else { return Some((None, vec![(Action::NoListener, 100.0)])) };
+    if !filter.is_http() {
         let closed = || vec![(Action::Fail(format!("the route {NO_TCP_BACKEND}")), 100.0)];
-        return Some((None, split(filter, 100.0).unwrap_or_else(closed)));
+        return Some((None, split(&filter.tcp_clusters(), 100.0).unwrap_or_else(closed)));
     }
     let (selected, mut shares) = (sample.select(filter, regexes)?, Vec::new());
     for &(route, percent) in &selected {
         match status_of(route) {
-            None => shares.extend(split(&route["route"], percent)?),
+            None => shares.extend(split(&clusters_of(route), percent)?),
             Some(..400) => shares.push((Action::Redirect, percent)),
             Some(status) => shares.push((Action::Fail(format!("status {status}{}", explain_status(status))), percent)),
         }
     }
     shares.extend(selected.is_empty().then_some((Action::NoRoute, 100.0)));
-    Some((selected.first().map(|(route, _)| &route["match"]), shares))
+    Some((selected.first().and_then(|(route, _)| route.r#match.as_ref()), shares))
 }
 
-fn split(action: &Value, percent: f64) -> Option<Vec<Share>> {
-    let clusters = clusters(action);
+fn split(clusters: &[(&str, f64)], percent: f64) -> Option<Vec<Share>> {
     let total: f64 = clusters.iter().map(|(_, weight)| weight).sum();
     let share = |&(name, weight): &(&str, f64)| (Action::Forward(name.to_owned()), percent * weight / total);
     (!clusters.is_empty()).then(|| clusters.iter().map(share).collect())

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use regex_syntax::hir::{Class, Hir, HirKind};
-use serde_json::Value;
+use xds::envoy::route::RouteMatch;
 
 use crate::explain::matching::SampleRequest;
-use crate::json::{list, text};
+use crate::route_match::{Comparison, Condition, Pattern, Requirement};
 
 /// A method, a value, or the rest after a prefix that no route is expected to name.
 const OTHER: &str = "~";
@@ -14,36 +14,45 @@ const OTHER: &str = "~";
 const REPEATED_LEN_MAX: usize = 4096;
 
 /// A request with the path of the first match, and the headers and query of all. It matches as little else as possible.
-pub(super) fn make_request(matches: &[&Value]) -> SampleRequest {
-    let path = matches.first().and_then(|wanted| make_text(wanted, '/')).unwrap_or_else(|| format!("/{OTHER}"));
-    let values = |field: &'static str| {
-        let conditions = matches.iter().flat_map(move |wanted| list(&wanted[field]));
-        conditions
-            .filter(|it| it["presentMatch"] != false)
-            .map(|it| (text(&it["name"]), make_text(&it["stringMatch"], '~').unwrap_or_else(|| OTHER.to_owned())))
-    };
+pub(super) fn make_request(matches: &[&RouteMatch]) -> SampleRequest {
+    let path = matches.first().and_then(|wanted| make_text(Pattern::from_path(wanted), '/'));
+    let path = path.unwrap_or_else(|| format!("/{OTHER}"));
     let always = [(":method", OTHER), ("x-forwarded-proto", "http")].map(|(name, value)| (name, value.to_owned()));
+    let wanted = matches.iter().flat_map(|it| &it.headers).map(Condition::from_header).filter_map(make_pair);
     let headers: BTreeMap<_, _> =
-        always.into_iter().chain(values("headers")).map(|(name, value)| (name.to_ascii_lowercase(), value)).collect();
-    let query: Vec<_> = values("queryParameters").map(|(name, value)| format!("{name}={value}")).collect();
+        always.into_iter().chain(wanted).map(|(name, value)| (name.to_ascii_lowercase(), value)).collect();
+    let parameters = matches.iter().flat_map(|it| &it.query_parameters).map(Condition::from_parameter);
+    let query: Vec<_> = parameters.filter_map(make_pair).map(|(name, value)| format!("{name}={value}")).collect();
     SampleRequest { path, query: query.join("&"), headers }
 }
 
 /// The request for a match, but with the headers that must be absent.
-pub(super) fn make_excluded_request(wanted: &Value) -> SampleRequest {
+pub(super) fn make_excluded_request(wanted: &RouteMatch) -> SampleRequest {
     let mut request = make_request(&[wanted]);
-    let absent = list(&wanted["headers"]).iter().filter(|it| it["presentMatch"] == false);
-    request.headers.extend(absent.map(|it| (text(&it["name"]).to_ascii_lowercase(), OTHER.to_owned())));
+    let conditions = wanted.headers.iter().map(Condition::from_header);
+    let absent = conditions.filter(|it| matches!(it.requirement, Requirement::Present(false)));
+    request.headers.extend(absent.map(|it| (it.name.to_ascii_lowercase(), OTHER.to_owned())));
     request
 }
 
-/// A text for a string matcher, or for the path of a match. `preferred` is taken where a regular expression has a choice.
-fn make_text(pattern: &Value, preferred: char) -> Option<String> {
-    if let Some(regex) = pattern["safeRegex"]["regex"].as_str() {
-        return expand(&regex_syntax::parse(regex).ok()?, preferred);
+/// The name and a value of a header or query parameter; `None` if it must be absent.
+fn make_pair(condition: Condition<'_>) -> Option<(&str, String)> {
+    let value = match condition.requirement {
+        Requirement::Present(false) => return None,
+        Requirement::Present(true) | Requirement::Unknown => None,
+        Requirement::Value(pattern) => make_text(pattern, '~'),
+    };
+    Some((condition.name, value.unwrap_or_else(|| OTHER.to_owned())))
+}
+
+/// A text that matches a pattern. `preferred` is taken where a regular expression has a choice.
+fn make_text(pattern: Pattern<'_>, preferred: char) -> Option<String> {
+    match pattern.comparison {
+        Comparison::Exact | Comparison::Suffix | Comparison::Contains => Some(pattern.text.to_owned()),
+        Comparison::Prefix => Some(format!("{}{OTHER}", pattern.text)),
+        Comparison::Regex => expand(&regex_syntax::parse(pattern.text).ok()?, preferred),
+        Comparison::Unknown => None,
     }
-    let whole = ["path", "exact", "suffix", "contains"].into_iter().find_map(|field| pattern[field].as_str());
-    whole.map(str::to_owned).or_else(|| Some(format!("{}{OTHER}", pattern["prefix"].as_str()?)))
 }
 
 fn expand(regex: &Hir, preferred: char) -> Option<String> {
