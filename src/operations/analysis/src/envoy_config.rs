@@ -124,7 +124,7 @@ pub(crate) fn virtual_hosts_mut(manager: &mut HttpConnectionManager) -> Option<&
 }
 
 /// The action of a route that forwards requests.
-pub(crate) fn forwarding_of(route: &Route) -> Option<&RouteAction> {
+pub(crate) fn find_forwarding_action(route: &Route) -> Option<&RouteAction> {
     match route.action.as_ref()? {
         Action::Route(action) => Some(action),
         Action::Redirect(_) | Action::DirectResponse(_) | Action::FilterAction(_) | Action::NonForwardingAction(_) => {
@@ -134,7 +134,7 @@ pub(crate) fn forwarding_of(route: &Route) -> Option<&RouteAction> {
 }
 
 /// The status of a route that redirects, or responds itself.
-pub(crate) fn status_of(route: &Route) -> Option<u64> {
+pub(crate) fn find_response_status(route: &Route) -> Option<u64> {
     match route.action.as_ref()? {
         Action::DirectResponse(response) => Some(response.status.into()),
         Action::Redirect(redirect) => Some(match redirect.response_code() {
@@ -158,7 +158,7 @@ pub(crate) enum RouteClusters<'a> {
 
 impl<'a> RouteClusters<'a> {
     pub(crate) fn from_route(route: &'a Route) -> Self {
-        match forwarding_of(route).and_then(|action| action.cluster_specifier.as_ref()) {
+        match find_forwarding_action(route).and_then(|action| action.cluster_specifier.as_ref()) {
             Some(ClusterSpecifier::Cluster(name)) => Self::Single(name),
             Some(ClusterSpecifier::WeightedClusters(weighted)) => Self::Weighted(&weighted.clusters),
             Some(
@@ -172,7 +172,7 @@ impl<'a> RouteClusters<'a> {
 }
 
 /// The clusters of a route, with their positive weights.
-pub(crate) fn clusters_of(route: &Route) -> Vec<(&str, f64)> {
+pub(crate) fn list_route_clusters(route: &Route) -> Vec<(&str, f64)> {
     match RouteClusters::from_route(route) {
         RouteClusters::Single(name) => vec![(name, 1.0)],
         RouteClusters::Weighted(all) => {

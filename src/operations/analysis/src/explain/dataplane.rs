@@ -23,7 +23,7 @@ use super::outbound::Outbound;
 use super::request::is_of_route;
 use super::verdict::{is_partial, shortened};
 use super::{probes, values};
-use crate::envoy_config::{TerminalFilter, forwarding_of};
+use crate::envoy_config::{TerminalFilter, find_forwarding_action};
 use crate::policy_field::{namespaced_name, policy_field};
 
 /// The kinds that can refer to a MeshHTTPRoute.
@@ -193,7 +193,7 @@ fn explain_port(
     // Methods that change something have a copy of each route, with fewer retries.
     let is_original = |it: &RouteMatch| it.runtime_fraction.is_none() && it.headers.iter().all(|it| !it.invert_match);
     let originals = routes.iter().filter(|route| route.r#match.as_ref().is_none_or(is_original));
-    let default = routes.last().filter(|it| forwarding_of(it).is_some() && outbound.source_of(it).is_none());
+    let default = routes.last().filter(|it| find_forwarding_action(it).is_some() && outbound.source_of(it).is_none());
     let mut values = outbound.values(&ROUTE_KINDS, default, &[]);
     for kind in [MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_TCP_ROUTE].into_iter().filter(|kind| *kind != unused) {
         values.extend(proxy.rules(kind).to.compute(kri).into_iter().flat_map(|it| values::collect_for_destination(it)));
@@ -205,7 +205,7 @@ fn explain_port(
     for route in originals {
         let Some(rule) = outbound.source_of(route).filter(|rule| seen.insert(rule.origin.clone())) else { continue };
         let mut own =
-            forwarding_of(route).map(|_| outbound.values(&ROUTE_KINDS, Some(route), &rule.values)).unwrap_or_default();
+            find_forwarding_action(route).map(|_| outbound.values(&ROUTE_KINDS, Some(route), &rule.values)).unwrap_or_default();
         own.retain(|value| is_of_route(value) && !sections[0].values.contains(value));
         own.extend(rule.values);
         sections.push(section(format!("{title}, on the route of {}", rule.origin), &rule.origin.kri, own));

@@ -11,7 +11,7 @@ use xds::envoy::route::{Route, RouteAction, RouteMatch};
 use xds::envoy::types::fractional_percent::DenominatorType;
 
 use super::names::ExplainError;
-use crate::envoy_config::{RouteClusters, TerminalFilter, forwarding_of};
+use crate::envoy_config::{RouteClusters, TerminalFilter, find_forwarding_action};
 use crate::permissions::ArrivingRequest;
 use crate::route_match::{Comparison, Condition, Pattern, Requirement, has_patched_condition};
 
@@ -76,7 +76,7 @@ impl SampleRequest {
 
     /// The same after a route has rewritten its path; `None` also if the route may change its token.
     pub(super) fn forward(&self, route: &Route) -> Option<ArrivingRequest> {
-        let path = self.rewrite_path(route.r#match.as_ref()?, forwarding_of(route)?)?;
+        let path = self.rewrite_path(route.r#match.as_ref()?, find_forwarding_action(route)?)?;
         (!changes_header(route, "authorization")).then(|| ArrivingRequest { path, ..self.to_arriving() })
     }
 

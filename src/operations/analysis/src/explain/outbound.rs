@@ -17,7 +17,7 @@ use xds::view::{Destination, Port};
 use super::generated::{Configured, Fragment, format_address};
 use super::names::ExplainError;
 use super::{probes, values};
-use crate::envoy_config::{TerminalFilter, clusters_of};
+use crate::envoy_config::{TerminalFilter, list_route_clusters};
 use crate::json::text;
 
 pub(super) struct Outbound<'a> {
@@ -106,7 +106,7 @@ impl<'a> Outbound<'a> {
         route: Option<&Route>,
         of_rule: &[EffectiveValue],
     ) -> Vec<EffectiveValue> {
-        let clusters = route.map_or_else(|| self.filter.tcp_clusters(), clusters_of);
+        let clusters = route.map_or_else(|| self.filter.tcp_clusters(), list_route_clusters);
         let backends: Vec<_> = clusters.into_iter().filter_map(|(name, _)| Kri::parse(port_of_cluster(name))).collect();
         let name = route.and_then(|route| Kri::parse(&route.name));
         let mut all = Vec::new();

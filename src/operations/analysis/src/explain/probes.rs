@@ -15,7 +15,7 @@ use xds::envoy::{UInt32Value, unpack, upstream_http};
 use xds::resource_set::HTTP_OPTIONS;
 
 use super::generated::Fragment;
-use crate::envoy_config::{TerminalFilter, forwarding_of};
+use crate::envoy_config::{TerminalFilter, find_forwarding_action};
 use crate::json::text;
 
 /// The limits of a cluster without a MeshCircuitBreaker.
@@ -141,9 +141,9 @@ fn setter<'a>(of_rule: &'a [EffectiveValue], prefix: &str) -> Option<&'a PolicyF
 /// The timeouts of a route. `of_rule` has the values of its MeshHTTPRoute.
 pub(super) fn timeouts(values: &mut Vec<EffectiveValue>, fragment: &Fragment<Route>, of_rule: &[EffectiveValue]) {
     let mut probe = Probe { values, fragment, kind: MESH_TIMEOUT, route_rule: None };
-    probe.read_duration("http.streamIdleTimeout", |it| forwarding_of(it)?.idle_timeout);
+    probe.read_duration("http.streamIdleTimeout", |it| find_forwarding_action(it)?.idle_timeout);
     probe.route_rule = setter(of_rule, "timeouts.");
-    probe.read_duration("http.requestTimeout", |it| forwarding_of(it)?.timeout);
+    probe.read_duration("http.requestTimeout", |it| find_forwarding_action(it)?.timeout);
 }
 
 /// The same for its retries.
@@ -179,7 +179,7 @@ pub(super) fn retries(
 }
 
 fn retry_policy_of(route: &Route) -> Option<&RetryPolicy> {
-    forwarding_of(route)?.retry_policy.as_ref()
+    find_forwarding_action(route)?.retry_policy.as_ref()
 }
 
 /// Envoy's conditions with the status codes, separated by commas; `None` if the route does not retry.

@@ -14,7 +14,7 @@ use super::names::{ExplainError, describe_port};
 use super::outbound::Outbound;
 use super::verdict::CallerSide;
 use super::{gateway, values};
-use crate::envoy_config::{clusters_of, status_of};
+use crate::envoy_config::{list_route_clusters, find_response_status};
 
 pub(super) const NO_TCP_BACKEND: &str = "closes the connection: none of its backends exists and has a weight";
 
@@ -124,13 +124,13 @@ pub(super) fn http_route(
     let unnamed = if is_added { "route of a MeshProxyPatch" } else { "default route" };
     let message = rule.as_ref().map_or_else(|| unnamed.to_owned(), ToString::to_string);
     let mut route =
-        ExplainedRoute { percent, rule, message, status: status_of(generated), ..ExplainedRoute::default() };
+        ExplainedRoute { percent, rule, message, status: find_response_status(generated), ..ExplainedRoute::default() };
     if let Some(status) = route.status {
         let cause = if is_added { "" } else { explain_status(status) };
         route.message += &format!(" answers {status}{cause}");
         route.verdict = Some(if status < 400 { RequestVerdict::Redirected } else { RequestVerdict::Failed });
     } else {
-        route.backends = backends.follow(&clusters_of(generated), percent, sample.forward(generated).as_ref())?;
+        route.backends = backends.follow(&list_route_clusters(generated), percent, sample.forward(generated).as_ref())?;
         route.verdict = route.backends.is_empty().then_some(RequestVerdict::Unknown);
         route.values = outbound.values(&[MESH_TIMEOUT, MESH_RETRY], Some(generated), &of_rule);
         route.values.retain(is_of_route);

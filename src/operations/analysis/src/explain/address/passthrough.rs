@@ -14,7 +14,7 @@ use xds::view::DataplaneEntry;
 
 use super::chains::{ClientProtocol, Connection};
 use super::target::CalledAddress;
-use crate::envoy_config::{TerminalFilter, clusters_of, has_discovery, status_of};
+use crate::envoy_config::{TerminalFilter, list_route_clusters, has_discovery, find_response_status};
 use crate::explain::endpoints::client_tls;
 use crate::explain::generated::{Configured, host_port};
 use crate::explain::matching::SampleRequest;
@@ -200,10 +200,10 @@ impl Call<'_> {
         if filter.is_http() {
             let route = self.connection.choose_route(filter.virtual_hosts())?;
             // A redirect is no refusal, and is not followed.
-            if let Some(status) = status_of(route).filter(|status| !(300..400).contains(status)) {
+            if let Some(status) = find_response_status(route).filter(|status| !(300..400).contains(status)) {
                 return Some(Handling::Respond(status));
             }
-            clusters = clusters_of(route);
+            clusters = list_route_clusters(route);
         }
         Some(if let [(name, _)] = clusters[..] { Handling::Forward(name.to_owned()) } else { Handling::Other })
     }

@@ -5,7 +5,7 @@ use xds::envoy::hcm::http_connection_manager::RouteSpecifier;
 use xds::envoy::listener::{FilterChain, Listener};
 use xds::envoy::route::{RouteConfiguration, VirtualHost};
 
-use crate::envoy_config::{TerminalFilter, status_of, virtual_hosts_mut};
+use crate::envoy_config::{TerminalFilter, find_response_status, virtual_hosts_mut};
 
 const BAD_REQUEST: u64 = 400;
 
@@ -46,7 +46,7 @@ impl ListenerHosts {
     pub(crate) fn read_host(&self, server_name: &str, host: &str) -> Option<TerminalFilter> {
         let mut narrowed = self.read_host_with_refusals(server_name, host)?;
         // `steps` explains the routes that refuse malformed requests.
-        narrowed.retain_routes(|route| status_of(route) != Some(BAD_REQUEST));
+        narrowed.retain_routes(|route| find_response_status(route) != Some(BAD_REQUEST));
         Some(narrowed)
     }
 

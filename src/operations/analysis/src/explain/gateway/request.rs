@@ -13,7 +13,7 @@ use xds::view::GatewayEntry;
 use super::hosts::ListenerHosts;
 use super::steps::{self, build_step};
 use super::url::{GatewayUrl, list_urls};
-use crate::envoy_config::{TerminalFilter, clusters_of};
+use crate::envoy_config::{TerminalFilter, list_route_clusters};
 use crate::explain::endpoints::Backends;
 use crate::explain::generated::{Configured, Fragment};
 use crate::explain::matching::{Regexes, SampleRequest};
@@ -144,7 +144,7 @@ fn follow_http(
         return Ok(vec![refuse(Some(404), NO_ROUTE.to_owned())]);
     }
     let routes = selected.into_iter().map(|(route, percent)| {
-        http_route(&Outbound::for_gateway(proxy, filter, &clusters_of(route)), backends, route, percent, request)
+        http_route(&Outbound::for_gateway(proxy, filter, &list_route_clusters(route)), backends, route, percent, request)
     });
     routes.collect()
 }

@@ -6,7 +6,7 @@ use xds::view::GatewayEntry;
 use xds::{ProxyConfig, names};
 
 use super::routing::{Action, Routing};
-use crate::envoy_config::{TerminalFilter, clusters_of, read_resource};
+use crate::envoy_config::{TerminalFilter, list_route_clusters, read_resource};
 use crate::explain::gateway::{GatewayUrl, ListenerHosts, Refusal, lacks_name};
 
 /// The URLs with another listener or other routes, or with a cluster for which `is_changed` holds.
@@ -39,7 +39,7 @@ pub(crate) fn compare_gateway(
                 filter
                     .routes()
                     .iter()
-                    .flat_map(clusters_of)
+                    .flat_map(list_route_clusters)
                     .chain(filter.tcp_clusters())
                     .any(|(name, _)| is_changed(name))
             });

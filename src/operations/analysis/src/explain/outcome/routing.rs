@@ -7,7 +7,7 @@ use xds::view::{Destination, Port};
 use xds::{ProxyResource, inspect};
 
 use super::samples::{make_excluded_request, make_request};
-use crate::envoy_config::{TerminalFilter, clusters_of, status_of};
+use crate::envoy_config::{TerminalFilter, list_route_clusters, find_response_status};
 use crate::explain::generated::{Configured, MeshFacts};
 use crate::explain::matching::{Regexes, SampleRequest};
 use crate::explain::names::ExplainError;
@@ -127,8 +127,8 @@ fn follow<'a>(
     }
     let (selected, mut shares) = (sample.select(filter, regexes)?, Vec::new());
     for &(route, percent) in &selected {
-        match status_of(route) {
-            None => shares.extend(split(&clusters_of(route), percent)?),
+        match find_response_status(route) {
+            None => shares.extend(split(&list_route_clusters(route), percent)?),
             Some(..400) => shares.push((Action::Redirect, percent)),
             Some(status) => shares.push((Action::Fail(format!("status {status}{}", explain_status(status))), percent)),
         }
