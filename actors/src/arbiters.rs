@@ -8,10 +8,11 @@ use actix_rt::ArbiterHandle;
 use tokio::runtime::{Builder, Handle};
 use tracing::{Instrument, Span};
 
-/// The default of actix.
+/// The capacity of an actor's mailbox. This is actix's default.
 const MAILBOX_LEN_MAX: usize = 16;
 
-/// An actor thread runs up to 61 actors in a turn, and then this many other tasks: enough to send what those actors have queued.
+/// Tokio's `event_interval` for the actor threads. In each scheduler turn, a thread polls up to 61 actors and then up to this
+/// many other tasks, which is enough to send the responses that those actors have queued.
 const TASKS_PER_TURN: u32 = 256;
 
 /// The threads on which actors run. Actix calls such a thread an arbiter.
@@ -19,7 +20,7 @@ const TASKS_PER_TURN: u32 = 256;
 pub enum Arbiters {
     /// Actors run on dedicated threads.
     Threads {
-        /// One per thread.
+        /// One handle per thread.
         handles: Vec<ArbiterHandle>,
         runtimes: Vec<Handle>,
         /// Index of the thread for the next actor.
@@ -84,8 +85,8 @@ impl Arbiters {
         }
     }
 
-    /// Starts an actor on the current thread if that is an arbiter, or else on the next arbiter in turn. The actor runs in
-    /// `span` until it stops.
+    /// Starts an actor on the current thread if that thread is an arbiter, or else on the next arbiter in round-robin order.
+    /// The actor runs in `span` until it stops.
     pub fn spawn<A, F>(&self, span: Span, make: F) -> Addr<A>
     where
         A: Actor<Context = Context<A>>,

@@ -16,14 +16,14 @@ pub enum Authentication {
     None,
     /// With a dataplane token.
     Token {
-        /// Keys from the configuration; they are tried before stored keys.
+        /// Public keys from the configuration, which are tried before the stored signing keys.
         public_keys: Vec<PublicKeyEntry>,
         /// Whether signing keys stored in the mesh are tried as well.
         use_secrets: bool,
         /// Whether the store is lost when the process ends. This only adds a hint to error messages.
         in_memory: bool,
     },
-    /// With a service account token of their Pod, which the cluster checks.
+    /// With the service account token of the proxy's Pod, which the Kubernetes API server verifies.
     ServiceAccount(Arc<dyn TokenReviewer>),
 }
 
@@ -43,7 +43,7 @@ pub enum ReviewError {
     /// The Kubernetes API server does not accept the token.
     #[error("{0}")]
     Refused(String),
-    /// The Kubernetes API server could not be asked.
+    /// The Kubernetes API server is unavailable.
     #[error("{0}")]
     Unavailable(String),
 }

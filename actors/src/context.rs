@@ -22,8 +22,8 @@ use crate::publisher::MeshPublisher;
 use crate::settings::ActorSettings;
 use crate::token_status::{Lockouts, TokenLifetimes};
 
-/// Maximum number of streams of one proxy and token. A proxy has two, ADS and HDS, but the streams of its previous
-/// connections may not have ended yet.
+/// Maximum number of open streams for each combination of proxy and token. A proxy needs two streams, ADS and HDS, but the
+/// streams of its previous connections may not have ended yet.
 const STREAMS_OF_PROXY_MAX: usize = 8;
 
 pub(crate) struct SharedContext {
@@ -33,24 +33,27 @@ pub(crate) struct SharedContext {
     pub(crate) runtime: Handle,
     /// The threads for dataplane actors and their connections.
     pub(crate) arbiters: Arbiters,
-    /// The threads for mesh actors, which must never queue behind thousands of proxies. An ingress replica has none.
+    /// The threads for mesh actors. These threads are separate so that a mesh actor never queues behind thousands of dataplane
+    /// actors. An ingress replica has no such threads.
     pub(crate) mesh_arbiters: Arbiters,
     pub(crate) insights: InsightRecorder,
     pub(crate) certificate_issuer: CertificateIssuer,
     pub(crate) lockouts: Lockouts,
     last_ended_streams: Mutex<BTreeMap<ProxyId, u64>>,
     pub(crate) token_lifetimes: TokenLifetimes,
-    /// Counts the streams of each proxy and token. Streams of a token with a name are counted even before they are admitted.
+    /// Counts the open streams for each combination of proxy and token. If the token names a Dataplane, its streams are counted
+    /// even before they are admitted.
     pub(crate) streams_by_token: OpenCalls,
     /// Queues TokenReviews by client address.
     pub(crate) token_reviews: RequestQueue,
     /// Queues DNS lookups by the zone or token that supplied the host name.
     pub(crate) dns_lookups: RequestQueue,
-    /// Cancelled when the store is known to have current endpoints, see [`store::ReconnectPeriod`].
+    /// Cancelled once the stored endpoints are known to be up to date. After a restore they may be stale, see
+    /// [`store::ReconnectPeriod`].
     pub(crate) endpoints_current: CancellationToken,
     /// Cancelled at shutdown: streams end, Dataplanes stay registered.
     pub(crate) draining: CancellationToken,
-    /// Notified when the propagation of a revision may have changed.
+    /// Notified when the propagation status of a revision (which proxies have answered it) may have changed.
     pub(crate) propagation_changed: Arc<Notify>,
     /// Runs the diagnoses of NACKs, queued by namespace or token.
     pub(crate) nack_diagnoses: BlockingPool,
@@ -58,11 +61,12 @@ pub(crate) struct SharedContext {
     pub(crate) write_permits: Permits,
     /// Counts the changes of signing keys and of lists of revoked tokens.
     pub(crate) token_secrets: watch::Sender<u64>,
-    /// Differences found between incremental and full computation, see [`ActorSettings::verify_views`].
+    /// The number of differences found between incrementally computed and fully rebuilt results, see
+    /// [`ActorSettings::verify_views`].
     differences: AtomicU64,
     /// How long recent changes took to reach the proxies.
     pub(crate) commit_latency: CommitLatency,
-    /// The calls that proxies have reported.
+    /// The traffic statistics that proxies have reported.
     pub(crate) traffic: Arc<TrafficTable>,
     publishers: Mutex<BTreeMap<Arc<str>, Arc<MeshPublisher>>>,
     streams: AtomicU64,
@@ -100,15 +104,15 @@ impl SharedContext {
         }
     }
 
-    /// The publisher of a mesh, which is created on first use.
+    /// Returns the publisher of a mesh, creating the publisher on first use.
     pub(crate) fn publisher(&self, mesh: &Arc<str>) -> Arc<MeshPublisher> {
         let mut publishers = self.publishers.lock().unwrap_or_else(PoisonError::into_inner);
         let new = || Arc::new(MeshPublisher::new(Arc::clone(mesh), Arc::clone(&self.propagation_changed)));
         Arc::clone(publishers.entry(Arc::clone(mesh)).or_insert_with(new))
     }
 
-    /// Looks up a publisher without creating it. Use this for a name that may not be a mesh, because publishers are never
-    /// dropped.
+    /// Looks up a publisher without creating it. Use this method if the mesh may not exist: publishers are never dropped, so
+    /// creating one for an arbitrary name would leak memory.
     pub(crate) fn existing_publisher(&self, mesh: &str) -> Option<Arc<MeshPublisher>> {
         self.publishers.lock().unwrap_or_else(PoisonError::into_inner).get(mesh).cloned()
     }
@@ -133,7 +137,7 @@ impl SharedContext {
         }
     }
 
-    /// For each proxy whose deregistration is pending, the number of the stream that has ended last.
+    /// Maps each proxy whose deregistration is pending to the number of its most recently ended stream.
     pub(crate) fn last_ended_streams(&self) -> MutexGuard<'_, BTreeMap<ProxyId, u64>> {
         self.last_ended_streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -146,13 +150,13 @@ impl SharedContext {
         }));
     }
 
-    /// Counts a difference between incremental and full computation.
+    /// Counts a difference between an incrementally computed result and the fully rebuilt result.
     pub(crate) fn count_difference(&self, of: &'static str) {
         self.differences.fetch_add(1, Ordering::Relaxed);
         metrics::counter!("xds_verify_differences_total", "of" => of).increment(1);
     }
 
-    /// Number of differences found.
+    /// The number of differences that [`Self::count_difference`] has counted.
     pub(crate) fn differences(&self) -> u64 {
         self.differences.load(Ordering::Relaxed)
     }

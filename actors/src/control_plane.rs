@@ -25,8 +25,8 @@ use crate::settings::ActorSettings;
 
 /// Interval at which shutdown checks whether all streams have ended.
 const DRAIN_STEP: Duration = Duration::from_millis(20);
-/// How long to wait for the end of a [`ReconnectPeriod`]. A leader ends the period sooner. Without a leader, proxies must
-/// not wait forever, because they still need new certificates.
+/// How long to wait for the end of a [`ReconnectPeriod`], during which running proxies get no updates. Normally the leader ends
+/// the period sooner. If there is no leader, proxies must not wait forever, because they still need new certificates.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// The part of a control plane that serves proxies: the actors of meshes and of connected proxies. Clones are handles to
@@ -80,16 +80,17 @@ impl ControlPlane {
         Some(HealthService::new(Arc::clone(&self.shared), Arc::clone(&self.watchers)))
     }
 
-    /// Handles a stop notice: moves the callers of a proxy that is about to stop to other instances. `headers` contain the
-    /// proxy's token.
+    /// Handles the notice that a proxy is about to stop, by moving the proxy's callers to other instances. `headers` contain
+    /// the proxy's token.
     ///
     /// # Errors
-    /// When the token does not belong to the proxy, or another process than `agent_id` has registered it.
+    /// When the token does not belong to the proxy, or a process other than `agent_id` has registered the Dataplane.
     pub async fn stops(&self, headers: &HeaderMap, id: &ProxyId, agent_id: &str) -> Result<(), AdmissionError> {
         health::handle_stop_notice(&self.shared, headers, id, agent_id).await
     }
 
-    /// Whether the instance that the process `agent_id` runs is an endpoint for callers yet. `headers` contain the proxy's token.
+    /// Returns whether callers already have the proxy as an endpoint. `agent_id` identifies the `kuma-dp` process that runs the
+    /// proxy, and `headers` contain the proxy's token.
     ///
     /// # Errors
     /// When the token does not belong to the proxy.
@@ -111,12 +112,12 @@ impl ControlPlane {
         admit_reporter(&self.shared, token, id).map(drop)
     }
 
-    /// Checks the token in `headers`, with which a proxy will connect next.
+    /// Checks whether a proxy could use the token in `headers` for its next connection.
     pub fn check_token(&self, headers: &HeaderMap, id: &ProxyId) -> TokenCheck {
         check_token(&self.shared, headers, id)
     }
 
-    /// When the tokens of the proxies of this process expire.
+    /// The expiry times of the tokens of the proxies that are connected to this process.
     pub fn token_expiries(&self) -> Vec<model::Expiry> {
         self.shared.token_lifetimes.list()
     }
@@ -132,7 +133,8 @@ impl ControlPlane {
         self.shared.existing_publisher(mesh)?.current_view()
     }
 
-    /// The calls that the proxies of this process have reported. Times in the table come from [`crate::read_traffic_clock`].
+    /// The traffic statistics reported by the proxies that are connected to this process. Times in the table come from
+    /// [`crate::read_traffic_clock`].
     pub fn traffic(&self) -> Arc<call_stats::TrafficTable> {
         Arc::clone(&self.shared.traffic)
     }
@@ -142,19 +144,21 @@ impl ControlPlane {
         self.shared.publishers().iter().flat_map(|publisher| publisher.list_connected(None)).collect()
     }
 
-    /// The connected proxies of a mesh that have one of these names.
+    /// Returns the connected proxies in `mesh` whose names are in `names`.
     pub fn find_proxies(&self, mesh: &str, names: &BTreeSet<String>) -> Vec<ConnectedProxy> {
         self.shared.existing_publisher(mesh).map(|publisher| publisher.list_connected(Some(names))).unwrap_or_default()
     }
 
-    /// The resources of all meshes that are not in effect, whichever proxies are connected.
+    /// The faults of the resources, in all meshes, that could not be applied. The result does not depend on which proxies are
+    /// connected.
     pub fn unapplied(&self) -> Vec<model::Fault> {
         let state = self.shared.store.snapshot();
         let publishers = state.list_kind(MESH).filter_map(|mesh| self.shared.existing_publisher(&mesh.key.name));
         publishers.flat_map(|publisher| publisher.list_unapplied()).collect()
     }
 
-    /// The items of [`Self::unapplied`] that concern these resources of a mesh. The result may contain further items.
+    /// The faults from [`Self::unapplied`] that concern the resources `keys` of a mesh. The result may also contain faults of
+    /// other resources.
     pub fn list_unapplied_for(&self, mesh: &str, keys: &[model::Key]) -> Vec<model::Fault> {
         let published = self.shared.existing_publisher(mesh).and_then(|publisher| publisher.newest());
         published.map(|it| it.list_unapplied_for(keys)).unwrap_or_default()
@@ -179,9 +183,9 @@ impl ControlPlane {
         total
     }
 
-    /// Waits until all connected proxies affected by `revision` have answered it, or one has rejected
-    /// something in it. Without a revision, waits for the newest one. It does not poll: it is woken by
-    /// each answer of a proxy.
+    /// Waits until all connected proxies affected by `revision` have ACKed or NACKed that revision, or until one proxy has
+    /// rejected a resource of that revision. `None` means the newest revision. This method does not poll: each answer from a
+    /// proxy wakes it.
     pub async fn settled(&self, revision: Option<Revision>) {
         let store = &self.shared.store;
         let query = revision.map_or_else(|| RevisionQuery::UpTo(store.snapshot().revision()), RevisionQuery::Exactly);
@@ -202,7 +206,7 @@ impl ControlPlane {
         }
     }
 
-    /// Number of differences found between incremental and full computation; always zero when
+    /// The number of differences found between incrementally computed and fully rebuilt results; always zero when
     /// [`ActorSettings::verify_views`] is off.
     pub fn differences(&self) -> u64 {
         self.shared.differences()
@@ -218,8 +222,8 @@ impl ControlPlane {
         self.shared.commit_latency.percentiles()
     }
 
-    /// Shuts down: ends all streams, so that proxies reconnect to other replicas, and writes their last
-    /// status. Each step takes at most `deadline`. Dataplanes stay registered.
+    /// Shuts down in two steps: ends all streams, so that proxies reconnect to other replicas, and then writes the proxies'
+    /// final DataplaneInsights. Each step takes at most `deadline`. Dataplanes stay registered.
     pub async fn drain(&self, deadline: Duration) {
         self.shared.draining.cancel();
         let all_gone = async {

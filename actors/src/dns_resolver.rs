@@ -1,4 +1,4 @@
-//! Resolves host names: the only input of the actors that is not in the store.
+//! Resolves host names. DNS results are the only input of the actors that does not come from the store.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -12,12 +12,13 @@ use server::limits::Lookups;
 
 static LOOKUPS: Lookups = Lookups::at_most(128);
 
-/// The source of a host name. DNS lookups are queued by origin.
+/// The party that supplied a host name. Each origin has its own queue of DNS lookups.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum NameOrigin {
-    /// The zone with this name, in a MeshZoneAddress.
+    /// The host name is in a MeshZoneAddress of the zone with this name.
     Zone(Arc<str>),
-    /// A Dataplane, registered by the token with this id; `None` if a user has stored it.
+    /// The host name is in a Dataplane that was registered with the token that has this id. The id is `None` if a user has
+    /// stored the Dataplane.
     Dataplane(Option<Arc<str>>),
 }
 
@@ -38,7 +39,7 @@ impl DnsResolver for SystemResolver {
     }
 }
 
-/// The host name in the address of a resource; `None` when it is an IP address.
+/// The host name in the address of a Dataplane or MeshZoneAddress; `None` if the address is an IP address.
 pub fn host_name_of(resource: &Resource) -> Option<&str> {
     let address = match resource.key.kind {
         kind if kind == registry::DATAPLANE => &resource.spec::<Dataplane>()?.networking.as_ref()?.address,

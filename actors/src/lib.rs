@@ -7,12 +7,13 @@
 //!                                               +------ACKs, NACKs-------+--> insight writer --> store
 //! ```
 //!
-//! Actors only receive, call and send. The decisions are made by plain types such as `xds::MeshView` and `xds::Session`.
+//! Actors only receive messages, call functions and send the results. The decisions are made by plain types such as
+//! `xds::MeshView` and `xds::Session`.
 //!
 //! # The mesh actor
 //!
-//! `MeshActor` in `mesh/actor.rs`; one for each mesh. It applies the changes of the store to an immutable view of the mesh, and
-//! publishes each new view to the proxies that it affects.
+//! There is one `MeshActor` (`mesh/actor.rs`) for each mesh. The actor applies the store's changes to an immutable view of the
+//! mesh, and publishes each new view to the affected proxies.
 //!
 //! - **State:** the current `MeshView` and its revision, the resolved addresses of host names, and the changes that it holds
 //!   back while DNS lookups are pending or many proxies start at once.
@@ -23,8 +24,8 @@
 //!
 //! # The dataplane actor
 //!
-//! `DataplaneActor` in `dataplane/actor.rs`; one for each xDS stream. It generates the configuration of its proxy from the newest
-//! view, sends Envoy the difference, and reports Envoy's answers.
+//! There is one `DataplaneActor` (`dataplane/actor.rs`) for each xDS stream. The actor generates its proxy's configuration from
+//! the newest view, sends the changed resources to Envoy, and reports Envoy's ACKs and NACKs.
 //!
 //! - **State**, with a file for each part in `dataplane/actor/`: `Authorization` (whether the Dataplane still belongs to the
 //!   proxy), `Certificates`, `Generator` (the newest view and the last configuration), `Delivery` (directly or through an ingress
@@ -47,7 +48,7 @@
 //!
 //! # Modules
 //!
-//! A module imports only from the rows below its own, and from the small files beside `lib.rs`.
+//! A module may import only the modules listed below it in this table, and the small files in the same directory as `lib.rs`.
 //!
 //! | module | what it contains |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! The metrics that change with each message. They are statics, because a lookup by name and labels is slow.
+//! The metrics that are updated for every xDS message. Their handles are kept in statics, because looking up a metric by name
+//! and labels is slow.
 
 use std::sync::{LazyLock, OnceLock};
 use std::time::Instant;
@@ -51,7 +52,8 @@ fn generation(result: &'static str) -> Histogram {
     histogram!("xds_generation", "proxy_type" => "dataplane", "result" => result)
 }
 
-/// Records a configuration that was generated since `started`, and returns whether it differs from the previous one.
+/// Records the metrics for a configuration whose generation began at `started`, and returns whether the configuration differs
+/// from `previous`.
 pub(crate) fn record_generation(config: &ProxyConfig, previous: Option<&ProxyConfig>, started: Instant) -> bool {
     let is_same = |previous: &ProxyConfig| {
         ResourceType::ALL.iter().all(|ty| config.resources(*ty).is_same(previous.resources(*ty)))

@@ -1,8 +1,8 @@
 //! Limits how many proxies at a time may connect, or be sent large responses.
 //!
-//! Tasks run in the order in which they were woken. If thousands of proxies connected at once, a small change such as a
-//! moved endpoint would wait for all of them. Work that waits for a permit has not begun, so it needs no memory, and small
-//! changes overtake it.
+//! Tasks run in the order in which they were woken. Without a limit, if thousands of proxies connected at once, a small change
+//! such as a moved endpoint would wait behind all of these proxies. Work that is waiting for a permit has not started yet, so
+//! it uses no memory, and small changes can overtake it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,12 +10,13 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Permits that are granted in the order of the requests. There are enough to keep the threads busy while some holders wait for
-/// the network.
+/// A pool of permits, which are granted in FIFO order. The pool is large enough to keep all threads busy while some permit
+/// holders wait for the network.
 #[derive(Clone, Debug)]
 pub(crate) struct Permits {
     free: Arc<Semaphore>,
-    /// A permit is released after this time at the latest. A holder that is so slow uses little CPU time.
+    /// A permit is released after this time at the latest. A holder that takes longer is mostly waiting and uses little CPU
+    /// time, so it need not block other work.
     hold_max: Duration,
 }
 
@@ -26,7 +27,7 @@ pub(crate) struct Permit {
 }
 
 impl Permits {
-    /// Permits that are held until large responses are written.
+    /// Permits for sending large responses. Each permit is held until its responses are written.
     pub(crate) fn for_responses(threads: usize) -> Self {
         Self { free: Arc::new(Semaphore::new(16 * threads)), hold_max: Duration::from_millis(50) }
     }
@@ -36,7 +37,7 @@ impl Permits {
         Self { free: Arc::new(Semaphore::new(32 * threads)), hold_max: Duration::from_millis(150) }
     }
 
-    /// A permit, if one is free and nobody waits for it.
+    /// Returns a permit if one is free and no other task is waiting for a permit.
     pub(crate) fn try_acquire(&self) -> Option<Permit> {
         Some(self.hold(Arc::clone(&self.free).try_acquire_owned().ok()?))
     }

@@ -32,10 +32,10 @@ impl ProxyId {
         tracing::Span::current().record("mesh", &*self.mesh).record("dataplane", &*self.name);
     }
 
-    /// Splits the id at the first dot. Names of meshes contain no dot, names of Dataplanes may.
+    /// Splits the id at the first dot. A mesh name never contains a dot, but a Dataplane name may.
     ///
     /// # Errors
-    /// When a part is missing.
+    /// If the id is empty, has no dot, or has no name after the dot.
     pub fn parse(node_id: &str) -> Result<Self, ProxyIdError> {
         if node_id.is_empty() {
             return Err(ProxyIdError::Empty);

@@ -13,40 +13,42 @@ use xds::health::HealthSettings;
 use crate::authentication::Authentication;
 use crate::dns_resolver::{DnsResolver, SystemResolver};
 
-/// Settings of the part that serves proxies. `Default` has the shipped defaults.
+/// Settings of the actors that serve proxies. `Default` returns the control plane's default settings.
 #[derive(Clone, Debug)]
 pub struct ActorSettings {
     /// Identifier of this process, shown to proxies and in insights.
     pub instance_id: Arc<str>,
     pub zone: Arc<str>,
-    /// Whether proxies run in Kubernetes pods. This decides labels and the default SPIFFE path.
+    /// Whether proxies run in Kubernetes pods. This determines the labels of resources and the default SPIFFE path.
     pub kubernetes: bool,
     /// Source addresses that count as internal.
     pub internal_addresses: InternalAddresses,
-    /// The ranges of virtual addresses, at which no endpoint may be.
+    /// The virtual IP ranges. An endpoint must not have an address in these ranges.
     pub virtual_ranges: Vec<ipnet::IpNet>,
-    /// `defaults.restrictOutbound`: whether proxies without a scope reach no service, and those without a MeshPassthrough
-    /// no other address.
+    /// `defaults.restrictOutbound`: if set, a proxy can reach mesh services only through a MeshScope or
+    /// `reachableBackends`, and addresses outside the mesh only through a MeshPassthrough.
     pub restricts_outbound: bool,
     /// Socket of the SPIRE agent, unless a proxy sets its own.
     pub spire_socket_path: String,
-    /// `policies.trustProducers`: whether all policies of a producer apply in the other namespaces of the zone.
+    /// `policies.trustProducers`: whether the owner of a service (the producer) may set every policy field for callers in
+    /// other namespaces of the zone.
     pub trusts_producers: bool,
-    /// `policies.resolveBackendsAnywhere`: whether references match services of namespaces and zones that they do not name.
+    /// `policies.resolveBackendsAnywhere`: whether a backend reference by label matches services in any namespace and zone,
+    /// even if the reference does not name that namespace or zone.
     pub resolves_backends_anywhere: bool,
     /// `policies.allowLocalEndpoints`: whether endpoints may have loopback, link-local and virtual addresses, as in Kuma.
     pub allows_local_endpoints: bool,
     /// `policies.resumeTls12Sessions`: whether proxies resume sessions where TLS is limited to version 1.2.
     pub resumes_tls12_sessions: bool,
     pub authentication: Authentication,
-    /// Whether inline Dataplanes are trusted as in Kuma. Otherwise the proxy's token must grant its roles, and the labels
-    /// that decide its identity.
+    /// Whether inline Dataplanes (those that a proxy sends when it connects) are trusted as in Kuma. If not, the proxy's
+    /// token must grant the Dataplane's roles and the labels that determine the proxy's identity.
     pub trust_inline_dataplanes: bool,
     /// How long a stream may continue after its token has expired; `None` means no limit.
     pub expired_token_grace_period: Option<Duration>,
     /// How long an inline Dataplane is kept after its proxy has stopped.
     pub deregistration_delay: Duration,
-    /// How long changes of an insight are collected before they are written.
+    /// How long changes to a DataplaneInsight are batched before they are written to the store.
     pub status_flush_interval: Duration,
     /// After this time without a heartbeat, the proxies of a replica count as disconnected. A heartbeat is written to insights
     /// three times in this period.
@@ -63,22 +65,22 @@ pub struct ActorSettings {
     pub names_ttl: Duration,
     /// The files and environment variables of this machine that resources may read.
     pub local_sources: LocalSources,
-    /// `quotas.token`: limits on what proxies may register.
+    /// `quotas.token`: limits on the resources that proxies may register.
     pub quotas: store::QuotaTracker,
     /// Maximum number of certificates that are issued at the same time; `None` means one per core.
     pub issuers: Option<usize>,
     /// Number of threads for actors; `None` means one per core.
     pub arbiters: Option<usize>,
-    /// Compares every view and every configuration with one built from scratch, to find bugs in
+    /// Compares every incrementally updated view and proxy configuration with a copy built from scratch, to find bugs in
     /// incremental updates. This needs a lot of CPU time.
     pub verify_views: bool,
-    /// `traffic.maxSeries`: the size of the table of calls.
+    /// `traffic.maxSeries`: the maximum number of series in the table of call statistics.
     pub traffic_series_max: usize,
 }
 
 impl ActorSettings {
-    /// Reads the settings of a control plane. The caller must add the instance id and the quotas. The caller also sets the
-    /// authentication, unless proxies use tokens that the signing keys in the store verify.
+    /// Reads the settings of a control plane. The caller must fill in `instance_id` and `quotas`. By default, proxy tokens
+    /// are verified with the signing keys in the store; for any other method, the caller must also set `authentication`.
     pub fn from_tree(tree: &SettingsTree) -> Self {
         let view = ViewSettings::from_tree(tree);
         let use_secrets = tree.get(keys::DP_TOKEN_USE_SECRETS);
@@ -115,7 +117,7 @@ impl ActorSettings {
         }
     }
 
-    /// The zone that resources are written in.
+    /// The local zone, as the site at which the actors write resources.
     pub(crate) fn site(&self) -> Site {
         Site::Zone { name: self.zone.to_string(), federated: false, kubernetes: self.kubernetes }
     }

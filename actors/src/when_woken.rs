@@ -1,8 +1,8 @@
-//! Polls a stream only after it was woken.
+//! A stream wrapper that polls the inner stream only after that stream has triggered its waker.
 //!
-//! A task polls everything that it waits for whenever any event arrives. For timers, channels and cancellation tokens, that
-//! costs locks and cache misses with each message of each proxy. `FuturesUnordered` avoids these polls too, but its own
-//! overhead is about as high.
+//! Whenever a task is woken, it polls all of its event sources. Polling idle timers, channels and cancellation tokens costs
+//! locks and cache misses for every message of every proxy. `FuturesUnordered` also avoids these polls, but its own
+//! overhead is about as high as the cost of the polls.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -12,7 +12,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use futures::Stream;
 use futures::task::AtomicWaker;
 
-/// Yields the items of the inner stream, but polls it only if it has signalled progress.
+/// Yields the items of the inner stream. After the inner stream returns `Pending`, it is not polled again until it triggers
+/// its waker.
 pub(crate) struct WhenWoken<S> {
     inner: Pin<Box<S>>,
     signal: Arc<Signal>,

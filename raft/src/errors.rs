@@ -12,7 +12,7 @@ use crate::format::raft_types::ReplicaId;
 /// Why a backup failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// No leader confirmed that the state is current. The caller may retry.
+    /// No leader confirmed that this replica's state is up to date. The caller may retry.
     #[error(transparent)]
     Unconfirmed(#[from] store::ReadError),
     /// The backup file could not be written.
@@ -38,7 +38,7 @@ pub enum OpenError {
         file: PathBuf,
         source: io::Error,
     },
-    /// A newer version wrote the data. Nothing was changed.
+    /// A newer version of the control plane wrote the data. The directory was not modified.
     #[error("data directory {} is from a newer version: {detail}; run that version or restore a backup", path.display())]
     Newer {
         /// The data directory.
@@ -46,7 +46,7 @@ pub enum OpenError {
         /// A description of the data that could not be read.
         detail: String,
     },
-    /// The data is corrupted. Nothing was changed.
+    /// The data is corrupted. The directory was not modified.
     #[error(
         "data directory {} is corrupted: {detail}; move it away and join again, or restore a backup",
         path.display()
@@ -81,7 +81,8 @@ pub enum OpenError {
         /// The data directory.
         path: PathBuf,
     },
-    /// An import would replace data that a control plane has used; nothing was changed.
+    /// An import was refused because a control plane has already run with this data directory. The data was not
+    /// modified.
     #[error(
         "data directory {}: a control plane has already run with it; move it away, or set another store.raft.dataDir",
         path.display()
@@ -90,7 +91,7 @@ pub enum OpenError {
         /// The data directory.
         path: PathBuf,
     },
-    /// The settings contradict each other or the directory.
+    /// The settings contradict each other or the contents of the data directory.
     #[error("raft settings: {0}")]
     Settings(String),
     /// The [`crate::StartCheck`] failed. The replica has not joined or voted.
@@ -124,21 +125,22 @@ impl OpenError {
     }
 }
 
-/// Why a transaction was not committed by this replica, or why that is unknown.
+/// Why this replica did not commit a transaction, or does not know whether the transaction was committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ProposeError {
-    /// This replica is not the leader, and nothing was written. Holds the leader, if it is known.
+    /// This replica is not the leader, and nothing was written. Contains the leader's ID, if known.
     NotLeader(Option<ReplicaId>),
     /// No majority confirmed the log entry in time. The entry may still be committed.
     Unknown,
-    /// The replica has stopped for this reason.
+    /// The replica has stopped. Contains the reason.
     Stopped(String),
     /// The log entry would exceed the size limit of a record.
     TooLarge(String),
 }
 
 impl ProposeError {
-    /// The error for the client if no other replica can commit the transaction.
+    /// Converts this error into the error that the client receives when no other replica can commit the transaction
+    /// either.
     pub(crate) fn commit_error(self, waited: Duration) -> CommitError {
         match self {
             Self::NotLeader(_) => {

@@ -1,23 +1,25 @@
-//! Whether a replica can do its job. Readiness, checks, redundancy and changes of the voters all use this definition.
+//! Defines when a replica is healthy. The readiness probe, the checks, the redundancy calculation and changes to the
+//! set of voters all use this definition.
 //!
-//! A replica that only lacks a quorum is healthy: it still serves the newest state that it can get.
+//! The loss of the quorum alone does not make a replica unhealthy: the replica still serves the newest state available
+//! to it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A disk has stalled if a sync takes this long. By default, a write has timed out by then.
+/// A disk counts as stalled if a sync takes this long. With the default commit timeout, a write has timed out by then.
 pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(5);
 
-/// A replica lags if it lacks an entry that another replica had applied this long ago. The limit is a duration, because
-/// the number of missing entries depends on the load.
+/// A replica counts as lagging if it has not applied an entry that another replica had already applied this long ago.
+/// The limit is a duration rather than a number of entries, because the number of missing entries depends on the load.
 const LAG_MAX: Duration = Duration::from_secs(10);
 
 /// A disk with fewer free bytes counts as full.
 pub(crate) const DISK_FREE_BYTES_MIN: u64 = 1 << 20;
 
-/// Why a running replica does not count as redundancy.
+/// Why a running replica is unhealthy, and therefore does not count towards the group's redundancy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplicaProblem {
     /// The current or the last sync of the disk took five seconds or more.
@@ -59,7 +61,8 @@ impl HealthTracker {
         result
     }
 
-    /// Records the applied index of another replica that has a leader.
+    /// Records the applied index that another replica has reported. Only called for replicas that currently know a
+    /// leader.
     pub(crate) fn record_progress(&self, applied_index: u64) {
         self.lock().others.push((Instant::now(), applied_index));
     }
@@ -67,7 +70,8 @@ impl HealthTracker {
     /// Returns the problem of this replica, if any, given the index of its last applied entry.
     pub(crate) fn problem(&self, applied_index: u64) -> Option<ReplicaProblem> {
         let mut seen = self.lock();
-        // Old reports expire: if the other replicas are gone, none of them can serve a newer state.
+        // Discard old reports. If the other replicas are gone, none of them can serve a newer state, so this replica
+        // should no longer count as lagging.
         seen.others.retain(|(at, _)| at.elapsed() < LAG_MAX * 2);
         let sync = seen.syncing_since.map(|since| since.elapsed()).unwrap_or_default().max(seen.last_sync);
         if sync >= STALLED_AFTER {

@@ -1,4 +1,4 @@
-//! Latency percentiles of one operation, for the status and the metrics.
+//! Tracks the latency percentiles of one type of operation, for the replica's status and metrics.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -39,7 +39,7 @@ impl Latency {
         samples.push_back(sample);
     }
 
-    /// The current percentiles; zero without samples.
+    /// Returns the current percentiles, which are zero if there are no samples.
     pub(crate) fn percentiles(&self) -> Percentiles {
         let mut sorted: Vec<_> = self.samples.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().collect();
         sorted.sort_unstable();

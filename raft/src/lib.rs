@@ -2,11 +2,11 @@
 //!
 //! [`RaftStore`] implements [`::store::Store`]. Each control plane process runs one *replica*, and the replicas form a
 //! *group* that agrees on a log of transactions with the [Raft](https://raft.github.io) consensus algorithm. Every
-//! replica keeps all resources in memory, and the log and a snapshot in its data directory. The group accepts writes
-//! while a majority of its voters is reachable. A single replica is a group of one.
+//! replica keeps all resources in memory, and stores the log and a snapshot in its data directory. The group accepts
+//! writes while a majority of its voters is reachable. A single replica is a group of one.
 //!
 //! openraft implements the algorithm. This crate adds the storage, the network, the election timers, and the
-//! operator's commands. It is the only crate that uses openraft, sled and bincode.
+//! operator's commands. No other crate uses openraft, sled and bincode.
 //!
 //! # The path of a write
 //!
@@ -17,16 +17,17 @@
 //!    still syncing (`pipeline.rs`). The entry is committed when a majority of the voters has synced it.
 //! 4. Every replica applies the entry to its [`::store::State`], and publishes the changes to its watchers
 //!    (`consensus/state_machine.rs`). A transaction whose preconditions do not hold fails here, on all replicas alike.
-//! 5. The first replica waits until it has applied the entry itself, so that the client can read its own write there,
-//!    and returns the new revision.
+//! 5. The replica that the client called waits until it has applied the entry itself, and then returns the new
+//!    revision. The client can therefore read its own write on that replica.
 //!
 //! [`::store::Store::snapshot`] and watches read the local state, which may lag behind the leader's.
-//! [`::store::Store::consistent`] first asks the leader which entry this replica must have applied, and waits for it.
+//! [`::store::Store::consistent`] first asks the leader for a read index, and waits until this replica has applied the
+//! log up to that index.
 //!
 //! # Where things are
 //!
 //! Start with `store.rs`, which defines [`RaftStore`], and `open.rs`, which starts a replica and its background tasks.
-//! The first five directories below add their own methods to [`RaftStore`], and call each other through it.
+//! The modules in the first five directories below add methods to [`RaftStore`], and call each other via those methods.
 //!
 //! | path | what it contains |
 //! |---|---|
@@ -38,7 +39,7 @@
 //! | `security/` | the group's certificate authority (CA), the join token, and the file with the sealing keys |
 //! | `storage/` | the data directory: the log, the vote, snapshots, and the IDs of this replica and of removed ones |
 //! | `format/` | the encoding of records on disk and on the wire, and the encryption of secrets |
-//! | `sim/` | tests only: a simulated group with random faults, and a check of every response that its clients got |
+//! | `sim/` | tests only: a simulated group with random faults, and a checker for all responses to the simulated clients |
 //! | `pipeline.rs` | connects the log to the network, so that the leader and its followers sync an entry in parallel |
 //! | `status.rs`, `health.rs`, `latency.rs` | what a replica reports about itself |
 //! | `settings.rs`, `errors.rs`, `runtime.rs` | the settings, the shared error types, and the async runtime for openraft |

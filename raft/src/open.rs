@@ -60,13 +60,14 @@ pub(crate) struct OpenedDir {
 }
 
 impl RaftStore {
-    /// Starts the replica in `settings.data_dir`. With a new directory, it creates a group or joins one.
+    /// Starts the replica in `settings.data_dir`. If the directory is new, the replica creates a group or joins one.
     ///
-    /// Returns when the replica can serve. By then the only voter of a group is the leader and has applied its log, and
-    /// a new member has caught up. Any other replica is running, but may not have found a leader yet.
+    /// Returns when the replica can serve requests. If the replica is the only voter of its group, it is the leader by
+    /// then and has applied its log. If the replica has just joined, it has caught up with the leader. In all other
+    /// cases the replica is running, but may not have found a leader yet.
     ///
     /// # Errors
-    /// See [`OpenError`]. Its message says what the operator can do.
+    /// See [`OpenError`]. The error message says what the operator can do.
     pub async fn open(settings: RaftSettings) -> Result<Self, OpenError> {
         let config = Arc::new(settings.openraft()?);
         let start = |error: &dyn std::fmt::Display| OpenError::Start(error.to_string());
@@ -138,8 +139,8 @@ impl RaftStore {
         Ok(store)
     }
 
-    /// Runs the start check, and stops this replica if it fails. At this point the replica does not yet answer calls or
-    /// start elections.
+    /// Runs the [`crate::StartCheck`], and stops this replica if the check fails. At this point the replica does not
+    /// yet answer calls or start elections.
     async fn check_entry(&self, settings: &RaftSettings, entry: &GroupEntry) -> Result<(), OpenError> {
         let Some(check) = &settings.start_check else { return Ok(()) };
         let joined = entry.accepted.as_ref().map(|accepted| accepted.addresses.clone());
@@ -171,8 +172,8 @@ impl RaftStore {
         }
     }
 
-    /// Adopts the current CA of the group. A rotation may have started after the join token was first accepted; from
-    /// now on this replica takes part in it.
+    /// Adopts the group's current CA, because a CA rotation may have started since the join token was first accepted.
+    /// From now on, this replica takes part in the rotation as a member.
     fn adopt_pki(&self, accepted: &JoinAccepted) -> Result<(), OpenError> {
         let Some((pki, certificates)) = self.pki().zip(self.certificates()) else { return Ok(()) };
         let is_usable = pki.adopt(&accepted.pki, &self.dir().pki()).map_err(|e| OpenError::Start(e.to_string()))?;
@@ -182,7 +183,7 @@ impl RaftStore {
         certificates.present(self).map_err(|error| OpenError::Start(error.to_string()))
     }
 
-    /// Serves other replicas until this one stops.
+    /// Starts serving calls from other replicas, until this replica stops.
     fn serve(&self, listener: Listener, stopped: &watch::Receiver<bool>) -> Result<(), OpenError> {
         let Some(certificates) = self.certificates() else { return Ok(()) };
         certificates.present(self).map_err(|error| OpenError::Start(error.to_string()))?;
@@ -230,7 +231,7 @@ impl RaftStore {
             let group = BTreeMap::from([(self.id(), Replica { address: address.to_owned() })]);
             self.raft().initialize(group).await.map_err(|e| OpenError::Start(e.to_string()))?;
         }
-        // Ask openraft's core task, because its metrics may be out of date.
+        // Ask openraft's core task for the voters, because openraft's metrics may be out of date.
         let voters =
             self.raft().with_raft_state(|state| state.membership_state.effective().voter_ids().collect::<Vec<_>>());
         if voters.await.map_err(|e| OpenError::Start(e.to_string()))? != [self.id()] {
@@ -241,7 +242,7 @@ impl RaftStore {
             }
             return Ok(());
         }
-        // A single voter always wins, so it does not wait for the election timeout.
+        // The only voter of a group always wins, so start the election now instead of waiting for the election timeout.
         self.raft().trigger().elect().await.map_err(|e| OpenError::Start(e.to_string()))?;
         let mut leadership = self.leadership();
         match tokio::time::timeout(READY_WAIT, leadership.wait_for(|now| now.leads)).await {
@@ -251,7 +252,7 @@ impl RaftStore {
         }
     }
 
-    /// Waits until this replica has applied everything that was committed before it joined.
+    /// Waits until this replica has applied all entries that were committed before the replica joined.
     async fn catch_up(&self) -> Result<(), OpenError> {
         let start = std::time::Instant::now();
         loop {
@@ -271,8 +272,8 @@ pub(crate) async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(work).await.map_err(|e| OpenError::Start(e.to_string()))?
 }
 
-/// Binds the replica listener. Also returns the address that other replicas use; both are empty without
-/// `listen`.
+/// Binds the replica listener, and returns it with the address at which other replicas reach this replica. Returns
+/// `None` and an empty address if `settings.listen` is not set or the replica has no CA.
 fn bind(settings: &RaftSettings, has_ca: bool) -> Result<(Option<Listener>, String), OpenError> {
     let Some(listen) = settings.listen.filter(|_| has_ca) else { return Ok((None, String::new())) };
     let failed = |e: std::io::Error| OpenError::Settings(format!("replica listener {listen}: {e}"));
@@ -284,7 +285,7 @@ fn bind(settings: &RaftSettings, has_ca: bool) -> Result<(Option<Listener>, Stri
     Ok((Some(listener), address))
 }
 
-/// How a replica enters its group: by joining it or by creating it.
+/// The information that a replica needs to join an existing group or to create a new group.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GroupEntry {
     /// The group to join.
@@ -319,7 +320,7 @@ async fn prepare_entry(settings: &RaftSettings) -> Result<(DataDir, GroupEntry),
         // After a CA rotation, the join token can no longer be derived from the shared secret, so a configured token
         // takes precedence.
         let token = settings.join.as_ref().map_or_else(|| pki.token(), |join| join.token.clone());
-        // A replica that has started to join continues to do so.
+        // A replica that began to join a group in an earlier run resumes joining, without asking the peers again.
         let decision = match dir.joined() {
             true => Decision::Join,
             false => bootstrap::wait_for_peers(settings, peers, &pki, &token).await?,
@@ -341,8 +342,8 @@ async fn prepare_entry(settings: &RaftSettings) -> Result<(DataDir, GroupEntry),
     Ok((dir, entry))
 }
 
-/// Loads the data directory. A new directory gets a random replica ID. If `provisional` is given, that ID is used
-/// instead, and the caller must store it.
+/// Loads the data directory. A new directory gets a random replica ID, unless `provisional` is given. In that case the
+/// provisional ID is used, and the caller is responsible for storing it.
 pub(crate) fn read_disk(
     mut dir: DataDir,
     key_file: Option<&Path>,
@@ -386,8 +387,9 @@ pub(crate) fn read_disk(
     Ok(OpenedDir { dir, id, keys, pki, snapshots, log, machine, feed, fsync, health, pristine })
 }
 
-/// Returns the sealing keys: those of the group that is being joined, those in the key file, or new ones for a new
-/// directory. An existing directory never gets new keys, because they could not decrypt its secrets.
+/// Returns the keys that encrypt secrets. In order of precedence, these are the keys of the group that is being joined,
+/// the keys in the key file, or newly generated keys. Keys are generated only for a new directory, because new keys
+/// could not decrypt the secrets in an existing directory.
 pub(crate) fn read_keys(dir: &DataDir, path: &Path, accepted: Option<&JoinAccepted>) -> Result<ClusterKeys, OpenError> {
     let failed = |error| OpenError::from_io(dir.path(), path, error);
     if let Some(accepted) = accepted {
@@ -414,8 +416,9 @@ fn damaged_ca_error() -> OpenError {
     OpenError::Start("the certificate authority that the group sent is damaged".to_owned())
 }
 
-/// Returns the CA and the join secret: those of the group that is being joined, the stored ones, or new ones. `None` if
-/// there are none and the replica has no listener.
+/// Returns the CA and the join secret. In order of precedence, they come from the group that is being joined, are
+/// loaded from the data directory, or are newly created. A replica without a listener creates none, and gets `None`
+/// instead.
 fn read_pki(dir: &DataDir, entry: &GroupEntry, listens: bool) -> Result<Option<Pki>, OpenError> {
     let path = dir.pki();
     let failed = |error| OpenError::from_io(dir.path(), &path, error);

@@ -1,9 +1,10 @@
 //! Sends new log entries to the followers while the leader is still writing them to its own disk.
 //!
-//! openraft sends an entry only after the leader has synced it, so every write would wait for two disks in turn. To
-//! avoid that, the log announces new entries to the [`AppendNotifier`], which sends them at once to every follower that
-//! is up to date. When openraft later sends the same entries through the [`Pipeline`], it gets the response to that
-//! early request. An entry still counts as stored on a replica only after that replica has synced it.
+//! openraft sends an entry only after the leader has synced it, so every write would wait for two disk syncs in
+//! sequence. To avoid this delay, the log store passes new entries to the [`AppendNotifier`], which immediately sends
+//! them to every follower that is up to date. When openraft later sends the same entries through the [`Pipeline`], the
+//! pipeline returns the response to the early request. An entry still counts as stored on a replica only after that
+//! replica has synced the entry.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -17,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::format::raft_types::{Entry, LogId, Replica, ReplicaId, TypeConfig, Vote};
 
-/// A follower's response to log entries, or why there is none.
+/// A follower's response to an AppendEntries request, or the error of the call.
 pub(crate) type AppendResult =
     Result<AppendEntriesResponse<ReplicaId>, RPCError<ReplicaId, Replica, RaftError<ReplicaId>>>;
 
@@ -27,14 +28,15 @@ pub(crate) trait FollowerLink: Clone + Send + Sync + 'static {
     fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> impl Future<Output = AppendResult> + Send + 'static;
 }
 
-/// Identifies a request: the leader's vote, the entry before the first one, and the last entry (`None` in a heartbeat).
+/// Identifies an AppendEntries request by the leader's vote, the ID of the preceding log entry, and the ID of the
+/// request's last entry (`None` in a heartbeat).
 type Span = (Vote, Option<LogId>, Option<LogId>);
 
 fn span(rpc: &AppendEntriesRequest<TypeConfig>) -> Span {
     (rpc.vote, rpc.prev_log_id, rpc.entries.last().map(|entry| entry.log_id))
 }
 
-/// A request that was sent early, with the task that waits for its response.
+/// An AppendEntries request that was sent before openraft asked for it, with the task that waits for the response.
 #[derive(Debug)]
 struct InFlight {
     span: Span,
@@ -65,14 +67,14 @@ struct Followers {
 #[error("this leader has no quorum")]
 struct NoQuorum;
 
-/// Whether the leader with this vote proposed these entries.
+/// Whether the entries from `first` to `last` were proposed by the elected leader that `vote` identifies.
 fn proposed_under(vote: &Vote, first: &Entry, last: &Entry) -> bool {
     let leader = (vote.leader_id.term, vote.leader_id.node_id);
     let made = |entry: &Entry| (entry.log_id.leader_id.term, entry.log_id.leader_id.node_id) == leader;
     vote.committed && made(first) && made(last)
 }
 
-/// Connects the log with the pipelines to the followers. Clones share the state.
+/// Passes newly appended entries from the log store to the followers' pipelines. Clones share the state.
 #[derive(Clone, Default)]
 pub(crate) struct AppendNotifier {
     followers: Arc<Mutex<Followers>>,
@@ -94,14 +96,14 @@ impl AppendNotifier {
         self.lock().committed = last;
     }
 
-    /// Limits a leader without a quorum to one message per `pause`; `None` lifts the limit. Followers that kept
-    /// receiving its heartbeats would never elect another leader.
+    /// Limits a leader that has lost its quorum to one message per follower per `pause`; `None` lifts the limit.
+    /// Without the limit, followers that still receive this leader's heartbeats would never elect another leader.
     pub(crate) fn hold(&self, pause: Option<Duration>) {
         self.lock().min_interval = pause;
     }
 
-    /// Called when entries are added to the log. Entries of this leader are sent to the followers that are
-    /// ready for them.
+    /// Called when entries are appended to the log. If this replica proposed the entries as the leader, sends them to
+    /// each follower that has all preceding entries and no pending early request.
     pub(crate) fn appended(&self, entries: &[Entry]) {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
         let mut followers = self.lock();
@@ -124,8 +126,8 @@ impl AppendNotifier {
         }
     }
 
-    /// Takes the request that was sent early, and returns it if it matches the one that openraft wants to send. A
-    /// heartbeat leaves the early request in place.
+    /// Removes the request that was sent early to `target`, and returns it if it matches `asked`, the request that
+    /// openraft now wants to send. If `asked` is a heartbeat, the early request is left in place.
     fn take(&self, target: ReplicaId, asked: &Span) -> Option<InFlight> {
         asked.2?;
         self.lock().ready.get_mut(&target)?.early.take().filter(|early| early.span == *asked)
@@ -150,7 +152,8 @@ impl<W: FollowerLink> Pipeline<W> {
         Self { link, target, notifier, is_ready: false, sent: None }
     }
 
-    /// Sends entries, unless they were sent already.
+    /// Sends an AppendEntries request. If the same entries were already sent early, waits for the response to the early
+    /// request instead.
     pub(crate) async fn send(&mut self, rpc: AppendEntriesRequest<TypeConfig>) -> AppendResult {
         let min_interval = self.notifier.lock().min_interval;
         if min_interval.is_some_and(|pause| self.sent.is_some_and(|sent| sent.elapsed() < pause)) {
@@ -212,7 +215,7 @@ mod tests {
 
     const TARGET: ReplicaId = 2;
 
-    /// Accepts everything and reports what arrived.
+    /// A fake follower that accepts every request, and sends each request's [`Span`] to a channel.
     #[derive(Clone)]
     struct Agreeing(UnboundedSender<Span>);
 
@@ -240,7 +243,7 @@ mod tests {
         AppendEntriesRequest { vote: leader(term), prev_log_id, entries, leader_commit: None }
     }
 
-    /// A follower that has entry 1 of term 3.
+    /// Creates a pipeline to a follower that has acknowledged entry 1 of term 3.
     async fn ready() -> (AppendNotifier, Pipeline<Agreeing>, UnboundedReceiver<Span>) {
         let (told, mut came) = unbounded_channel();
         let notifier = AppendNotifier::default();
@@ -254,9 +257,9 @@ mod tests {
     async fn new_entries_are_sent_at_once_and_only_once() {
         let (notifier, mut pipeline, mut came) = ready().await;
         notifier.appended(&[blank(3, 2)]);
-        // Sent by the log; openraft has not asked for it yet.
+        // The notifier has already sent the entry, although openraft has not asked to send it yet.
         assert_eq!(came.recv().await.unwrap(), (leader(3), Some(at(3, 1)), Some(at(3, 2))));
-        // A heartbeat does not take the early answer.
+        // A heartbeat does not consume the response to the early request.
         pipeline.send(rpc(3, 1, Vec::new())).await.unwrap();
         assert_eq!(came.recv().await.unwrap().2, None);
         pipeline.send(rpc(3, 1, vec![blank(3, 2)])).await.unwrap();
@@ -268,9 +271,9 @@ mod tests {
     #[tokio::test]
     async fn entries_that_do_not_follow_the_last_one_are_not_sent() {
         let (notifier, pipeline, mut came) = ready().await;
-        // From another leader, which this replica now follows.
+        // This entry comes from another leader, which this replica now follows.
         notifier.appended(&[blank(4, 2)]);
-        // With a gap before it.
+        // This entry would leave a gap, because the follower does not have entry 2.
         notifier.appended(&[blank(3, 3)]);
         drop(pipeline);
         notifier.appended(&[blank(3, 2)]);

@@ -21,7 +21,7 @@ pub struct Join {
     pub token: String,
 }
 
-/// Replicas that create one group together. All have the same list.
+/// A static list of replicas that bootstrap a Raft group together. Every replica must be configured with the same list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peers {
     /// `host:port` of all replica listeners. The first replica creates the group when all are running.
@@ -34,8 +34,8 @@ pub struct Peers {
 
 type Check = Arc<dyn Fn(&str) -> Result<(), Box<dyn std::error::Error>> + Send + Sync>;
 
-/// A condition on a `Config` resource of the group, which is checked before the replica starts. The check passes if no
-/// reachable replica has the resource.
+/// A condition on one of the group's `Config` resources, checked before the replica starts. The check also passes if no
+/// reachable replica has that resource.
 #[derive(Clone)]
 pub struct StartCheck {
     /// The name of the resource.
@@ -50,29 +50,29 @@ impl fmt::Debug for StartCheck {
     }
 }
 
-/// The settings of a replica. [`RaftSettings::new`] has defaults for all but the directory.
+/// The settings of a replica. [`RaftSettings::new`] provides defaults for everything except the data directory.
 #[derive(Clone, Debug)]
 pub struct RaftSettings {
     /// The data directory. It is created if it is missing.
     pub data_dir: PathBuf,
-    /// The file with the sealing keys. Default: `cluster.keys` in the data directory. Keep it on another
-    /// disk, so that a stolen data disk does not reveal secrets.
+    /// The file with the sealing keys, which encrypt the stored secrets. Default: `cluster.keys` in the data directory.
+    /// Keep the file on another disk, so that a stolen data disk does not reveal secrets.
     pub key_file: Option<PathBuf>,
-    /// The address of the replica listener. Without it the replica stays a group of one.
+    /// The address on which this replica listens for other replicas. If unset, the replica stays a single-member group.
     pub listen: Option<SocketAddr>,
-    /// `host:port` at which other replicas reach this one, if it differs from `listen`.
+    /// The `host:port` at which other replicas reach this replica, if that address differs from `listen`.
     pub advertise: Option<String>,
     /// The limits for clients that have not presented the certificate of a replica.
     pub limits: GateLimits,
     /// How long a client may take for its TLS handshake.
     pub tls_timeout: Duration,
-    /// The group to join. Without it, a new data directory starts a new group. A member uses only its
-    /// addresses, to find replicas that have moved.
+    /// The group to join. If unset, a replica with a new data directory creates a new group. A replica that is already
+    /// a member uses only the addresses in this setting, to find replicas whose address has changed.
     pub join: Option<Join>,
-    /// Join as a replica that is never promoted automatically.
+    /// Whether to join as a learner that is never automatically promoted to voter.
     pub non_voting: bool,
-    /// The replicas with which to create a group, or to join if they already have one. A replica that is already a
-    /// member uses only their addresses, as with `join`.
+    /// The peers with which this replica creates a group. If the peers already form a group, this replica joins it. A
+    /// replica that is already a member uses only the peers' addresses, as with `join`.
     pub peers: Option<Peers>,
     /// A condition that must hold before this replica takes part in its group.
     pub start_check: Option<StartCheck>,
@@ -80,9 +80,10 @@ pub struct RaftSettings {
     pub certificate_renewal: Duration,
     /// The interval of heartbeats from the leader.
     pub heartbeat: Duration,
-    /// A follower starts an election when it has had no heartbeat for `election_timeout_max` plus a random time between
-    /// min and max. During the first part, the leader lease, it rejects all candidates. So the leader's disk may stall
-    /// for max + min before the leadership is lost. Both parts grow with the round-trip time between the voters.
+    /// A follower starts an election when it has received no heartbeat for `election_timeout_max` plus a random time
+    /// between `election_timeout_min` and `election_timeout_max`. The first of these two periods is the leader lease,
+    /// during which the follower rejects all candidates. The leader's disk can therefore stall for the sum of both
+    /// settings before the leadership is lost. Both periods grow with the round-trip time between the voters.
     pub election_timeout_min: Duration,
     /// See `election_timeout_min`.
     pub election_timeout_max: Duration,
@@ -91,8 +92,8 @@ pub struct RaftSettings {
     pub commit_timeout: Duration,
     /// A snapshot is written after this many log entries.
     pub snapshot_after_entries: u64,
-    /// A snapshot is also written after this many bytes of log entries, or after as many as the last snapshot had, if
-    /// that is more.
+    /// A snapshot is also written after this many bytes of log entries. If the last snapshot was larger than this
+    /// value, its size is the threshold instead.
     pub snapshot_after_bytes: u64,
     /// How many log entries before the snapshot are kept for slow followers.
     pub entries_kept: u64,
@@ -124,7 +125,8 @@ impl RaftSettings {
         }
     }
 
-    /// The configured addresses of replicas, at which a member without a leader looks for the others.
+    /// The replica addresses from `peers` or `join`. A member that has no leader looks for the other members at these
+    /// addresses.
     pub(crate) fn seeds(&self) -> Vec<String> {
         let peers = self.peers.as_ref().map(|peers| &peers.addresses);
         peers.or(self.join.as_ref().map(|join| &join.addresses)).cloned().unwrap_or_default()

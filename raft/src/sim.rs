@@ -1,10 +1,11 @@
-//! A simulated group of replicas in virtual time. The network and the disks fail at random, and an oracle
-//! checks what clients were told.
+//! Simulates a group of replicas in virtual time. The network and the disks fail at random, and an oracle checks that
+//! the responses to clients were correct.
 //!
-//! Time is tokio's paused clock. Faults, clients, delays and election timeouts are drawn from one seed.
-//! With `--cfg tokio_unstable`, which `.cargo/config.toml` sets, so are tokio's choices: a seed repeats a run exactly.
-//! Without it, a seed repeats the faults but not every interleaving. A failure prints its seed and the
-//! command to run it again. `RAFT_SIM_SEEDS=n` runs n seeds, `RAFT_SIM_SEED=m` starts with seed m.
+//! Time comes from tokio's paused clock. Faults, client operations, delays and election timeouts are all derived from
+//! one seed. With `--cfg tokio_unstable`, which `.cargo/config.toml` sets, the seed also determines tokio's random
+//! choices, so it reproduces a run exactly. Without that flag, a seed reproduces the faults but not every interleaving.
+//! A failed run prints its seed and the command that reproduces it. `RAFT_SIM_SEEDS=n` runs n seeds, and
+//! `RAFT_SIM_SEED=m` starts with seed m.
 
 mod disk;
 mod faults;
@@ -28,7 +29,7 @@ fn seeds() -> std::ops::Range<u64> {
     first..first + count
 }
 
-/// The command that repeats a seed.
+/// The shell command that reruns the simulation with this seed.
 fn replay(seed: u64) -> String {
     format!("RAFT_SIM_SEED={seed} ./test.sh sim::no_promise")
 }
@@ -43,7 +44,7 @@ fn no_promise_is_broken_under_faults() {
         snapshots += outcome.snapshots_sent;
     }
     println!("{acknowledged} acknowledged writes, {snapshots} snapshots sent");
-    // A single seed may consist of faults only.
+    // With only one seed, faults may block the clients for the whole run, so no progress is required.
     assert!(acknowledged > 50 || seeds().count() == 1, "the clients get work done between the faults");
 }
 
@@ -56,7 +57,7 @@ fn a_seed_repeats_the_whole_run() {
     }
 }
 
-/// Tests the simulation itself: with this bug, one of the seeds must fail.
+/// Tests the simulation itself: with `bug` injected, at least one seed must report a violation.
 fn is_found(bug: Bug) {
     let found = (0..40).find(|seed| !run(*seed, Some(bug)).violations.is_empty());
     println!("{bug:?}: found with seed {found:?}");

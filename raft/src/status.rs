@@ -60,18 +60,18 @@ pub struct Status {
     pub snapshot_index: u64,
     /// The revision of the applied state.
     pub revision: store::Revision,
-    /// How long entries take from proposal to application, on the leader.
+    /// The time from proposing a log entry to applying it, measured on the leader.
     pub commit: Percentiles,
     /// How long the disk takes to sync the log.
     pub fsync: Percentiles,
 }
 
-/// Whether this replica is in contact with a leader, or as the leader with a majority. [`crate::election::leadership`]
-/// publishes it.
+/// Whether this replica is in contact with a leader or, if it is the leader itself, with a majority of the voters.
+/// [`crate::election::leadership`] publishes this value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Contact {
-    /// The current leader. It is this replica only while a majority responds, and another replica only while its
-    /// heartbeats arrive.
+    /// The current leader. This replica counts as the leader only while a majority responds to it. Another replica
+    /// counts as the leader only while that replica's heartbeats arrive.
     pub(crate) leader: Option<ReplicaId>,
     /// When `leader` last changed.
     pub(crate) since: Instant,
@@ -130,9 +130,9 @@ pub(crate) fn collect(
     }
 }
 
-/// Whether a replica is in every set of voters. During joint consensus, an election also needs a quorum of the previous
-/// voters. A group that is growing from two voters to three cannot yet lose one of the two, so it must not be shown as
-/// a group of three.
+/// Whether a replica is in every voter set of the membership. During joint consensus, an election also needs a quorum
+/// of the previous voters. A group that is growing from two voters to three therefore cannot yet tolerate the failure
+/// of either original voter, and must not be reported as having three voters.
 fn is_voter(group: &Membership<ReplicaId, Replica>, id: ReplicaId) -> bool {
     let voter_sets = group.get_joint_config();
     !voter_sets.is_empty() && voter_sets.iter().all(|voters| voters.contains(&id))

@@ -59,12 +59,12 @@ pub(crate) struct Inner {
     pub(crate) tls_timeout: Duration,
     pub(crate) removed: Removed,
     pub(crate) app_exchange: AppExchange,
-    /// Set to a message for the operator when the group has removed this replica, which must then stop.
+    /// Set when the group has removed this replica, which must then stop. The value is a message for the operator.
     pub(crate) expelled: watch::Sender<Option<String>>,
-    /// Locked while this replica changes the group: openraft makes one change at a time.
+    /// Held while this replica changes the group's membership, because openraft allows only one such change at a time.
     pub(crate) membership_lock: tokio::sync::Mutex<()>,
     /// Every proposal holds the read lock, and a leadership transfer holds the write lock. A write during the transfer
-    /// would be missing from the log of the target, which then could not be elected.
+    /// would be missing from the log of the intended new leader, which then could not win the election.
     pub(crate) proposal_lock: tokio::sync::RwLock<()>,
     /// How many consecutive elections this replica has lost as part of a leadership transfer.
     pub(crate) failed_campaigns: AtomicU32,
@@ -98,7 +98,8 @@ impl RaftStore {
         )
     }
 
-    /// Why this replica cannot do its job; `None` if it is healthy, with or without a quorum.
+    /// The problem that makes this replica unhealthy, or `None` if it is healthy. A missing quorum does not count as a
+    /// problem.
     pub fn problem(&self) -> Option<ReplicaProblem> {
         let applied = self.inner.raft.metrics().borrow().last_applied;
         let is_full = || self.disk_space().is_some_and(|(available, _)| available < DISK_FREE_BYTES_MIN);
@@ -108,8 +109,9 @@ impl RaftStore {
             .or_else(|| is_full().then_some(ReplicaProblem::DiskFull))
     }
 
-    /// The available bytes and the size of the file system of the data directory; `None` if it does not report them. A local file
-    /// system answers from memory, also while its disk stalls.
+    /// Returns the available and total bytes of the file system that contains the data directory, or `None` if the file
+    /// system does not report them. A local file system answers from memory, so this call does not block even if the
+    /// disk stalls.
     pub fn disk_space(&self) -> Option<(u64, u64)> {
         let disk = nix::sys::statvfs::statvfs(self.dir().path()).ok().filter(|disk| disk.blocks() > 0)?;
         let bytes = |blocks: u64| blocks.saturating_mul(disk.fragment_size());
@@ -122,7 +124,7 @@ impl RaftStore {
         self.inner.pki.as_ref().map(Pki::token)
     }
 
-    /// The address of the replica listener; empty without one.
+    /// The address of the replica listener, or an empty string if this replica has no listener.
     pub fn address(&self) -> &str {
         &self.inner.address
     }
@@ -130,15 +132,17 @@ impl RaftStore {
     /// Stops the replica. The data directory is released when every clone of the store is dropped.
     pub async fn shutdown(&self) {
         self.inner.stop.send_replace(true);
-        // The handler may hold a clone of this store.
+        // Drop the handler for application messages: it may own a clone of this store, which would keep the data
+        // directory locked.
         self.inner.app_exchange.app_messages.set(None);
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::error!(%error, "replica did not stop cleanly");
         }
     }
 
-    /// Resolves with the reason when the replica has stopped by itself: its disk failed, an entry could not
-    /// be applied, or it was removed. The process should exit, so that its supervisor restarts it.
+    /// Waits until the replica has stopped by itself, and returns the reason: the disk failed, a log entry could not be
+    /// applied, or the replica was removed from the group. The process should then exit, so that its supervisor
+    /// restarts it.
     pub async fn failed(&self) -> String {
         let mut metrics = self.inner.raft.metrics();
         let mut expelled = self.inner.expelled.subscribe();
@@ -197,8 +201,8 @@ impl RaftStore {
         &self.inner.app_exchange
     }
 
-    /// Becomes true when another replica reports that this one was removed; `None` without a replica
-    /// listener.
+    /// Returns a receiver whose value becomes true when a peer reports that this replica was removed from the group.
+    /// Returns `None` if this replica has no replica listener.
     pub(crate) fn removed_by_peer(&self) -> Option<watch::Receiver<bool>> {
         self.inner.peers.as_ref().map(Peers::removed)
     }
@@ -246,7 +250,7 @@ impl RaftStore {
         self.peers()?.call(None, address, request, timeout).await
     }
 
-    /// Calls the replica with this ID. Fails if another replica now has its address.
+    /// Calls the replica with this ID. Fails if a different replica now listens at `address`.
     pub(crate) async fn call_replica(
         &self,
         id: ReplicaId,

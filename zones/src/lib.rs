@@ -8,20 +8,21 @@
 //!
 //! | direction | content |
 //! |---|---|
-//! | global to zone | Meshes, policies and other resources that were written there, and the Secrets that the zone needs |
+//! | global to zone | Meshes, policies and other resources that users write on global, and the Secrets that the zone needs |
 //! | zone to global | the zone's own resources, such as Dataplanes, their insights, MeshServices and policies |
 //! | zone to other zones, through global | MeshServices, MeshZoneAddresses, and policies that a service's owner wrote for its clients |
 //! | questions from global to a zone | Envoy's admin pages, the configuration of a proxy, propagation, faults and other queries |
 //!
 //! The receiver stores a *copy* of each resource. Most copies get a hash of their origin in their name, so that resources from
-//! different zones do not collide. The sender owns (*governs*) its copies: only it may replace or delete them. The receiver
-//! validates each copy. If it rejects one, it keeps the previous version, stores the others, and reports a
-//! [`link::RefusedResource`]. [`flow`] has these rules as pure functions.
+//! different zones do not collide. The sender owns (*governs*) its copies: only the sender may replace or delete them. The
+//! receiver validates each copy. If the receiver rejects a copy, it keeps that copy's previous version, stores the other copies,
+//! and reports a [`link::RefusedResource`]. [`flow`] implements these rules as pure functions.
 //!
 //! # The two protocols
 //!
-//! A zone tries the link first, and falls back to KDS if the server does not implement it. A global control plane serves both on
-//! one port. Both protocols use the rules in [`flow`], and commit through the same [`link::Inbox`].
+//! A zone first tries this project's own protocol, the *link*, and falls back to KDS if the server does not implement the link.
+//! A global control plane serves both protocols on one port. Both use the rules in [`flow`], and commit through the same
+//! [`link::Inbox`].
 //!
 //! | | [`link`] | [`kds`] (Kuma Discovery Service) |
 //! |---|---|---|
@@ -32,15 +33,15 @@
 //! | damaged copies | found by a periodic digest, and repaired | repaired at the next reconnect |
 //! | questions | all | only Envoy's admin pages |
 //!
-//! A *full sync* sends all copies, and the receiver deletes those that it omits. The link needs one when it cannot resume, for
-//! example on the first connection or after a store was restored from a backup.
+//! A *full sync* sends all copies, and the receiver deletes any of the sender's copies that the sync omits. The link needs a
+//! full sync when it cannot resume, for example on the first connection or after a store was restored from a backup.
 //!
 //! # The zone actor
 //!
 //! The global control plane starts one `ZoneActor` (`global/zone_actor.rs`) for each link, after it has authenticated the zone
 //! and both sides have exchanged hello messages. The actor runs on the same threads as the actors of meshes and proxies. Zones
-//! that run Kuma have no actor: each of their streams is a task (see `global/kds_zone.rs`). The zone's own side is a task as
-//! well.
+//! that run Kuma have no actor: each of their streams is a task (see `global/kds_zone.rs`). The client that runs in the zone
+//! is also a plain task.
 //!
 //! ## State
 //!
@@ -68,7 +69,7 @@
 //! | `Shipped` | the companion task | records that a revision was sent |
 //! | `EndLink` | the companion task | sends the reason to the zone, and stops |
 //!
-//! Two timers write the ZoneInsight and increment its heartbeat.
+//! One timer writes the ZoneInsight, and another increments the connection's heartbeat counter.
 //!
 //! ## Supervision
 //!
@@ -77,9 +78,9 @@
 //! It also stops to make the zone send rejected resources again, once they fit into the zone's quota.
 //!
 //! Recovery is the zone's job: [`zone::run`] reconnects with exponential backoff, and a new actor resumes from the store. No
-//! change is lost, because the position is committed together with the changes that lead to it. Open questions fail, and the
-//! zone's proxies keep being served from its own store. If a whole instance crashes, [`global::GoneInstances`] marks its zones
-//! as disconnected.
+//! change is lost, because the resume position is committed in the same transaction as the changes. Pending questions fail, and
+//! the zone keeps serving its proxies from its own store. If a whole instance crashes, [`global::GoneInstances`] marks that
+//! instance's zones as disconnected.
 //!
 //! # Directories
 //!

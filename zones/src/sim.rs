@@ -1,10 +1,11 @@
-//! A global control plane and three zones under random edits and faults, compared with a model at the end.
+//! A simulation that runs a global control plane and three zones under random edits and faults, and then compares their stores
+//! with a reference model.
 //!
-//! Everything is drawn from one seed: edits on all sides, connections that are cut or overlap, slow links, stores that restart
-//! and forget their history, a store that is lost, zones that are disabled, deleted and come back, or are alone for a while,
-//! backups that are restored and disks that are rolled back. At the end the links heal, and every store must hold exactly what
-//! the model says. Resyncs would hide the bugs of positions, so they are allowed only after that, when copies are damaged.
-//! `ZONE_SIM_SEEDS=n` runs n seeds, `ZONE_SIM_SEED=m` starts with seed m.
+//! One seed determines all events: edits on all sides, connections that are cut or overlap, slow links, stores that restart and
+//! lose their history, lost stores, restored backups and rolled-back disks. Zones are also disabled, deleted and recreated, or
+//! run without a global control plane for a while. At the end all links are restored, and every store must contain exactly what
+//! the model predicts. Resyncs would hide bugs in the handling of positions, so they are enabled only in a final phase, which
+//! damages copies on purpose. `ZONE_SIM_SEEDS=n` runs n seeds; `ZONE_SIM_SEED=m` starts with seed m.
 
 mod link;
 mod model_of_users;
@@ -29,7 +30,7 @@ async fn all_sides_agree_after_faults() {
     }
 }
 
-/// Tests the simulation itself: with one of these bugs, one of the seeds must fail.
+/// Tests the simulation itself: each injected bug must make at least one seed fail.
 #[tokio::test(start_paused = true)]
 async fn planted_bugs_are_found() {
     for bug in [

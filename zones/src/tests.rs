@@ -1,4 +1,4 @@
-//! Zones and their global control plane over a real network.
+//! Tests that connect zones to their global control plane over a real network.
 
 mod bad_input;
 mod kds;
@@ -28,14 +28,14 @@ use crate::global::{
 };
 use crate::zone::{GlobalStatus, GlobalTrust, LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts, ZoneSettings};
 
-/// How long anything may take.
+/// The timeout for every wait in these tests.
 const SOON: Duration = Duration::from_secs(60);
 
-/// What a global control plane speaks.
+/// The protocol that a global control plane serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Protocol {
     Link,
-    /// As Kuma's.
+    /// Only KDS, like a global control plane that runs Kuma.
     Kds,
 }
 
@@ -60,7 +60,7 @@ impl ZoneAnswers for Answers {
     }
 }
 
-/// The instances of a global control plane. All answer, except one with the name `silent`.
+/// The instances of a global control plane. All are reported as live, except an instance named `silent`, which does not respond.
 struct Instances(&'static [&'static str]);
 
 impl GlobalInstances for Instances {
@@ -70,7 +70,7 @@ impl GlobalInstances for Instances {
     }
 }
 
-/// Starts a global control plane and gives its address.
+/// Starts a global control plane and returns its address.
 async fn serve(
     store: &Arc<dyn Store>,
     connected: &ConnectedZones,
@@ -80,7 +80,7 @@ async fn serve(
     serve_as(&["global-1"], store, connected, protocol, authentication).await
 }
 
-/// Starts the first of these instances of a global control plane; the others answer.
+/// Starts the first of the `instances` of a global control plane. The other instances are not started, only reported as live.
 async fn serve_as(
     instances: &'static [&'static str],
     store: &Arc<dyn Store>,
@@ -136,12 +136,12 @@ async fn listen(context: &Arc<GlobalContext>, protocol: Protocol) -> String {
     address
 }
 
-/// Starts a zone with a store, and gives the status of its connection.
+/// Starts a zone on the given store, and returns the status of the zone's connection.
 fn connect(name: &str, store: &Arc<dyn Store>, global: &str, token: Option<PathBuf>) -> watch::Receiver<GlobalStatus> {
     connect_until(name, store, global, token, CancellationToken::new())
 }
 
-/// The same for a zone that stops.
+/// Like `connect`, but the zone stops when `stop` is cancelled.
 fn connect_until(
     name: &str,
     store: &Arc<dyn Store>,
@@ -183,7 +183,7 @@ async fn until(store: &Arc<dyn Store>, what: &str, expected: impl Fn(&State) -> 
     assert!(tokio::time::timeout(SOON, wait).await.is_ok(), "{what}: not after {SOON:?}");
 }
 
-/// Waits until the connection of a zone is as expected.
+/// Waits until the status of a zone's connection satisfies `expected`.
 async fn until_status(status: &mut watch::Receiver<GlobalStatus>, expected: impl FnMut(&GlobalStatus) -> bool) {
     let found = tokio::time::timeout(SOON, status.wait_for(expected)).await.map(|found| found.is_ok());
     assert_eq!(found, Ok(true), "{:?}", status.borrow());

@@ -1,4 +1,4 @@
-//! Checks the first request of a stream, before an actor exists.
+//! Checks the first request of an xDS stream, before the actor for that stream is started.
 
 use std::sync::Arc;
 
@@ -42,16 +42,16 @@ pub(crate) struct Admitted {
     pub(crate) raw_metadata: NodeMetadata,
     /// The identity labels and roles that the proxy's credential grants.
     pub(crate) grants: Grants,
-    /// Which Dataplane the proxy may be served.
+    /// Decides which stored Dataplane may be used to configure the proxy.
     pub(crate) dataplane: OwnDataplane,
-    /// The registration that must still be written into that Dataplane.
+    /// The registration that still has to be written to the stored Dataplane, if that write was deferred.
     pub(crate) deferred: Option<Arc<DeferredRegistration>>,
     /// The proxy's credential. The stream ends when the credential is revoked.
     pub(crate) token: StreamToken,
 }
 
 impl Admitted {
-    /// The stream as its DataplaneInsight needs to know it.
+    /// Returns the details of the stream that are recorded in the proxy's DataplaneInsight.
     pub(crate) fn describe_stream(&self, is_resumed: bool) -> OpenedStream<'_> {
         OpenedStream {
             id: &self.slot.id,
@@ -137,7 +137,9 @@ pub(crate) async fn admit(
     Ok(Admitted { slot, metadata, raw_metadata, grants, dataplane, deferred: deferred.map(Arc::new), token })
 }
 
-/// Checks a standby stream, which writes nothing. The check uses the store, because the main stream may be at another replica.
+/// Checks a standby stream, which an additional Envoy opens during a reload and which writes nothing to the store. The standby
+/// key is compared with the hash in the stored DataplaneInsight, because the proxy's main stream may be connected to another
+/// replica.
 fn check_standby(
     shared: &SharedContext,
     state: &State,
@@ -168,8 +170,8 @@ fn check_standby(
     if own.may_serve(stored) { Ok(own) } else { Err(AdmissionError::ChangedStandby(id.clone())) }
 }
 
-/// Admits the Envoy of a zone ingress to the ingress replica on its machine. The control plane checks the token later, when
-/// the replica connects to it.
+/// Admits the Envoy of a zone ingress to the ingress replica that runs on the same machine. The token is not checked here: the
+/// control plane checks it later, when the replica connects to the control plane.
 pub(crate) async fn admit_local(
     shared: &Arc<SharedContext>,
     token: Arc<PresentedToken>,
@@ -198,7 +200,7 @@ async fn review_account(
     Ok(Some(reviewer.review(token, since).await?))
 }
 
-/// Checks that a stream may report the health of a stored Dataplane, and returns its token and grants. Service account
+/// Checks that a stream may report the health of a stored Dataplane, and returns the stream's token and grants. Service account
 /// tokens are rejected, because Pods report their health to Kubernetes.
 pub(crate) fn admit_reporter(
     shared: &SharedContext,
@@ -220,7 +222,8 @@ pub(crate) fn check_node(authenticated: &ProxyId, request: &WireRequest) -> Resu
     Err(AdmissionError::NodeChanged { authenticated: authenticated.clone(), received: received.to_owned() })
 }
 
-/// Checks the token against the inline Dataplane, or else against the stored one. Returns what the token grants.
+/// Checks the token against the inline Dataplane, or against the stored Dataplane if the proxy sent none. Returns what the
+/// token grants.
 fn authenticate(
     shared: &SharedContext,
     state: &State,

@@ -29,7 +29,7 @@ pub(super) fn check_claimant(
     Ok(grants)
 }
 
-/// Checks that the credential is valid. [`Grants`] checks whether it belongs to the Dataplane.
+/// Checks only that the credential is valid. [`Grants`] checks whether the credential belongs to the Dataplane.
 fn prove(
     settings: &ActorSettings,
     state: &State,

@@ -1,4 +1,5 @@
-//! Connection slots: a proxy has one stream at a time, apart from the standby streams during a reload.
+//! Connection slots limit each proxy to one stream at a time. Standby streams, which additional Envoys open during a reload,
+//! are exempt.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,14 +17,14 @@ use crate::publisher::{MeshPublisher, ViewReceiver};
 /// the old connection is closed.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The slot of a connected proxy. It is released when this value is dropped, however the actor ends.
+/// The connection slot of a connected proxy. The slot is released when this value is dropped, no matter how the actor ends.
 #[derive(Debug)]
 pub(crate) struct ConnectionSlot {
     pub(crate) id: ProxyId,
-    /// Number of the stream in this process.
+    /// The sequence number that identifies the stream within this process.
     pub(crate) stream: u64,
     pub(crate) is_standby: bool,
-    /// New views that affect the proxy.
+    /// Receives the new mesh views that affect the proxy.
     pub(crate) offers: ViewReceiver,
     /// How the stream ended.
     pub(crate) departure: Departure,
@@ -51,8 +52,8 @@ impl ConnectionSlot {
         Some(Self::new(shared, id, stream, offers, false))
     }
 
-    /// A slot for an Envoy that starts or drains during a reload. That Envoy gets all changes, but appears in no status or
-    /// insight.
+    /// Creates a slot for an Envoy that is starting or draining during a reload. Such an Envoy receives all configuration
+    /// changes, but does not appear in any status or DataplaneInsight.
     pub(crate) fn standby(shared: &Arc<SharedContext>, id: ProxyId) -> Self {
         let stream = shared.next_stream();
         let offers = shared.publisher(&id.mesh).join_as_standby(&id.name, stream);

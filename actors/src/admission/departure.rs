@@ -1,5 +1,5 @@
-//! Distinguishes a proxy that has stopped from one that may only have lost its connection. Kuma's `kuma-dp` sends no stop
-//! notice, and neither does a process that crashes.
+//! Distinguishes a proxy that has stopped from a proxy that may only have lost its connection. A stop notice is not always
+//! available: Kuma's `kuma-dp` does not send one, and neither does a process that crashes.
 
 use std::error::Error;
 use std::io::ErrorKind;
@@ -10,8 +10,8 @@ use model::kinds::dataplane::{Dataplane, ListenerState};
 use tokio::net::TcpStream;
 use tonic::Status;
 
-/// A machine that has not refused the connection within this time may be behind a firewall. Its proxy counts as offline,
-/// not as stopped.
+/// The timeout for probing a proxy's port. A machine that has not refused the connection within this time may be behind a
+/// firewall, so the proxy counts as offline, not as stopped.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How the stream of a proxy ended.
@@ -25,11 +25,12 @@ pub(crate) struct Departure {
 }
 
 impl Departure {
-    /// Whether the proxy certainly answers no calls: it has no ready port, or its machine has closed the stream and refuses
-    /// connections. Only the address of the peer is probed, so that a proxy cannot direct the control plane to other
-    /// machines.
+    /// Whether it is certain that the proxy no longer answers calls. That is the case if the Dataplane has no ready port, or if
+    /// the proxy's machine has closed the stream and refuses connections to the ready port. The port is probed only at the
+    /// address that the stream came from, so that a proxy cannot make the control plane connect to other machines.
     pub(crate) async fn has_stopped(self, dataplane: &Dataplane) -> bool {
-        // A proxy that is only a client has no port to probe. It may still call others, so a CA rotation has to wait for it.
+        // A client-only proxy has no port to probe. Unless it has closed the connection, it may still be calling other
+        // services, and a CA rotation has to wait for it.
         if dataplane.inbounds().is_empty() && dataplane.listeners().is_empty() {
             return self.is_closed_by_peer;
         }

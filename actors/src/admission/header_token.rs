@@ -10,11 +10,11 @@ use crate::authentication::{Authentication, ReviewedAccount};
 use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, PresentedToken};
 
-/// Maximum number of meshes whose keys are tried for a token without a mesh.
+/// Maximum number of meshes whose signing keys are tried to verify a token that names no mesh.
 const MESHES_TRIED: usize = 8;
 
-/// Counts a stream of the proxy `mesh/name` until the result is dropped. Each token has its own count, so that a stolen
-/// token cannot lock out its replacement.
+/// Counts a stream against the stream limit of the proxy `mesh/name`, until the returned guard is dropped. Each token has its
+/// own count, so that the streams of a stolen token cannot lock out a proxy that uses the replacement token.
 pub(crate) fn count_stream(streams: &OpenCalls, proxy: &str, token_id: &str) -> Result<OpenCall, AdmissionError> {
     streams.open(&format!("{proxy} {token_id}")).ok_or(AdmissionError::Duplicate)
 }
@@ -24,12 +24,13 @@ pub(crate) fn count_stream(streams: &OpenCalls, proxy: &str, token_id: &str) -> 
 pub(crate) enum HeaderToken {
     /// The token is valid for some Dataplane, or proxies need no token.
     Valid {
-        /// Counts the stream, see [`require_token_of_mesh`].
+        /// Counts the stream against the token's stream limit, see [`require_token_of_mesh`].
         _call: Option<OpenCall>,
     },
-    /// A token of this service account.
+    /// The token belongs to this Kubernetes service account.
     Account(ReviewedAccount),
-    /// The token is invalid. The client gets the reason after its first request, which must be small.
+    /// The token is invalid. The client is told why only after it has sent its first request, which has a lower size limit than
+    /// usual.
     Invalid,
 }
 
@@ -66,7 +67,7 @@ fn find_mesh(shared: &SharedContext, token: &PresentedToken) -> Option<String> {
     }
 }
 
-/// Calls [`require_token_of_mesh`] with the mesh that the token itself is valid for or claims.
+/// Calls [`require_token_of_mesh`] with the mesh in which the token is valid, or else with the mesh that the token claims.
 pub(crate) fn require_token(
     shared: &SharedContext,
     token: &PresentedToken,
@@ -77,7 +78,8 @@ pub(crate) fn require_token(
 
 /// Rejects a client without a valid dataplane token of this mesh. Service account tokens are rejected too.
 ///
-/// A token with a name belongs to one proxy, and may have only a few streams. This stream counts until the result is dropped.
+/// A token that names a Dataplane belongs to a single proxy, and may have only a few open streams. The current stream counts
+/// against that limit until the returned guard is dropped.
 pub(super) fn require_token_of_mesh(
     shared: &SharedContext,
     token: &PresentedToken,

@@ -1,4 +1,4 @@
-//! The Dataplane that a proxy sends in its node metadata, and the labels that it is stored with.
+//! The inline Dataplane, which a proxy sends in its node metadata, and the labels with which that Dataplane is stored.
 
 use std::sync::OnceLock;
 
@@ -16,14 +16,14 @@ use crate::settings::ActorSettings;
 /// Fields of the document that do not belong to the spec.
 const ENVELOPE: [&str; 7] = ["type", "mesh", "name", "labels", "kri", "creationTime", "modificationTime"];
 
-/// Maximum number of inbounds that a proxy may register. Each inbound adds a listener and a cluster to all other Envoys,
-/// and hundreds at once keep them busy for seconds. A user can store a Dataplane with more.
+/// Maximum number of inbounds that a proxy may register. Each inbound adds a listener and a cluster to all other Envoys, and
+/// adding hundreds at once keeps those Envoys busy for seconds. The limit does not apply to a Dataplane that a user stores.
 const INBOUNDS_MAX: usize = 32;
 
 /// Checks the JSON document of a Dataplane as if a proxy registered it.
 ///
 /// # Errors
-/// The reason why the proxy would be rejected, whatever its token.
+/// The reason why the proxy would be rejected, regardless of its token.
 pub fn check_inline_dataplane(text: &str, settings: &ActorSettings) -> Result<(), RegistrationError> {
     InlineDataplane::parse(text)?.check_limits(settings)
 }
@@ -69,8 +69,8 @@ impl InlineDataplane {
         Ok(Self { id, labels, spec, stored_labels: OnceLock::new() })
     }
 
-    /// Validates the name and the labels as if a user had written them. Other proxies receive the labels with each
-    /// endpoint, so the size of the labels and the number of inbounds are limited too.
+    /// Validates the name and the labels as if a user had written them. Also limits the size of the labels and the number of
+    /// inbounds, because other proxies receive a copy of the labels with each endpoint.
     ///
     /// # Errors
     /// The error lists all violations.
@@ -87,7 +87,8 @@ impl InlineDataplane {
         let stored = self.stored_labels(settings);
         violations.append(labels::check_size(&stored));
         if violations.is_empty() {
-            // With another value, a proxy would escape the MeshIdentities and policies that select by such a label.
+            // A proxy must not override a computed label, or it could evade the MeshIdentities and policies that select by that
+            // label.
             let computed = self.compute_labels(&Labels::new(), settings);
             for (label, value) in computed.iter().filter(|(label, value)| stored.get(label) != Some(value)) {
                 violations.add(format!("labels[{label:?}]"), format!("must be {value:?} or left out"));
@@ -106,7 +107,7 @@ impl InlineDataplane {
         violations.into_result().map_err(|violations| RegistrationError::Invalid(violations.to_string()))
     }
 
-    /// The spec as it is stored. Inbounds with health checks keep their stored state, or start as not ready.
+    /// Returns the spec to store. An inbound with health checks keeps its stored state, or starts as not ready if it is new.
     pub(crate) fn stored_spec(
         &self,
         settings: &ActorSettings,
@@ -121,7 +122,7 @@ impl InlineDataplane {
         if dataplane == *given { Ok(self.spec.clone()) } else { Spec::from_typed(dataplane).map_err(invalid) }
     }
 
-    /// The labels as they are stored: sent and computed ones.
+    /// Returns the labels to store: the labels that the proxy sent, plus the labels that the control plane computes.
     pub(crate) fn stored_labels(&self, settings: &ActorSettings) -> Labels {
         self.stored_labels.get_or_init(|| self.compute_labels(&self.labels, settings).intern()).clone()
     }

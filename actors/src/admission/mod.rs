@@ -1,5 +1,5 @@
-//! Admission decides who may open a stream: it checks the token and the first request, stores the inline Dataplane, and takes the
-//! connection slot of the proxy, all before an actor is started. `admit.rs` has the steps in order.
+//! Admission decides who may open a stream. Before an actor is started, admission checks the token and the first request,
+//! stores the inline Dataplane, and takes the proxy's connection slot. `admit.rs` runs these steps in order.
 
 mod admit;
 mod authenticate;

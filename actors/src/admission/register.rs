@@ -1,4 +1,4 @@
-//! Stores the inline Dataplane of a proxy, and deletes it after the proxy has stopped.
+//! Stores the inline Dataplane of a proxy, and deletes that Dataplane after the proxy has stopped.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::credentials::{
 use crate::insights::DeferredRegistration;
 use crate::proxy_id::ProxyId;
 
-/// Maximum number of attempts at a write that conflicts with others.
+/// Maximum number of attempts to commit a write that conflicts with concurrent writes.
 const ATTEMPTS_MAX: usize = 5;
 
 /// The result of [`register`].
@@ -33,9 +33,9 @@ pub(super) struct Registered {
     pub(super) deferred: Option<DeferredRegistration>,
 }
 
-/// Stores the inline Dataplane, unless it is already stored. The token is checked against the same state that the
-/// transaction changes. It must also be valid for the Dataplane that is replaced: otherwise a token for a whole mesh could
-/// take over any name in that mesh.
+/// Stores the inline Dataplane, unless it is already stored. The token is checked against the same store snapshot that the
+/// transaction is based on. The token must also be valid for the stored Dataplane that is being replaced: otherwise a mesh-wide
+/// token could take over any Dataplane name in the mesh.
 pub(super) async fn register(
     shared: &SharedContext,
     inline: &InlineDataplane,
@@ -62,8 +62,9 @@ pub(super) async fn register(
             let dataplane = OwnDataplane::inline(&grants, labels.clone(), spec.clone(), token_ids, since);
             Ok(Registered { grants: grants.clone(), dataplane, deferred })
         };
-        // A Dataplane without an owner has labels that a user has granted. With other labels it becomes the proxy's own. It
-        // is then deleted and created again, because only a new resource gets an owner.
+        // A stored Dataplane without an owner was created by a user, so its labels count as granted. A proxy that sends
+        // different labels takes the Dataplane over. The Dataplane is then deleted and recreated, because an owner can only be
+        // set on a new resource.
         let takes_over = stored.is_some_and(|stored| stored.meta.owner.is_none() && stored.meta.labels != labels);
         let claimed_labels = grants.claimed_labels(&state, settings, claimant);
         check_name_at_global(&inline.id, &grants, &claimed_labels)?;
@@ -98,7 +99,8 @@ pub(super) async fn register(
             Err(CommitError::Guard(GuardFailure::NoTarget(_))) => {
                 return Err(RegistrationError::NoMesh(inline.id.mesh.to_string()).into());
             }
-            // Only the token or the health has changed, so the write can wait for the end of the outage.
+            // The registration differs from the stored Dataplane only in the token or the health, so the write can be deferred
+            // until the store is available again.
             Err(error) if error.is_outage() && deferred.is_some() => return registered(state.revision(), deferred),
             Err(CommitError::Guard(_) | CommitError::Unknown) => {}
             Err(error) => return Err(RegistrationError::Store(error).into()),
@@ -107,8 +109,9 @@ pub(super) async fn register(
     Err(RegistrationError::Contended.into())
 }
 
-/// Chooses the spec to store. After a restore the results of probes are lost, so an instance that was already running keeps
-/// getting calls until its next health report.
+/// Chooses the spec to store. Restoring the store from a backup loses the results of health probes. After a restore, an
+/// instance that was already running is therefore stored with the spec that it sent, and keeps receiving calls until its next
+/// health report.
 fn choose_spec(
     shared: &SharedContext,
     state: &State,
@@ -139,8 +142,9 @@ fn defer(
     })
 }
 
-/// The name and the namespace decide the name of the Dataplane's copy at the global control plane. A proxy could hide from
-/// the global control plane by choosing values that are rejected there.
+/// Rejects a name or a namespace label that could keep the Dataplane from reaching the global control plane. Both values
+/// determine the name of the Dataplane's copy there, so a proxy could hide by choosing values that the global control plane
+/// rejects.
 fn check_name_at_global(
     id: &ProxyId,
     grants: &Grants,
@@ -176,14 +180,14 @@ fn check_replacement(
     if is_same_but_for_health(stored, &labels, &spec) { Ok(()) } else { Err(RegistrationError::OfUser) }
 }
 
-/// Whether a user has stored the Dataplane with this spec, and no proxy has written it since.
+/// Whether a user has stored the Dataplane with this spec, and no proxy has written the Dataplane since.
 fn is_unchanged_user_dataplane(stored: &Resource, spec: &Spec) -> bool {
     let is_unregistered = Presence::default().in_status_of(stored) == Registration::default();
     stored.meta.owner.is_none() && is_unregistered && stored.spec == *spec
 }
 
-/// A new process, or one with a changed spec, is pending: it gets calls once it has its configuration. A process that only
-/// reconnects keeps its presence.
+/// Chooses the presence to store. A new `kuma-dp` process, or a process with a changed spec, is pending if it accepts calls:
+/// callers are routed to it only once it has its configuration. A process that merely reconnects keeps its stored presence.
 fn presence(stored: Option<&Arc<Resource>>, spec: &Spec, agent_id: &str) -> Presence {
     let is_same_agent = |stored: &Resource| stored.status::<Registration>().map_or("", |it| &it.agent_id) == agent_id;
     match stored {
@@ -201,7 +205,8 @@ fn status_change(stored: Option<&Resource>, registration: Registration) -> Resul
     Spec::from_typed(registration).map(StatusChange::Set).map_err(|why| RegistrationError::Invalid(why.to_string()))
 }
 
-/// Rejects a proxy that may not replace the stored Dataplane, before it can take the connection slot of that name.
+/// Rejects a proxy that may not replace the stored Dataplane. This check runs early, so that such a proxy cannot take the
+/// connection slot of the Dataplane's legitimate proxy.
 pub(crate) fn precheck(
     shared: &SharedContext,
     inline: &InlineDataplane,
@@ -214,9 +219,9 @@ pub(crate) fn precheck(
     state.get(&inline.id.dataplane()).map_or(Ok(()), |stored| check_replacement(shared, &state, inline, grants, stored))
 }
 
-/// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica, or another proxy has taken it
-/// over. If the proxy may still answer calls, the Dataplane is left for the leader to clean up, unless the token was
-/// revoked.
+/// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica, or another proxy has taken the
+/// Dataplane over. If the proxy may still be answering calls and its token has not been revoked, the cleanup is left to the
+/// leader.
 pub(crate) async fn deregister_later(
     shared: Arc<SharedContext>,
     id: ProxyId,
@@ -229,12 +234,14 @@ pub(crate) async fn deregister_later(
         () = tokio::time::sleep(shared.settings.deregistration_delay) => {}
         () = shared.draining.cancelled() => return,
     }
-    // If a later stream has also ended, the delay of that stream applies, so that the proxy has the full time to reconnect.
+    // If a later stream of the same proxy has also ended, defer to the task of that stream, so that the proxy gets the full
+    // delay to reconnect.
     let is_last = shared.last_ended_streams().extract_if(&id..=&id, |_, last| *last == stream).count() > 0;
     if !is_last || shared.publisher(&id.mesh).has(&id.name) {
         return;
     }
-    // A replica that lags behind does not know that the proxy has connected to another one.
+    // Each attempt first catches up with the store, because a lagging replica would not see that the proxy has connected to
+    // another replica.
     for _ in 0..ATTEMPTS_MAX {
         let state = shared.store.caught_up().await.unwrap_or_else(|_| shared.store.snapshot());
         let is_final = shared.settings.kubernetes || token.find_error(&shared.settings, &state, &id.mesh).is_some();
@@ -253,7 +260,7 @@ pub(crate) async fn deregister_later(
     warn!(proxy = %id, "could not deregister the Dataplane: every attempt conflicted with another write");
 }
 
-/// The transaction that deletes the Dataplane; `None` if it must stay.
+/// Builds the transaction that deletes the Dataplane; `None` if the Dataplane must be kept.
 pub(super) fn build_deregistration(
     shared: &SharedContext,
     state: &State,
@@ -267,7 +274,7 @@ pub(super) fn build_deregistration(
     let stored = state.get(&id.dataplane())?;
     let txn = match registering_token(stored) {
         Some(registered) => (registered == token.id()).then(Txn::new)?,
-        // A Dataplane that a user has written may only be deleted for a token that is still valid.
+        // A Dataplane that a user has written may be deleted only if the proxy's token is still valid.
         None => {
             token.find_error(&shared.settings, state, &id.mesh).is_none().then(|| token.guard(Txn::new(), state))?
         }

@@ -7,7 +7,8 @@ use crate::permits::Permit;
 
 /// Counts an admitted stream against the limits of its token and its connection, until this value is dropped.
 pub(crate) struct StreamCounts {
-    /// Limits how many proxies start at once. The actor releases it when the proxy has answered its first configuration.
+    /// The permit that limits how many proxies start at once. The actor releases the permit when the proxy has ACKed or NACKed
+    /// its first configuration.
     pub(crate) start_permit: Option<Permit>,
     _token: HeaderToken,
     _authenticated: AuthenticatedStream,

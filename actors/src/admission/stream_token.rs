@@ -1,4 +1,5 @@
-//! Ends an open stream when its token is revoked, loses its signing key, or has been expired for too long.
+//! Ends an open stream when its token is revoked, when the token's signing key is removed, or when the token has been expired
+//! for too long.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,17 +15,17 @@ use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, PresentedToken, TokenHash};
 use crate::proxy_id::ProxyId;
 
-/// How long a signing key may be missing before the streams that depend on it end. Some tools replace a Secret by deleting
-/// and creating it, and that must not disconnect the proxies of a whole mesh.
+/// How long a signing key may be missing before the streams that depend on the key are ended. Some tools update a Secret by
+/// deleting and recreating it, which must not disconnect all proxies of a mesh.
 const MISSING_KEY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The longest time between two reviews of a Pod's token. Kubernetes sends no notification when it revokes a token.
 const REVIEW_INTERVAL: Duration = Duration::from_mins(15);
 
-/// The longest time until the next review, after one that the API server did not answer.
+/// The longest delay before retrying a TokenReview that the Kubernetes API server did not answer.
 const REVIEW_RETRY: Duration = Duration::from_mins(2);
 
-/// The token that a stream began with.
+/// The token with which a stream was opened.
 #[derive(Clone, Debug)]
 pub(crate) struct StreamToken {
     /// The proxy that presented the token.
@@ -37,14 +38,14 @@ impl StreamToken {
         self.token.hash()
     }
 
-    /// Lists the expiry of a dataplane token in the status until the result is dropped. The tokens of Pods are not listed,
-    /// because Kubernetes renews them.
+    /// Reports the expiry time of a dataplane token in the control plane's status, until the returned guard is dropped. The
+    /// tokens of Pods are not reported, because Kubernetes renews them.
     pub(crate) fn track_expiry(&self, shared: &SharedContext) -> Option<Arc<()>> {
         let is_dataplane_token = matches!(shared.settings.authentication, Authentication::Token { .. });
         is_dataplane_token.then(|| shared.token_lifetimes.track(&self.id, &self.token.text))
     }
 
-    /// Waits until the stream must end, and returns the reason. A revocation before this call is noticed too.
+    /// Waits until the stream must end, and returns the reason. Also detects a revocation that happened before this call.
     pub(crate) async fn end(&self, shared: &SharedContext) -> AdmissionError {
         let why = tokio::select! {
             error = self.wait_for_revocation(shared) => error.to_string(),
@@ -99,14 +100,15 @@ impl StreamToken {
         }
     }
 
-    /// Why the token would be rejected now. Expiry since it was presented is ignored.
+    /// Returns why the token would be rejected now, if at all. A token that has expired since it was presented still counts as
+    /// valid.
     fn find_error(&self, shared: &SharedContext) -> Option<TokenError> {
         self.token.find_error(&shared.settings, &shared.store.snapshot(), &self.id.mesh)
     }
 
-    /// Waits until the token has been expired for the grace period. Many proxies cannot get a new token before they
-    /// restart, so they keep their streams for a while. The period varies, because proxies with the same token must not
-    /// lose their streams at the same time.
+    /// Waits until the token has expired and the grace period has passed. The grace period exists because many proxies cannot
+    /// get a new token without a restart. Each proxy gets between half and all of the period, so that proxies that share a
+    /// token do not lose their streams at the same time.
     async fn wait_for_end_of_grace_period(&self, shared: &SharedContext) {
         let settings = &shared.settings;
         let token = self.token.text.strip_prefix("Bearer ").unwrap_or(&self.token.text);
@@ -122,8 +124,9 @@ impl StreamToken {
         if shared.token_lifetimes.expires(&self.id) == Some(expiry) {
             warn!(proxy = %self.id, "the token of a connected proxy has expired: it needs a new one to connect again");
         }
-        // The delay depends only on the proxy's id, so its ADS and HDS streams end together and reconnect with the same
-        // renewed token. Health checks are sent only to the token that registered the Dataplane.
+        // The delay depends only on the proxy's id, so the proxy's ADS and HDS streams end together and reconnect with the same
+        // renewed token. The tokens must match, because health checks are sent only to a stream whose token registered the
+        // Dataplane.
         let [high, low, ..] = *blake3::hash(self.id.to_string().as_bytes()).as_bytes();
         let share = 0.5 + 0.5 * f64::from(u16::from_be_bytes([high, low])) / f64::from(u16::MAX);
         tokio::time::sleep(grace_period.mul_f64(share)).await;

@@ -1,5 +1,5 @@
-//! What changes while a stream waits counts as well. The tests keep the slot of the proxy and advance the admission by
-//! hand, so nothing depends on time.
+//! Tests that admission sees changes that happen while a stream waits for its connection slot. The tests hold the proxy's slot
+//! and poll the admission future manually, so they do not depend on timing.
 
 mod members;
 mod stream_token;
@@ -105,7 +105,8 @@ impl World {
         self.put_secret(REVOCATIONS, claims["jti"].as_str().unwrap().as_bytes()).await;
     }
 
-    /// Admits the proxy, which waits for its slot until `meanwhile` has happened. Returns why it is refused.
+    /// Runs admission, and keeps the proxy waiting for its slot until `meanwhile` has completed. Returns why the proxy is
+    /// refused, or `None` if it is admitted.
     async fn refusal_after(&self, inline: Option<&str>, meanwhile: impl Future<Output = ()>) -> Option<String> {
         let first = first_request(inline);
         let token = HeaderToken::Valid { _call: None };
@@ -224,7 +225,8 @@ async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected
                 .await;
             store.commit(forwarded).await.unwrap_err();
 
-            // Its insight may not tell that yet, but its token does. A revoked one deletes only what it has registered.
+            // The DataplaneInsight may not show the new connection yet, but the token id in the Dataplane's status does. A
+            // revoked token can delete only a Dataplane that was registered with that same token.
             store.commit(Txn::new().delete(id.insight())).await.unwrap();
             let deletes = async |token_id: &str| {
                 let status =
@@ -303,7 +305,7 @@ async fn a_proxy_does_not_wait_for_the_slot_of_a_dataplane_that_it_may_not_repla
         let world = World::new().await;
         let (of_other, inline) = (InlineDataplane::parse(&egress()).unwrap(), document(&json!([])));
         let (key, labels) = (of_other.id.dataplane(), of_other.stored_labels(&world.shared.settings));
-        // Only the token with which it was registered grants its role.
+        // The mesh owns this Dataplane, so its zone egress role is granted only by the token that registered it.
         let txn = Txn::new().put_owned(key, labels, of_other.spec.clone(), Key::global(MESH, "default"));
         world.shared.store.commit(txn).await.unwrap();
         let _slot = ConnectionSlot::take(&world.shared, of_other.id).await.unwrap();

@@ -1,4 +1,5 @@
-//! Explains why a dataplane token is rejected. Streams end with Kuma's error messages, which often do not name the cause.
+//! Explains why a dataplane token is rejected. The error that ends a stream is not enough, because it uses Kuma's wording,
+//! which often does not name the cause.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use crate::token_status::Lockout;
 /// The answer to a `kuma-dp` that presents its current token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TokenCheck {
-    /// The proxy can connect with the token, and its expiry was recorded; or proxies need no dataplane token.
+    /// Either the proxy can connect with the token and the token's expiry was recorded, or proxies need no dataplane token.
     Accepted,
     /// The token is valid, but the proxy is not connected to this replica.
     NotConnected,
@@ -65,8 +66,8 @@ pub(crate) fn record_refusal(shared: &SharedContext, token: &PresentedToken, nod
     }
 }
 
-/// Records a stream whose token is invalid and whose first request was not read. In a large mesh that request exceeds the limit
-/// for anonymous clients, so only the token can name the proxy.
+/// Records a lockout for a stream whose token is invalid and whose first request could not be read. In a large mesh, the first
+/// request exceeds the size limit for anonymous clients, so the proxy can be identified only from the token's claims.
 pub(crate) fn record_unread_refusal(shared: &SharedContext, token: &PresentedToken) {
     let Some(mesh) = claimed_mesh(&token.text) else { return };
     let state = shared.store.snapshot();
@@ -76,7 +77,7 @@ pub(crate) fn record_unread_refusal(shared: &SharedContext, token: &PresentedTok
     shared.lockouts.record(&state, key, &Lockout::for_token(&state, &KeyRing::dataplane(&mesh), &token.text, &error));
 }
 
-/// Finds a problem with the token itself, whatever the Dataplane contains.
+/// Finds a problem with the token itself, regardless of the Dataplane's contents.
 fn find_lockout(shared: &SharedContext, token: &PresentedToken, id: &ProxyId) -> Option<Lockout> {
     let state = shared.store.snapshot();
     let mesh = claimed_mesh(&token.text).filter(|mesh| !mesh.is_empty()).unwrap_or_else(|| id.mesh.to_string());

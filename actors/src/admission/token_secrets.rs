@@ -9,7 +9,8 @@ use store::{Event, KindFilter};
 
 use crate::context::SharedContext;
 
-/// Makes all open streams check their tokens when such a Secret changes, or when a machine that has joined is revoked.
+/// Makes all open streams recheck their tokens when a Secret with signing keys or revocation lists changes, or when the
+/// membership of a joined machine is revoked.
 pub(crate) async fn follow(shared: Arc<SharedContext>) {
     let mut watch = shared.store.watch(None, KindFilter::Only(vec![SECRET, GLOBAL_SECRET, CONFIG]));
     while let Some(event) = watch.next().await {

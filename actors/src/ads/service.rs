@@ -31,7 +31,8 @@ const OUTGOING_LEN_MAX: usize = 12;
 #[derive(Clone)]
 pub struct AdsService {
     shared: Arc<SharedContext>,
-    /// Only in an ingress replica: announces each stream of the local Envoy to the follower.
+    /// Set only in an ingress replica. Announces each stream of the local Envoy to the follower, the task that replicates
+    /// resources from the control plane.
     local: Option<EnvoyStreams>,
 }
 
@@ -118,7 +119,7 @@ mod tests {
     use super::*;
     use crate::{ActorSettings, Authentication, ControlPlane, ReviewError, ReviewedAccount, TokenReviewer};
 
-    /// A cluster that needs a while, and then refuses.
+    /// A fake Kubernetes API server that takes one second for each TokenReview, and then rejects the token.
     #[derive(Debug, Default)]
     struct Refusing {
         questions: AtomicUsize,
@@ -133,7 +134,7 @@ mod tests {
         }
     }
 
-    /// A body that remembers whether somebody has read from it.
+    /// A request body that records whether it has been read.
     struct Requests(Arc<AtomicBool>);
 
     impl HttpBody for Requests {

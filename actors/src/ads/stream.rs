@@ -18,7 +18,7 @@ use crate::ingress_feed::{EnvoyStream, EnvoyStreams, ReplicaFeed};
 use crate::proxy_id::ProxyId;
 use crate::transport::{Outgoing, OutgoingSender, RequestReader, WireRequest, short_status, unauthenticated};
 
-/// Maximum size of a request in bytes: enough for the initial versions of 50,000 resources.
+/// Maximum size of a request in bytes: enough for `initial_resource_versions` with 50,000 resources.
 const REQUEST_LEN_MAX: usize = 8 * 1024 * 1024;
 
 static REFUSALS: LogLimit = LogLimit::for_refusals();
@@ -48,7 +48,7 @@ impl Peer {
     }
 }
 
-/// A stream that has sent its headers.
+/// A newly opened stream, of which only the request headers have been received.
 pub(super) struct Opened<B> {
     pub(super) peer: Peer,
     pub(super) client: Client,
@@ -57,7 +57,7 @@ pub(super) struct Opened<B> {
     pub(super) requests: B,
 }
 
-/// Admits the proxy and starts its actor, or ends the stream with the reason.
+/// Admits the proxy and starts its actor, or ends the stream with the reason for the rejection.
 pub(super) async fn serve<B>(shared: Arc<SharedContext>, opened: Opened<B>, out: OutgoingSender)
 where
     B: HttpBody<Data = bytes::Bytes> + Send + 'static,
@@ -95,7 +95,8 @@ where
             return end(&out, status).await;
         }
     };
-    // A control plane that lags behind its group would replace the state of the ingress replica with an older one.
+    // Require an up-to-date store: a control plane replica that lags behind the others would overwrite the ingress replica's
+    // state with older state.
     if matches!(peer, Peer::Replica)
         && !is_anonymous
         && let Err(error) = shared.store.consistent().await
@@ -125,8 +126,8 @@ where
     }
 }
 
-/// Checks the token of a stream. TokenReviews are queued by client address, and leave the queue when `closed` resolves. A
-/// review that has started is not cancelled, because the API server would still process it.
+/// Checks the token of a stream. TokenReviews are queued by client address, and a queued review is dropped when `closed`
+/// resolves. A review that has started is not cancelled, because the Kubernetes API server would still process it.
 async fn check_token(
     shared: &SharedContext,
     client: &Client,
@@ -145,8 +146,8 @@ async fn check_token(
     HeaderToken::check(shared, presented).await
 }
 
-/// Reads the first request, which identifies the proxy, and returns it with the reader for the rest. `None` if the stream
-/// ends before that.
+/// Reads the first request, which identifies the proxy, and returns it together with the reader for later requests. `None` if
+/// the stream ends before the first request.
 async fn read_first<B>(
     client: &Client,
     is_anonymous: bool,
@@ -156,8 +157,8 @@ where
     B: HttpBody<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    // A proxy that reconnects names all its resources, so its first request is large. The request of an anonymous client is
-    // read only to explain the rejection, and has a lower limit.
+    // A proxy that reconnects lists all its resources, so its first request is large. The request of an anonymous client is
+    // read only to explain the rejection, and has a lower size limit.
     let length_max = if is_anonymous { client.message_bytes() } else { REQUEST_LEN_MAX };
     let mut requests = RequestReader::new(tonic::body::Body::new(body), length_max);
     let read = requests.next();

@@ -7,7 +7,8 @@ use xds::bootstrap::MetadataError;
 use crate::authentication::ReviewError;
 use crate::proxy_id::{ProxyId, ProxyIdError};
 
-/// Why a stream is rejected. Unless noted otherwise, the stream ends with gRPC status `Unknown` and this message, as in Kuma.
+/// Why a stream is rejected. Unless a variant says otherwise, the stream ends with gRPC status `Unknown` and the variant's
+/// error message, as in Kuma.
 #[derive(Debug, thiserror::Error)]
 pub enum AdmissionError {
     /// The request has more than one token.
@@ -15,10 +16,10 @@ pub enum AdmissionError {
         "could not extract credential from DiscoveryRequest: request must have exactly 1 \"authorization\" header, got {0}"
     )]
     Credentials(usize),
-    /// The node id names no proxy, and there is no inline Dataplane.
+    /// The node id is not a valid proxy id, and there is no inline Dataplane.
     #[error("request must have a valid Proxy ID: {0}")]
     Node(ProxyIdError),
-    /// The node id names no proxy, although there is an inline Dataplane.
+    /// The node id is not a valid proxy id, and the proxy has sent an inline Dataplane.
     #[error("invalid node ID: {0}")]
     InvalidNode(ProxyIdError),
     /// The proxy is not a sidecar, gateway or zone proxy.
@@ -30,7 +31,7 @@ pub enum AdmissionError {
     /// The token does not belong to this Dataplane.
     #[error("authentication failed: {0}")]
     Authentication(String),
-    /// The Kubernetes API server could not be asked about the token. The status is `Unavailable`.
+    /// The Kubernetes API server was unavailable for the TokenReview. The gRPC status is `Unavailable`.
     #[error("{0}")]
     NotReviewed(String),
     /// The Dataplane has changed, and does not belong to the connected proxy any more.
@@ -45,12 +46,12 @@ pub enum AdmissionError {
     /// The inline Dataplane of the proxy was deleted.
     #[error("the Dataplane {0} was deleted: connect again to register it")]
     Deleted(ProxyId),
-    /// A health report uses a token without a name, and another token has registered the Dataplane.
+    /// A health report uses a token that names no Dataplane, and the Dataplane was registered with a different token.
     #[error(
         "the Dataplane {0} was not registered with this token: only that token, or one with its name, can report its health"
     )]
     OtherToken(ProxyId),
-    /// A stop notice comes from another process than the one that registered the Dataplane.
+    /// A stop notice comes from a `kuma-dp` process other than the process that registered the Dataplane.
     #[error("another kuma-dp process has registered the Dataplane {0}, so it stays in service")]
     OtherAgent(ProxyId),
     /// A stop notice concerns a Dataplane that a user has written, or that another token has registered.
@@ -58,7 +59,7 @@ pub enum AdmissionError {
         "the Dataplane {0} was not registered with this token: only a proxy that has registered it can report that it stops"
     )]
     NotRegistered(ProxyId),
-    /// A later request names another proxy.
+    /// A later request on the stream names a different proxy than the first request did.
     #[error(
         "stream was authenticated for ID {authenticated}. Received request is for node with ID {received}. \
          Node ID cannot be changed after stream is initialized"
@@ -83,7 +84,7 @@ pub enum AdmissionError {
     /// The proxy is already connected.
     #[error("there is already an active stream from this node, try again later")]
     Duplicate,
-    /// A standby stream comes from another `kuma-dp run` than the one that connected last.
+    /// A standby stream comes from a `kuma-dp run` process other than the process that last connected as this proxy.
     #[error("this kuma-dp is not the one that has last connected as {0}, so it cannot reload")]
     ForeignStandby(ProxyId),
     /// A standby stream sends a Dataplane that differs from the registered one.
@@ -111,7 +112,7 @@ pub enum RegistrationError {
     /// The token does not belong to the stored Dataplane of this name.
     #[error("you are trying to override existing proxy to which you don't have an access.")]
     Override,
-    /// A token without a name would change a Dataplane that a user has stored.
+    /// The proxy would change a Dataplane that a user has stored, but the proxy's token names no Dataplane.
     #[error(
         "a user has stored another Dataplane with this name: start the proxy without a Dataplane, use a token with its \
          name, or delete the stored one"

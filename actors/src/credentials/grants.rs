@@ -1,8 +1,9 @@
-//! Limits on a proxy's own claims. Labels that decide its identity, and roles that others rely on, are accepted only
-//! if they are granted: by its token, by the user who stored its Dataplane, or by the import from Kuma.
+//! Limits what a proxy may claim about itself. Labels that determine the proxy's identity, and roles that other proxies rely
+//! on, are accepted only if they are granted. A grant comes from the proxy's token, from the user who stored the Dataplane, or
+//! from the import of a Kuma installation.
 //!
-//! A Dataplane can change while its proxy is connected, and another proxy can even take it over. Open streams therefore
-//! repeat the check.
+//! A Dataplane can change while its proxy is connected, and another proxy can even take the Dataplane over. Open streams
+//! therefore repeat the check.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -25,23 +26,24 @@ use crate::authentication::ReviewedAccount;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
-/// The labels of roles that other proxies rely on. The labels of zone proxies are computed from the listeners of a Dataplane.
+/// The labels that mark a role on which other proxies rely, each with the role's name for error messages. The zone ingress and
+/// zone egress labels are computed from the listeners of a Dataplane.
 const ROLES: [(&str, &str); 3] =
     [(GATEWAY, "a gateway"), (LISTENER_ZONE_INGRESS, "a zone ingress"), (LISTENER_ZONE_EGRESS, "a zone egress")];
 
 /// A claim that nobody has granted.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotGranted {
-    /// The token is for other Dataplanes.
+    /// The dataplane token was not issued for this Dataplane.
     #[error(transparent)]
     Token(DataplaneRefusal),
-    /// The service account token is for other Pods.
+    /// The service account token was not issued for this Pod.
     #[error("invalid service account token")]
     Account,
     /// The workload label decides the identity of the proxy, and is not granted.
     #[error(transparent)]
     Workload(DataplaneRefusal),
-    /// Other labels decide the identity of the proxy, and are not granted.
+    /// The identity of the proxy depends on the listed labels, which are not granted.
     #[error(
         "the identity of the dataplane depends on its labels {0}: use a token that names them as tags, or store the \
          Dataplane first, with the same labels, and use a token with its name"
@@ -53,7 +55,7 @@ pub(crate) enum NotGranted {
          them as tags, or store the Dataplane first, with the same labels, and use a token with its name"
     )]
     Listed { identity: Arc<str>, id: String },
-    /// The proxy would become an endpoint of this workload's service.
+    /// The proxy would become an endpoint of this workload's service, but the workload label is not granted.
     #[error("workloads have identities in this mesh, so an instance of {0:?} requires a workload-bound token")]
     Service(String),
     /// The Dataplane has a role that is not granted.
@@ -97,7 +99,8 @@ impl<'a> Claimant<'a> {
 #[derive(Clone, Debug)]
 pub(crate) struct TokenProof {
     pub(crate) claims: Arc<DataplaneClaims>,
-    /// Whether the token was issued to a machine that joined. Such a machine has chosen the name in the token itself.
+    /// Whether the token was issued to a machine that joined with a join token. Such a machine picks its own name, so the name
+    /// in the token is not a granted label.
     pub(crate) is_from_joining: bool,
     pub(crate) issued: Option<Timestamp>,
 }
@@ -109,8 +112,8 @@ pub(crate) enum Proof {
     Unneeded,
     /// A dataplane token.
     Token(TokenProof),
-    /// The service account of a Pod, and the creation time of its Dataplane. The time tells it from a later Pod with the
-    /// same name.
+    /// The service account of a Pod, and the creation time of the Pod's Dataplane. The creation time distinguishes the Pod from
+    /// a later Pod with the same name.
     Account(ReviewedAccount, Option<Timestamp>),
 }
 
@@ -120,7 +123,8 @@ pub(crate) struct Grants {
     proof: Proof,
     /// Whether inline Dataplanes are trusted as in Kuma, see [`ActorSettings::trust_inline_dataplanes`].
     trusts_like_kuma: bool,
-    /// The labels with which the proxy was admitted, and whether it had inbounds. These decide its identity and its service.
+    /// The Dataplane's labels at admission, and whether the Dataplane had inbounds then. Together they determine the proxy's
+    /// identity and the service that the proxy belongs to.
     admitted: Arc<(Labels, bool)>,
 }
 
@@ -159,7 +163,8 @@ impl Grants {
         checked.map_err(|why| AdmissionError::Changed(id.clone(), why.to_string()))
     }
 
-    /// The dataplane token, if the proxy is trusted only as far as the token's claims go.
+    /// Returns the dataplane token if its claims limit what the proxy may do. `None` for other credentials, and when inline
+    /// Dataplanes are trusted.
     fn token(&self) -> Option<&TokenProof> {
         if let Proof::Token(token) = &self.proof { Some(token).filter(|_| !self.trusts_like_kuma) } else { None }
     }
@@ -169,17 +174,18 @@ impl Grants {
         self.token().is_some_and(|token| token.claims.workload.is_empty() && !token.claims.tags.contains_key(WORKLOAD))
     }
 
-    /// Whether the credential is a dataplane token, and the proxy is trusted no further than that.
+    /// Whether the credential is a dataplane token whose claims limit what the proxy may do.
     pub(crate) fn is_limited_by_token(&self) -> bool {
         self.token().is_some()
     }
 
-    /// Whether the credential is a token without a name.
+    /// Whether the credential is a dataplane token that names no Dataplane, and is therefore valid for any name.
     pub(crate) fn is_for_any_name(&self) -> bool {
         self.token().is_some_and(|token| token.claims.name.is_empty())
     }
 
-    /// The labels of a Dataplane that are not granted. A MeshIdentity that is written later may use them.
+    /// Returns the keys of the Dataplane's labels that are not granted. The keys are recorded because a MeshIdentity that is
+    /// created later may depend on these labels.
     pub(crate) fn claimed_labels(
         &self,
         state: &State,
@@ -191,7 +197,7 @@ impl Grants {
         claimant.labels.keys().filter(|key| !granted.contains_key(*key)).cloned().collect()
     }
 
-    /// Checks that the Dataplane belongs to the proxy, and that its identity and all its roles are granted.
+    /// Checks that the Dataplane belongs to the proxy, and that the Dataplane's identity and all its roles are granted.
     ///
     /// # Errors
     /// The first claim that is not granted.
@@ -260,8 +266,9 @@ impl Grants {
         Ok(())
     }
 
-    /// A service lists the SPIFFE IDs of all MeshIdentities that select its Dataplanes, and its callers accept each of
-    /// them. So every such ID must be granted, even if the control plane issues no certificate for it.
+    /// Checks the SPIFFE IDs that the Dataplane adds to its service. A service lists the SPIFFE IDs from all MeshIdentities
+    /// that select the service's Dataplanes, and callers accept any listed ID. Every such ID must therefore be granted, even if
+    /// the control plane issues no certificate for that ID.
     fn check_listed_ids(
         &self,
         state: &State,
@@ -287,8 +294,9 @@ impl Grants {
         Ok(())
     }
 
-    /// Checks that the identity which the Dataplane claims is granted: the granted labels alone must give the same SPIFFE
-    /// ID. This covers the labels in templates, and the labels by which a MeshIdentity selects.
+    /// Checks that the identity which the Dataplane claims is granted: the granted labels alone must produce the same SPIFFE ID
+    /// as all labels of the Dataplane. This covers both the labels in a MeshIdentity's templates and the labels in its
+    /// selector.
     ///
     /// # Errors
     /// The error names the labels that would have to be granted.
@@ -317,7 +325,8 @@ impl Grants {
         };
         let missing: Vec<_> =
             claimant.labels.keys().filter(|label| !granted.contains_key(*label)).filter(decides).collect();
-        // Kuma's message would not say that the labels differ from the stored ones.
+        // If a user stored the Dataplane and the token names it, avoid Kuma's error about the workload: that message would not
+        // explain that the labels must match the stored labels.
         let is_of_user = state.get(&claimant.id.dataplane()).is_some_and(|stored| stored.meta.owner.is_none());
         match claimant.labels.get(WORKLOAD).filter(|_| !is_of_user || token.claims.name.is_empty()) {
             Some(workload) if missing.iter().any(|label| *label == WORKLOAD) => {
@@ -328,9 +337,9 @@ impl Grants {
     }
 }
 
-/// Checks the workload label of a proxy that gets no certificate from the control plane, which a proxy can arrange with its
-/// labels. If identities depend on workloads, such a proxy must not join the service of a workload: its callers would have
-/// to keep using plaintext.
+/// Checks the workload label of a proxy that gets no certificate from the control plane. A proxy can choose its labels so that
+/// it gets none. If any MeshIdentity depends on the workload, such a proxy may join a workload's service only if the workload
+/// label is granted, because the proxy would force the service's callers to keep using plaintext.
 fn check_workload(
     token: &TokenProof,
     state: &State,
@@ -350,8 +359,8 @@ fn check_workload(
     Ok(())
 }
 
-/// Whether a MeshIdentity has the workload in its selector or its path. This recognizes more spellings than Kuma's rule,
-/// [`derives_from_workload`].
+/// Whether a MeshIdentity refers to the workload in its selector or its path template. This function recognizes more ways to
+/// write such a reference than Kuma's rule, [`derives_from_workload`].
 fn may_use_workload(identity: &Resource) -> bool {
     let selector = identity.spec::<MeshIdentity>().and_then(|spec| spec.selector.as_ref()?.dataplane.as_ref());
     let selected = selector.and_then(|selector| selector.match_labels.as_ref());
@@ -381,8 +390,8 @@ fn find_granted_labels(token: &TokenProof, state: &State, settings: &ActorSettin
     granted.extend(find_imported_labels(token, state, claimant).unwrap_or_default());
     // The mesh owns inline Dataplanes. A Dataplane that a user stored has no owner.
     let stored = state.get(&claimant.id.dataplane()).filter(|stored| stored.meta.owner.is_none());
-    // An inline Dataplane with other labels replaces the stored one, and inherits no grants: even dropping a label can
-    // select another MeshIdentity.
+    // An inline Dataplane whose labels differ from the stored labels replaces the stored Dataplane, and inherits none of its
+    // grants: even dropping a label can make a different MeshIdentity apply.
     let stored = stored.filter(|stored| claimant.created.is_some() || stored.meta.labels == *claimant.labels);
     if let Some(stored) = stored.filter(|_| !claims.name.is_empty()) {
         let same = stored.meta.labels.iter().filter(|(label, value)| is_same(label, value));
@@ -391,7 +400,7 @@ fn find_granted_labels(token: &TokenProof, state: &State, settings: &ActorSettin
     granted
 }
 
-/// The labels that the proxy had with this token under Kuma.
+/// The labels that the import from Kuma grants: the labels that the proxy already had with this token before the migration.
 fn find_imported_labels(token: &TokenProof, state: &State, claimant: Claimant<'_>) -> Option<Labels> {
     let stored =
         state.spec::<Config>(&ImportedGrant::key(&claimant.id.dataplane())).filter(|_| !token.is_from_joining)?;

@@ -1,5 +1,5 @@
-//! The credential that a proxy presents, and what it entitles the proxy to. Admission checks this when a stream opens, and the
-//! stream checks it again whenever its Dataplane changes.
+//! The credential that a proxy presents, and the rights that the credential grants. Admission checks these rights when a stream
+//! opens, and the stream's actor checks them again whenever the Dataplane changes.
 
 mod error;
 mod grants;

@@ -1,6 +1,6 @@
-//! Decides which Dataplane a stream may be served. Envoy opens the ports that the Dataplane names, so it must be the
-//! proxy's own inline Dataplane, or one that a user has written. This needs checking, because another holder of a token can
-//! register the same name at another replica.
+//! Decides which stored Dataplane may be used to configure a proxy. Envoy opens the ports that the Dataplane lists, so the
+//! Dataplane must be either the proxy's own inline Dataplane or a Dataplane that a user has written. The check is needed
+//! because another token holder can register a Dataplane with the same name at another replica.
 
 use model::kinds::dataplane::{Dataplane, registering_token};
 use model::{Labels, Resource, Spec};
@@ -11,15 +11,16 @@ use super::error::AdmissionError;
 use super::grants::Grants;
 use crate::proxy_id::ProxyId;
 
-/// What a stream knows about its Dataplane.
+/// The criteria by which a stream recognizes a stored Dataplane as belonging to its proxy.
 #[derive(Debug)]
 pub(crate) enum OwnDataplane {
-    /// Proxies are trusted, so any Dataplane with the proxy's name is its own.
+    /// The proxy is trusted, so any Dataplane with the proxy's name belongs to the proxy.
     Any,
-    /// The proxy has sent this inline Dataplane. It is stored from revision `since` on, with one of `token_ids`: the id of
-    /// the proxy's token, or the previous id if the registration was deferred.
+    /// The proxy has sent this inline Dataplane, which is in the store as of revision `since`. The stored registration has one
+    /// of `token_ids`: the id of the proxy's token or, if the registration was deferred, the id of the previous token.
     Inline { labels: Labels, spec: Spec, token_ids: Vec<String>, since: Revision },
-    /// The proxy has sent no Dataplane. A registration under its name comes from another proxy, even with the same token.
+    /// The proxy has sent no inline Dataplane. Any registration under the proxy's name therefore comes from another proxy, even
+    /// if that registration used the same token.
     Stored,
 }
 
@@ -32,7 +33,7 @@ impl OwnDataplane {
         if grants.is_limited_by_token() { Self::Stored } else { Self::Any }
     }
 
-    /// Whether the stream may be served this Dataplane.
+    /// Whether this stored Dataplane may be used to configure the stream's proxy.
     pub(crate) fn may_serve(&self, stored: &Resource) -> bool {
         registering_token(stored).is_none_or(|registered| match self {
             Self::Any => true,
@@ -46,7 +47,8 @@ impl OwnDataplane {
     /// Checks the Dataplane that is stored in `state`.
     ///
     /// # Errors
-    /// The stream must end. A proxy with an inline Dataplane registers it again when it reconnects.
+    /// The Dataplane was deleted or belongs to another proxy, so the stream must end. A proxy with an inline Dataplane
+    /// registers that Dataplane again on reconnecting.
     pub(crate) fn check(&self, state: &State, id: &ProxyId) -> Result<(), AdmissionError> {
         match (self, state.get(&id.dataplane())) {
             (Self::Inline { since, .. }, _) if state.revision() < *since => Ok(()),
@@ -57,8 +59,8 @@ impl OwnDataplane {
     }
 }
 
-/// Whether the token may neither change nor delete the Dataplane: the token has no name, and a user has created and last
-/// written the Dataplane.
+/// Whether the token may neither change nor delete the Dataplane. This is the case if the token names no Dataplane, and a user
+/// both created the Dataplane and was the last to write it.
 pub(crate) fn is_protected_from(grants: &Grants, stored: &Resource) -> bool {
     grants.is_for_any_name() && stored.meta.owner.is_none() && registering_token(stored).is_none()
 }

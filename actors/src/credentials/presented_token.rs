@@ -21,7 +21,8 @@ use crate::settings::ActorSettings;
 pub(crate) struct PresentedToken {
     /// Empty when the proxy sent none.
     pub(crate) text: String,
-    /// The hash of the key that a standby stream sends with the token.
+    /// The hash of the standby key, which a standby stream sends to prove that it comes from the same `kuma-dp run` as the
+    /// proxy's main stream.
     pub(crate) standby_key_hash: Option<String>,
     /// When the token was presented. The token must be valid at this time.
     presented: Timestamp,
@@ -29,15 +30,16 @@ pub(crate) struct PresentedToken {
     id: OnceLock<String>,
 }
 
-/// Identifies a token without containing it.
+/// A hash that identifies a token without revealing the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TokenHash([u8; blake3::OUT_LEN]);
 
-/// The last successful check.
+/// The cached result of the token's last successful verification.
 #[derive(Debug)]
 struct Verified {
     mesh: String,
-    /// The keys and revocation lists that were looked up, and what was found.
+    /// The store keys of the signing keys and revocation lists that verification looked up, each with the resource found, if
+    /// any.
     secrets: Vec<(Key, Option<Arc<Resource>>)>,
     claims: Arc<DataplaneClaims>,
 }
@@ -74,9 +76,9 @@ impl PresentedToken {
         TokenHash(blake3::hash(self.text.as_bytes()).into())
     }
 
-    /// The token's id (`jti`); empty unless it was verified as a dataplane token. Tokens of other issuers may have no id. A
-    /// hash is used instead, so that a Dataplane which such a token registers is not mistaken for one that a user has
-    /// written.
+    /// The token's id (`jti`); empty unless the token was verified as a dataplane token. A token from another issuer may have
+    /// no id. In that case a hash of the token is returned, because an empty id would make the registered Dataplane look as if
+    /// a user had written it.
     pub(crate) fn id(&self) -> String {
         if self.verified.lock().unwrap_or_else(PoisonError::into_inner).is_none() {
             return String::new();
@@ -85,22 +87,23 @@ impl PresentedToken {
         if id.is_empty() { format!("hash-{}", ContentHash::from_content(self.text.as_bytes())) } else { id.clone() }
     }
 
-    /// Makes a transaction fail unless the signing key and the revocation lists are still as in `state`. The leader then
-    /// stores nothing for a revoked token, even if this replica lags behind.
+    /// Makes a transaction fail unless the signing key and the revocation lists are still as in `state`. As a result, the
+    /// leader rejects writes on behalf of a revoked token, even if this replica has not seen the revocation yet.
     pub(crate) fn guard(&self, txn: Txn, state: &State) -> Txn {
         let verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
         let secrets = verified.iter().flat_map(|verified| &verified.secrets);
         secrets.fold(txn, |txn, (key, _)| txn.require_as_in(state, key.clone()))
     }
 
-    /// Why the token would be rejected in this state. Expiry since it was presented is ignored.
+    /// Returns why the token would be rejected in `state`, if at all. A token that has expired since it was presented still
+    /// counts as valid.
     pub(crate) fn find_error(&self, settings: &ActorSettings, state: &State, mesh: &str) -> Option<TokenError> {
         let is_revoked =
             || KeyRing::dataplane(mesh).has_revoked(&token_id(&self.text), &|key| secret_data(state.get(key)?));
         match self.claims(settings, state, mesh).err()? {
-            // Validation stops at a missing key, before it reads the revocation lists.
+            // Check for revocation separately, because validation stops at a missing key before reading the revocation lists.
             TokenError::Key(_) | TokenError::KeyNotFound(_) if is_revoked() => Some(TokenError::Revoked),
-            // An unreadable key was stored by mistake, and must not end all streams of a mesh.
+            // Assume that an unreadable signing key was stored by mistake. Such a mistake must not end all streams of a mesh.
             TokenError::Key(_) => None,
             error => Some(error),
         }

@@ -1,7 +1,8 @@
-//! The actor of a connected proxy. It passes requests and new views to its [`xds::Session`], and sends the responses.
+//! The actor of a connected proxy. The actor passes requests and new mesh views to its [`xds::Session`], and sends the
+//! responses.
 //!
-//! This file has the actor's state and its message handlers. Each part of the state has a file in `actor/`, together with the
-//! methods of the actor that drive that part.
+//! This file contains the actor's state and message handlers. Each part of the state is defined in its own file in `actor/`,
+//! together with the actor methods that work on that part.
 
 mod authorization;
 mod busy_addresses;
@@ -53,7 +54,7 @@ pub(crate) struct DataplaneActor {
     shared: Arc<SharedContext>,
     /// Whether the Dataplane still belongs to this proxy.
     authorization: Authorization,
-    /// The certificates for which a configuration must wait.
+    /// The proxy's certificates, which must be issued before a configuration is generated.
     certificates: Certificates,
     /// Turns views into configurations.
     generator: Generator,
@@ -61,16 +62,16 @@ pub(crate) struct DataplaneActor {
     delivery: Delivery,
     /// The xDS requests and responses.
     exchange: Exchange,
-    /// The resources that Envoy has rejected, and the policies that caused this.
+    /// The resources that Envoy has rejected, and the policies that caused the rejections.
     rejections: Rejections,
     /// Whether the proxy can answer calls yet.
     startup: Startup,
-    /// The answers and problems that were reported to the publisher.
+    /// The ACKs, NACKs and faults that were already reported to the mesh's publisher.
     status: ReportedStatus,
-    /// Records the proxy's reports about its calls; `None` for a zone ingress with a replica.
+    /// Records the traffic statistics that the proxy reports; `None` for a zone ingress that uses an ingress replica.
     call_reports: Option<CallReports>,
     counted: StreamCounts,
-    /// Must be dropped last: the next stream of the proxy starts when the slot is free.
+    /// Must be dropped last, because freeing the slot lets the proxy's next stream start.
     slot: ConnectionSlot,
 }
 
@@ -90,7 +91,8 @@ impl DataplaneActor {
         let is_resumed = is_replica || first.has_initial_versions();
         // The actor continues the span `xds` in which its stream was admitted.
         shared.arbiters.spawn(tracing::Span::current(), move |ctx: &mut Context<Self>| {
-            // Add this stream first, so that a token that was just revoked gets no configuration.
+            // Register the token watcher before the other actix streams, so that a proxy whose token was just revoked gets no
+            // configuration.
             ctx.add_stream(WhenWoken::new(once(wait_for_end(Arc::clone(&actor_shared), admitted.token.clone()))));
             let requests = rate_limited(requests.into_stream(), format!("proxy {}", admitted.slot.id));
             ctx.add_stream(WhenWoken::new(once(futures::future::ready(Ok(first))).chain(requests)));
@@ -160,7 +162,8 @@ impl DataplaneActor {
         if request.ty == ResourceType::Secret {
             self.record_subscribed_secrets(&request.subscribe, ctx);
         }
-        // A NACK adds to the list of rejected resources, and an ACK of a fixed resource removes from it.
+        // A NACK adds to the list of rejected resources, and the ACK of a corrected resource removes that resource from the
+        // list.
         if matches!(kind, RequestKind::Nack | RequestKind::Ack) {
             self.diagnose_rejections(ctx);
         }
@@ -211,7 +214,8 @@ impl StreamHandler<Result<WireRequest, Status>> for DataplaneActor {
             Ok(request) => self.receive(request, ctx),
             Err(status) => {
                 self.slot.departure.is_closed_by_peer = is_end_of_file(&status);
-                // The stream broke. Drop the call reports before `end` marks the end as expected.
+                // The stream broke unexpectedly. Drop the call reports now, because `end` would record the disconnect as
+                // expected.
                 self.call_reports = None;
                 self.end(status, ctx);
             }

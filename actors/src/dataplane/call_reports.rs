@@ -1,4 +1,5 @@
-//! Records the reports of a proxy about its calls. The proxy's Dataplane, not the report, decides who made or received the calls.
+//! Records the traffic statistics (call reports) that a proxy sends. The calls are attributed to a workload or service based on
+//! the proxy's Dataplane, not on what the report claims.
 
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
@@ -50,13 +51,14 @@ pub(crate) async fn expire_traffic(shared: Arc<SharedContext>) {
 pub(super) struct CallReports {
     table: Arc<TrafficTable>,
     id: ProxyId,
-    /// During a reload both Envoys report, but they are one proxy.
+    /// Whether this is a standby stream. During a reload both Envoys send reports, but they count as one connected proxy.
     is_standby: bool,
     is_supported: bool,
     /// Whether the proxy's token is valid for any workload.
     is_unbound: bool,
     requested: Option<ReportRequest>,
-    /// When the proxy last reported calls. Always `None` on Kubernetes, where its Dataplane shows that a proxy is lost.
+    /// When the proxy last reported calls, used to detect a lost proxy. Always `None` on Kubernetes, where the Dataplane stays
+    /// in the store and already shows that the proxy is offline.
     last_report: Option<UnixSeconds>,
     is_end_announced: bool,
 }
@@ -94,8 +96,8 @@ impl CallReports {
         }
     }
 
-    /// Tells the proxy if the requested report interval has changed. If the outgoing queue is full, this is retried after
-    /// the next report.
+    /// Sends the requested report interval to the proxy, if the interval has changed. If the outgoing queue is full, sending is
+    /// retried after the next report.
     pub(super) fn update_request(&mut self, out: &OutgoingSender) {
         let request = Some(self.table.request());
         if request != self.requested {
@@ -104,12 +106,14 @@ impl CallReports {
         }
     }
 
-    /// Records that the control plane ends the stream, for example when a machine leaves. The proxy then does not count as lost.
+    /// Records that the control plane is ending the stream deliberately, for example when a machine leaves the mesh. The proxy
+    /// then does not count as lost.
     pub(super) fn expect_end(&mut self) {
         self.is_end_announced = true;
     }
 
-    /// Records who has called the proxy. A proxy can name any caller, but only for its own ports.
+    /// Records who has called the proxy. The reported callers cannot be verified, so they are accepted only for the proxy's own
+    /// ports.
     fn record_callers(&self, now: UnixSeconds, view: &MeshView, own: &DataplaneEntry, report: &CallReport) {
         let find_section = |port: &str| {
             if let Some((_, section)) = own.subject.inbounds().find(|(key, _)| port.parse() == Ok(key.port)) {
@@ -135,7 +139,8 @@ impl CallReports {
         }
     }
 
-    /// Records the requests that a gateway has received. It is the server of all of them, even of those that reach no backend.
+    /// Records the requests that a gateway has received. The gateway counts as the server for all these requests, including
+    /// requests that reach no backend.
     fn record_gateway_requests(
         &self,
         now: UnixSeconds,
@@ -161,8 +166,8 @@ impl CallReports {
         let mesh = &self.id.mesh;
         let served = view.list_served_ports(own);
         report.previous_table.into_iter().for_each(|id| self.table.add_previous_table(now, mesh, id));
-        // The Dataplane of a machine disappears with its proxy. The Dataplane of a Pod stays, and shows that the proxy is
-        // offline.
+        // Outside Kubernetes, a Dataplane is deleted when its proxy goes away, so the report time is needed to detect a lost
+        // proxy. The Dataplane of a Pod stays in the store, and shows that the proxy is offline.
         if !report.targets.is_empty() {
             self.last_report = (!view.settings().kubernetes).then_some(now);
         }

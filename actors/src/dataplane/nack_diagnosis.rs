@@ -1,6 +1,6 @@
-//! Finds the resource that caused a NACK, and the policies to leave out. The search runs on a blocking thread, outside the
-//! actors. Proxies do not share results: a proxy could fake a rejection, and steer the blame with its Dataplane and its
-//! timing.
+//! Finds the stored resources that caused a NACK, and the policies to exclude from the proxy's configuration. The search runs
+//! on a blocking thread, outside the actors. A result is never reused for another proxy, because a malicious proxy could fake a
+//! rejection, and use its Dataplane and its timing to influence which resource is blamed.
 
 use std::sync::Arc;
 
@@ -12,19 +12,20 @@ use xds::{ExcludedPolicies, MeshView, ProxyInputs};
 
 /// The inputs of a search.
 pub(super) struct NackDiagnosis {
-    /// `None` if all causes are known, and only the policies to leave out are searched.
+    /// The rejection to diagnose. `None` if all rejections are diagnosed already, and the search only has to determine which
+    /// policies to exclude.
     pub(super) rejection: Option<Rejection>,
     /// The stored resources whose change may have caused the rejection; `None` if unknown.
     pub(super) changed: Option<Vec<Key>>,
     pub(super) exclusions: ExcludedPolicies,
-    /// The view with all policies.
+    /// The complete view of the mesh, including the policies that are excluded for this proxy.
     pub(super) view: Arc<MeshView>,
     pub(super) inputs: ProxyInputs,
 }
 
 /// The result of a search.
 pub(super) struct Diagnosed {
-    /// The rejection and its causes, which are empty when none is found.
+    /// The rejection and its causes. The list of causes is empty if the search found none.
     pub(super) blamed: Option<(Rejection, Arc<[Key]>)>,
     pub(super) exclusions: ExcludedPolicies,
 }
@@ -62,7 +63,7 @@ impl NackDiagnosis {
             return again;
         }
         let changed: Vec<_> = self.changed.iter().flatten().filter(|key| !excluded.contains(key)).cloned().collect();
-        // If all changed policies are excluded already, the cause is older: then all policies are searched.
+        // If all changed policies are already excluded, the cause must be an earlier change, so search all policies.
         let mut found = causes(&view, &self.inputs, refused, (!changed.is_empty()).then_some(&changed));
         found.extend(older_cause(&view, &self.inputs, refused, &found, previous));
         found

@@ -13,8 +13,8 @@ use crate::propagation::RejectedResource;
 
 type ResourceName = (ResourceType, Arc<str>);
 
-/// Rejections are diagnosed in two queues. Otherwise the owner of another service could cause many rejections, and so delay
-/// a changed permission.
+/// The queue in which a rejection waits for its diagnosis. With a single queue, the owner of another service could cause many
+/// rejections, and so delay a permission change from taking effect on this proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Queue {
     /// Resources that control access.
@@ -36,15 +36,17 @@ pub(super) struct Nacks {
     /// The rejections that were not diagnosed yet, each with its place in the queue.
     unsearched: BTreeMap<ResourceName, u64>,
     last_place: u64,
-    /// This proxy's share of the gauge `xds_refused_resources`: the type and the kind of the cause of each rejection.
+    /// This proxy's contribution to the gauge `xds_refused_resources`. Each rejection has one entry: the xDS type of the
+    /// rejected resource, and the resource kind of the first cause.
     counted: Vec<(ResourceType, &'static str)>,
-    /// Whether the list has changed since it was last read.
+    /// Whether `resources` has changed since the last call of [`Self::take_if_changed`].
     has_changed: bool,
 }
 
 impl Nacks {
-    /// Replaces the list with the session's `rejections`, plus `reasons`: the earlier rejections because of which policies
-    /// are excluded. Those stay listed although the rejected resources are no longer sent.
+    /// Replaces the list of rejected resources with the session's current `rejections`, plus `reasons`. `reasons` are the
+    /// earlier rejections that caused policies to be excluded. These earlier rejections stay listed although the rejected
+    /// resources are no longer sent.
     pub(super) fn update<'a>(&mut self, rejections: impl Iterator<Item = &'a Rejection>, reasons: &[BlamedRejection]) {
         let mut rejections = rejections.peekable();
         if self.resources.is_empty() && rejections.peek().is_none() && reasons.is_empty() {
@@ -58,7 +60,7 @@ impl Nacks {
             let is_new = known.as_ref().is_none_or(|known| known.rejection != *rejection);
             self.has_changed |= is_new;
             self.last_place += 1;
-            // A resource keeps its place when a newer version is rejected.
+            // A resource keeps its place in the queue when the proxy rejects a newer version of the resource.
             let place = waiting.remove(&name).or(is_new.then_some(self.last_place));
             self.unsearched.extend(place.map(|place| (name.clone(), place)));
             // A version that is rejected again shows its previous causes until the new search ends.
@@ -96,7 +98,7 @@ impl Nacks {
         true
     }
 
-    /// The list, ordered by type and name; `None` when it has not changed since the last call.
+    /// The rejected resources, ordered by type and name; `None` if they have not changed since the last call.
     pub(super) fn take_if_changed(&mut self) -> Option<Arc<[RejectedResource]>> {
         std::mem::take(&mut self.has_changed).then(|| self.resources.values().cloned().collect())
     }
@@ -132,7 +134,7 @@ mod tests {
         Rejection { ty: ResourceType::Cluster, name: name.into(), version, message: "no".into(), spans }
     }
 
-    /// Replaces the list, and takes all rejections that wait for a search.
+    /// Updates `nacks`, and then dequeues all rejections that are waiting for a diagnosis.
     fn update(nacks: &mut Nacks, rejections: &[&Rejection], reasons: &[BlamedRejection]) -> Vec<Rejection> {
         nacks.update(rejections.iter().copied(), reasons);
         std::iter::from_fn(|| Queue::ALL.into_iter().find_map(|queue| nacks.next_unsearched(queue))).collect()

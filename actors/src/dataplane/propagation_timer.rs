@@ -1,4 +1,4 @@
-//! Measures how long a change takes from its commit until the proxy acknowledges it, step by step.
+//! Measures the time from the commit of a change until the proxy acknowledges the change, in total and for each step.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -17,7 +17,8 @@ const VIEWS_LEN_MAX: usize = 16;
 struct View {
     revision: u64,
     propagation: metrics::Histogram,
-    /// `None` for the first view of a stream, which can be much older than the stream.
+    /// The commit time. `None` for the first view of a stream, because that view may have been committed long before the proxy
+    /// connected.
     committed_at: Option<Timestamp>,
     is_changed: bool,
     made_at: Instant,
@@ -26,13 +27,13 @@ struct View {
 #[derive(Debug, Default)]
 pub(super) struct PropagationTimer {
     views: VecDeque<View>,
-    /// The newest timed view.
+    /// The revision of the newest view that was timed.
     newest: u64,
 }
 
 impl PropagationTimer {
-    /// Records that the configuration of a view was generated since `started`. A second configuration for
-    /// the same view, after a new certificate, is ignored.
+    /// Records that the configuration for a view was generated; generation began at `started`. If a configuration is generated
+    /// again for the same view, for example after a new certificate, the second one is not recorded.
     pub(super) fn record_generation(&mut self, published: &PublishedView, started: Instant, is_changed: bool) {
         if published.revision.0 <= self.newest {
             return;
@@ -51,7 +52,8 @@ impl PropagationTimer {
         }
     }
 
-    /// Records that the proxy answered everything up to `revision`. Returns the number of timed views that this completes.
+    /// Records that the proxy has answered (with ACK or NACK) all responses up to `revision`. Returns the number of views whose
+    /// measurement is now complete.
     pub(super) fn record_answer(&mut self, revision: u64, latency: &CommitLatency) -> usize {
         let before = self.views.len();
         while let Some(view) = self.views.pop_front_if(|view| view.revision <= revision) {

@@ -1,5 +1,5 @@
-//! Checks incremental computation: the configuration must equal one generated from scratch, and must not
-//! change when a view does not affect the proxy.
+//! Verifies incremental generation. A proxy's configuration must equal one generated from scratch, and must not change when a
+//! new view does not affect the proxy.
 
 use std::sync::Arc;
 
@@ -10,8 +10,8 @@ use crate::publisher::PublishedView;
 /// A configuration that is not as expected.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Mismatch {
-    /// The label of the failed check. `configuration`: the configuration differs from one generated from scratch.
-    /// `touched`: it changed, although the view does not affect the proxy.
+    /// The label of the failed check. `configuration` means that the configuration differs from one generated from scratch.
+    /// `touched` means that the configuration changed although the view does not mark the proxy as affected.
     pub(super) of: &'static str,
     /// The first resource that differs; `None` when only the reported faults differ.
     pub(super) resource: Option<String>,
@@ -24,8 +24,8 @@ pub(super) fn compare_with_rebuilt(config: &ProxyConfig, rebuilt: &MeshView, inp
         .then(|| Mismatch { of: "configuration", resource: first_difference(config, &from_scratch) })
 }
 
-/// Compares the configuration with the previous one, if the view is the next one and does not affect the
-/// proxy.
+/// Checks that the configuration equals the previous one. The check applies only if `published` directly follows the view of
+/// the previous configuration, and does not mark the proxy as affected.
 pub(super) fn compare_with_previous(
     config: &ProxyConfig,
     previous: Option<&(u64, Arc<ProxyConfig>)>,

@@ -1,4 +1,5 @@
-//! Tells a starting `kuma-dp` whether its instance is an endpoint for callers yet. `kuma-dp` reports that it is ready only then.
+//! Tells a starting `kuma-dp` whether its instance has become an endpoint that other proxies can call. `kuma-dp` does not
+//! report readiness before then.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use crate::proxy_id::ProxyId;
 pub enum InstanceState {
     /// The proxy has its configuration, and its probes have passed.
     InService,
-    /// The proxy gets no calls yet. The list has the hosts and ports whose probes have not passed, and may be empty.
+    /// The proxy receives no calls yet. The list contains the hosts and ports whose probes have not passed, and may be empty.
     OutOfService(Vec<(String, u16)>),
     /// The store has no quorum, or is unreachable.
     Unknown,
@@ -34,7 +35,8 @@ pub(crate) async fn read_instance_state(
     let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
     let reporter = Reporter::new(id, &token, grants, agent_id);
     let Ok(state) = shared.store.caught_up().await else { return Ok(InstanceState::Unknown) };
-    // Ignore a Dataplane that a previous process has registered: its state says nothing about this process.
+    // Ignore a Dataplane that a previous `kuma-dp` process has registered: its state says nothing about the process that is
+    // asking.
     let own =
         state.get(&id.dataplane()).filter(|it| !reporter.is_registered_by_other_agent(it) && reporter.may_probe(it));
     let Some(stored) = own else { return Ok(InstanceState::OutOfService(Vec::new())) };

@@ -1,4 +1,5 @@
-//! The fields of HDS requests that are used. Others are skipped, as in [`WireRequest`](crate::transport::WireRequest).
+//! HDS request messages, reduced to the fields that the control plane uses. Decoding skips all other fields, as it does for
+//! [`WireRequest`](crate::transport::WireRequest).
 
 use envoy_types::pb::envoy::service::health::v3::ClusterEndpointsHealth;
 use prost::Message;

@@ -34,9 +34,10 @@ use crate::credentials::{PresentedToken, is_same_but_for_health};
 use crate::proxy_id::ProxyId;
 use crate::transport::{short_status, unauthenticated};
 
-/// The longest message, in bytes: a report on the ports of one Dataplane.
+/// Maximum size of a message, in bytes. The largest message is a health report on the ports of one Dataplane.
 const MESSAGE_LEN_MAX: usize = 256 * 1024;
-/// How long a stream waits for its Dataplane. The proxy may still be registering it over ADS.
+/// How long an HDS stream waits for its Dataplane to appear in the store. The proxy may still be registering the Dataplane over
+/// ADS.
 const DATAPLANE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An instance gets calls only after its first healthy report. A starting instance therefore reports at this shorter
@@ -129,7 +130,7 @@ async fn serve(
     mut requests: Streaming<HealthMessage>,
     out: &Out,
 ) -> Result<(), Status> {
-    // Nothing that an anonymous client sends is decoded.
+    // Check the token first, so that no message from an unauthenticated client is decoded.
     let token = PresentedToken::from_headers(&headers, Timestamp::now())?;
     drop(headers);
     let call = require_token(shared, &token)?;
@@ -154,9 +155,9 @@ async fn serve(
     let (stream_token, grants) = admit_reporter(shared, Arc::clone(&token), &id)?;
     id.record_in_span();
     let reporter = Reporter::new(&id, &token, grants, metadata.agent_id());
-    // Check the permission now, before the stream uses up any of the stream limit of that proxy.
+    // Check the permission first, so that an unauthorized stream does not count against the proxy's stream limit.
     reporter.check_now(shared)?;
-    // The streams of a token with a name are counted already.
+    // If the token is bound to a proxy name, `require_token` has already counted this stream.
     let count = || count_stream(&shared.streams_by_token, &format!("{}/{}", id.mesh, id.name), &token.id());
     let _call = call.map_or_else(count, Ok)?;
     let _active = server::measure::GaugeGuard::new(metrics::gauge!("hds_streams_active"));
@@ -182,7 +183,7 @@ async fn exchange(
     let mut start_reports = START_REPORTS_MAX;
     let mut requests = rate_limited(requests, format!("proxy {id}"));
     loop {
-        // Drop the snapshot before waiting: it would keep old versions of all resources in memory.
+        // Drop the snapshot before waiting, because holding a snapshot keeps old versions of all resources in memory.
         let stored = {
             let state = shared.store.snapshot();
             let stored = state.get(&id.dataplane()).ok_or_else(|| Status::unknown("the dataplane is gone"))?;
@@ -192,13 +193,15 @@ async fn exchange(
         let Some(dataplane) = stored.spec::<Dataplane>() else {
             return Err(Status::unknown("the dataplane cannot be read"));
         };
-        // A proxy that has only reconnected may send its stop notice before its first report.
+        // A proxy that has reconnected without restarting may send its stop notice before its first report on this stream. Set
+        // `was_serving` now, so that `store_report` ignores that report.
         if reporter.has_started(&stored) && is_serving(dataplane) {
             (was_serving, start_reports) = (true, 0);
         }
         // A proxy without health checks is not asked to report.
         if (has_probes(dataplane) || sent.is_some()) && reporter.may_probe(&stored) {
-            // Prefer the view, which has an IP address in place of a host name. Until it has one, each report checks it again.
+            // Prefer the Dataplane from the mesh view, in which a host name is replaced by its IP address. If the view does not
+            // contain this version of the Dataplane yet, the view is checked again after each report.
             let view = shared.existing_publisher(&id.mesh).and_then(|publisher| publisher.newest());
             let entry = view.as_ref().and_then(|published| {
                 let entry = published.view.dataplane(&id.name)?;
@@ -240,8 +243,9 @@ async fn exchange(
 
 /// Stores a report, and returns whether the Dataplane is serving now.
 ///
-/// The first report after a stop notice is ignored. It may contain results from before the notice, and would send callers
-/// back to a proxy that is gone before its next report. The notice may have arrived at another replica.
+/// The first report after a stop notice is ignored. That report may contain probe results from before the notice. Storing them
+/// would direct callers to the proxy again, and the proxy would exit before a later report could correct that. The notice may
+/// have arrived at another replica, so it is detected by comparing `was_serving` with the stored Dataplane.
 async fn store_report(
     shared: &SharedContext,
     reporter: &Reporter<'_>,

@@ -1,5 +1,5 @@
-//! Handles the notice that a proxy is about to stop. Without the notice, callers would find out only when the proxy no
-//! longer answers, because its Dataplane stays for a while after its stream has ended.
+//! Handles the notice that a proxy is about to stop. A Dataplane stays in the store for a while after its proxy's stream has
+//! ended. Without the notice, callers would therefore keep sending requests until the proxy no longer answers.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, PresentedToken};
 use crate::proxy_id::ProxyId;
 
-/// Removes the proxy from the endpoints of its services. `kuma-dp` requests this only for an inline Dataplane, which it
-/// registers again at its next start.
+/// Removes the proxy from the endpoints of its services. `kuma-dp` sends a stop notice only if it registers the Dataplane
+/// itself (an inline Dataplane), because the registration at its next start undoes the removal.
 pub(crate) async fn handle_stop_notice(
     shared: &SharedContext,
     headers: &HeaderMap,

@@ -8,7 +8,7 @@ use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, Grants, PresentedToken};
 use crate::proxy_id::ProxyId;
 
-/// Maximum number of attempts at a write that conflicts with others.
+/// Maximum number of attempts when a write conflicts with concurrent writes.
 const ATTEMPTS_MAX: usize = 5;
 
 /// A proxy that reports the health of its workload.
@@ -18,7 +18,7 @@ pub(super) struct Reporter<'a> {
     pub(super) token: &'a PresentedToken,
     /// The id of the token. Empty if proxies need no token.
     pub(super) token_id: String,
-    /// The id of the `kuma-dp` process. Empty for Kuma's `kuma-dp`, and without an inline Dataplane.
+    /// The id of the `kuma-dp` process. Empty if the proxy runs upstream Kuma's `kuma-dp`, or has no inline Dataplane.
     pub(super) agent_id: &'a str,
     /// Whether the report is a stop notice.
     pub(super) stops: bool,
@@ -29,13 +29,13 @@ impl<'a> Reporter<'a> {
         Self { id, grants, token, token_id: token.id(), agent_id, stops: false }
     }
 
-    /// Whether the reporter's token is valid for any name, and another token has registered the Dataplane.
+    /// Whether the reporter's token is valid for any proxy name, and the Dataplane was registered with a different token.
     fn is_registered_by_other_token(&self, stored: &Resource) -> bool {
         self.grants.is_for_any_name() && registering_token(stored).is_some_and(|id| id != self.token_id)
     }
 
-    /// Whether another process has registered the Dataplane. The reporting process was then rejected or replaced, or has
-    /// not connected yet.
+    /// Whether a `kuma-dp` process other than the reporter has registered the Dataplane. If so, the reporter was rejected or
+    /// replaced, or has not connected yet.
     pub(super) fn is_registered_by_other_agent(&self, stored: &Resource) -> bool {
         let registration = stored.status::<Registration>().filter(|it| it.is_by_proxy());
         !self.agent_id.is_empty() && registration.is_some_and(|it| it.agent_id != self.agent_id)
@@ -48,14 +48,14 @@ impl<'a> Reporter<'a> {
         own.is_some_and(|it| it.presence == Presence::Serving)
     }
 
-    /// Whether the reporter's Envoy may run the probes of a Dataplane. Probes that another proxy has registered would
-    /// reveal to that proxy which ports are open on the reporter's machine.
+    /// Whether the reporter's Envoy may run the probes of a Dataplane. If another proxy has registered the Dataplane, that
+    /// proxy has chosen the probes, and could learn from their results which ports are open on the reporter's machine.
     pub(super) fn may_probe(&self, stored: &Resource) -> bool {
         !self.grants.is_limited_by_token() || registering_token(stored).is_none_or(|id| id == self.token_id)
     }
 
-    /// Whether a stop notice is allowed. Only the next registration undoes it, so it is not allowed for a Dataplane that a
-    /// user has written.
+    /// Whether a stop notice is allowed for this Dataplane. Only the proxy's next registration undoes a stop notice, so the
+    /// notice is not allowed for a Dataplane that a user has written.
     fn may_stop(&self, stored: &Resource) -> bool {
         if self.token_id.is_empty() && !self.grants.is_for_any_name() {
             return stored.meta.owner.is_some();
@@ -63,7 +63,7 @@ impl<'a> Reporter<'a> {
         registering_token(stored).is_some() && !self.is_registered_by_other_token(stored)
     }
 
-    /// [`Self::check`] with the newest state.
+    /// Runs [`Self::check`] against the newest state of the store.
     pub(super) fn check_now(&self, shared: &SharedContext) -> Result<(), AdmissionError> {
         let state = shared.store.snapshot();
         state.get(&self.id.dataplane()).map_or(Ok(()), |stored| self.check(shared, &state, stored))
@@ -87,7 +87,7 @@ impl<'a> Reporter<'a> {
     }
 }
 
-/// Applies `change` to the stored Dataplane, and writes the result if there is one. A failed write is logged.
+/// Applies `change` to the stored Dataplane, and writes the result unless `change` returns `None`. A failed write is logged.
 pub(super) async fn update(
     shared: &SharedContext,
     reporter: &Reporter<'_>,
@@ -103,7 +103,8 @@ pub(super) async fn update(
         if let Some(error) = reporter.token.find_error(&shared.settings, &state, &id.mesh) {
             return tracing::warn!(proxy = %id, %error, "ignored a health report: the token of the proxy is no longer valid");
         }
-        // The health stream stays open: after a restart it can arrive before the registration.
+        // Ignore the report but keep the health stream open: after a restart, the new process may open its health stream before
+        // it has registered the Dataplane.
         if reporter.is_registered_by_other_agent(stored) {
             return tracing::debug!(proxy = %id, "ignored a health report: another process has registered the Dataplane");
         }

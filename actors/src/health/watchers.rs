@@ -1,4 +1,4 @@
-//! Notifies streams of changes of their Dataplanes. One watch of the store serves all streams.
+//! Notifies each HDS stream when its Dataplane changes. All streams share a single watch on the store.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,7 +21,7 @@ impl Watchers {
     }
 }
 
-/// Watches one Dataplane until it is dropped.
+/// Watches one Dataplane. Dropping the watcher unsubscribes it.
 pub(super) struct Watcher {
     watchers: Arc<Watchers>,
     key: Key,
@@ -35,7 +35,7 @@ impl Watcher {
         Self { watchers: Arc::clone(watchers), key, changed }
     }
 
-    /// Waits for a change since the last call.
+    /// Waits for a change of the Dataplane. Returns at once if the Dataplane has changed since the last call.
     pub(super) async fn changed(&self) {
         self.changed.notified().await;
     }
@@ -53,7 +53,7 @@ impl Drop for Watcher {
     }
 }
 
-/// Reads the store's watch for all streams until shutdown.
+/// Watches the Dataplanes in the store until shutdown, and notifies the watchers of each changed Dataplane.
 pub(crate) async fn follow(shared: Arc<SharedContext>, watchers: Arc<Watchers>) {
     let mut watch = shared.store.watch(None, KindFilter::Only(vec![DATAPLANE]));
     while let Some(Some(event)) = shared.draining.run_until_cancelled(watch.next()).await {

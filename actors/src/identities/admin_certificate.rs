@@ -26,12 +26,12 @@ pub(crate) fn is_admin_ca(key: &Key) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AdminCertificateRequest {
     ca: CertificatePair,
-    /// The address, and the name by which the control plane knows the proxy.
+    /// The proxy's address, and the host name by which the control plane identifies the proxy.
     hosts: [String; 2],
 }
 
-/// The admin certificate of a connected proxy. It is issued once per stream, and again when the address
-/// or the CA changes.
+/// The state of a connected proxy's admin certificate. The certificate is issued once per stream, and again when the proxy's
+/// address or the CA changes.
 #[derive(Debug, Default)]
 pub(crate) struct AdminCertificate {
     /// The address and the CA version for which the last certificate was requested.
@@ -104,8 +104,8 @@ impl CertificateIssuer {
 }
 
 fn make(wanted: &AdminCertificateRequest, ca: &Authority) -> Result<Arc<AdminCerts>, X509Error> {
-    // Include the address only if it is an IP address. The proxy chooses it, so a host name could be that of the control
-    // plane or of another proxy.
+    // Include the address only if it is an IP address. The proxy chooses its own address, so it could otherwise obtain a
+    // certificate for the host name of the control plane or of another proxy.
     let is_ip = wanted.hosts[0].parse::<std::net::IpAddr>().is_ok();
     let hosts = if is_ip { &wanted.hosts[..] } else { &wanted.hosts[1..] };
     let pair = issue_for_hosts(ca, hosts, Purpose::Server, Timestamp::now())?;

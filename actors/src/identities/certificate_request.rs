@@ -21,7 +21,7 @@ use crate::credentials::{Claimant, Grants};
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
-/// How long a proxy waits for its SPIRE agent, unless the MeshIdentity sets it.
+/// The timeout for a proxy's connection to its SPIRE agent, unless the MeshIdentity sets another timeout.
 const SPIRE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The inputs of a workload certificate.
@@ -37,20 +37,22 @@ pub(crate) struct CertificateRequest {
     pub(crate) ca: CertificatePair,
     /// Hash of `ca`.
     pub(crate) ca_hash: ContentHash,
-    /// The other trusted CAs, by [`key_hash`], as long as some proxies may not trust the signing CA yet. A certificate from
-    /// one of these CAs is kept.
+    /// The [`key_hash`] of each trusted CA other than `ca`. The list is filled only while some proxies may not trust `ca` yet.
+    /// During that time, a proxy keeps a certificate that one of the listed CAs has signed.
     pub(crate) previous_issuers: Vec<ContentHash>,
 }
 
 /// The identity that a proxy needs.
 #[derive(Clone, Debug)]
 pub(crate) enum IdentityNeed {
-    /// No identity: no MeshIdentity with a provider selects the proxy. See [`has_identity`] for a view that still gives it one.
+    /// The proxy needs no identity, because no MeshIdentity with a provider selects it. An older view may still assign the
+    /// proxy an identity: see [`has_identity`].
     Nothing,
     /// An identity from the proxy's SPIRE agent.
     Spire(WorkloadIdentity),
     Certificate(Box<CertificateRequest>),
-    /// A certificate that cannot be issued now. The proxy must not run without it.
+    /// The proxy needs a certificate that cannot be issued now, for the given reason. The proxy must not run without a
+    /// certificate.
     Unavailable(String),
 }
 
@@ -77,7 +79,8 @@ impl IdentityNeed {
             let why = || format!("{} is not ready", identity.key);
             return if has_provider(identity) { Self::Unavailable(why()) } else { Self::Nothing };
         }
-        // Templates and selectors may have changed since the proxy was admitted.
+        // Check again that the proxy may have this identity: SPIFFE ID templates and selectors may have changed since the proxy
+        // was admitted.
         let claimant = Claimant::stored(id, dataplane);
         if let Err(error) = grants.check_identity(state, settings, claimant) {
             return Self::Unavailable(error.to_string());
@@ -95,9 +98,9 @@ impl IdentityNeed {
     }
 }
 
-/// Whether a view gives a proxy an identity. [`IdentityNeed`] follows the newest state, which can be ahead of the view and
-/// may, for example, no longer have the Dataplane. Generating from that view without an identity would open the inbounds to
-/// everybody.
+/// Whether the view assigns an identity to the proxy. [`IdentityNeed`] is computed from the newest state of the store, which
+/// can be ahead of the view. For example, the Dataplane may be deleted in the store but still be in the view. Generating a
+/// configuration from that view without an identity would open the proxy's inbounds to everybody.
 pub(crate) fn has_identity(view: &MeshView, proxy: &str) -> bool {
     view.dataplane(proxy).and_then(|entry| view.identity_of(entry)).is_some_and(|identity| has_provider(identity))
 }
@@ -149,8 +152,8 @@ pub(super) fn key_hash(ca: &CertificatePair) -> ContentHash {
     ContentHash::from_content(&authority_key(&ca.certificate_pem).unwrap_or_default())
 }
 
-/// The key type of a workload's certificate: P-256, unless the configured TLS ciphers only work with RSA. The policies of a
-/// namespace decide this only for its own proxies, because RSA keys take long to generate.
+/// The key type of a workload's certificate: P-256, unless the configured TLS ciphers only work with RSA. RSA keys are slow to
+/// generate, so a MeshTLS policy of a namespace affects the key type only for the proxies in that namespace.
 fn leaf_key(state: &State, dataplane: &Resource) -> KeyAlgorithm {
     let counts = |policy: &Resource| {
         let is_of_operator = policy.label(POLICY_ROLE).is_none_or(|role| role == "system");
@@ -186,7 +189,7 @@ mod tests {
         state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
     }
 
-    /// A dataplane whose MeshIdentity is not ready.
+    /// A state with one Dataplane, whose MeshIdentity is not ready.
     fn state() -> State {
         let mut state = State::new();
         put(&mut state, DATAPLANE, "web", json!({"networking": {"address": "10.0.0.1"}}), None);
@@ -266,7 +269,7 @@ mod tests {
         assert!(matches!(need(&state), IdentityNeed::Unavailable(_)));
         put(&mut state, MESH_IDENTITY, "all", without_provider, None);
         assert!(matches!(need(&state), IdentityNeed::Spire(_)));
-        // It goes on getting policies while another identity is not ready.
+        // A proxy with a SPIRE identity keeps receiving policies while another MeshIdentity is not ready.
         let mut proxy = crate::identities::CertificateState::default();
         for need in [need(&state), IdentityNeed::Unavailable(String::new())] {
             proxy.step(need, Timestamp::UNIX_EPOCH);

@@ -25,8 +25,8 @@ pub(crate) struct CertificateState {
     current: Option<Arc<IssuedCertificate>>,
     /// The identity from the proxy's SPIRE agent.
     spire: Option<Arc<WorkloadIdentity>>,
-    /// A certificate that Envoy is known to have, but whose content is not known here. It may be expired, or from an
-    /// earlier stream.
+    /// A placeholder for a certificate that Envoy already has, but whose content the actor does not have. The certificate may
+    /// have expired, or may have been sent on an earlier stream.
     kept: Option<Arc<WorkloadIdentity>>,
     /// Why no certificate can be issued.
     obstacle: Option<String>,
@@ -67,8 +67,8 @@ impl CertificateState {
         })
     }
 
-    /// Records that Envoy already uses a certificate of this MeshIdentity. Returns whether that newly allows generating a
-    /// configuration.
+    /// Records that Envoy already uses a certificate of this MeshIdentity. Returns `true` if generating a configuration was not
+    /// allowed before, and is allowed now.
     pub(crate) fn record_existing_certificate(&mut self, mesh_identity: Kri) -> bool {
         if self.may_generate() || self.kept.is_some() {
             return false;
@@ -82,8 +82,9 @@ impl CertificateState {
         self.kept = Some(Arc::new(kept));
     }
 
-    /// Whether a configuration may be generated. A proxy without its certificate gets none, because it would use plaintext.
-    /// A proxy with an older certificate keeps working, and gets changed permissions.
+    /// Whether a configuration may be generated. A proxy that lacks a required certificate gets no configuration, because the
+    /// configuration would use plaintext. A proxy with an older certificate still gets configurations, so that permission
+    /// changes reach it.
     pub(crate) fn may_generate(&self) -> bool {
         self.complete || self.workload().is_some()
     }
@@ -98,7 +99,7 @@ impl CertificateState {
         self.issuing && !self.complete
     }
 
-    /// Compares the current certificate with the needed one.
+    /// Compares the current certificate with the needed identity, and returns what to do next.
     pub(crate) fn step(&mut self, need: IdentityNeed, now: Timestamp) -> CertificateAction {
         self.spire.take_if(|spire| match &need {
             IdentityNeed::Spire(needed) => **spire != *needed,
@@ -141,7 +142,7 @@ impl CertificateState {
         }
     }
 
-    /// Records the result of a request.
+    /// Records the result of a certificate request; `None` means that issuing failed.
     pub(crate) fn issued(&mut self, issued: Option<Arc<IssuedCertificate>>) {
         self.issuing = false;
         self.has_failed = issued.is_none();

@@ -17,7 +17,7 @@ use crate::credentials::TokenHash;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
-/// Maximum number of cached CAs: one per MeshIdentity is expected.
+/// Maximum number of cached CAs. Normally there is one CA per MeshIdentity.
 const CACHED_CAS_MAX: usize = 64;
 
 /// The certificates of disconnected proxies are dropped whenever the cache reaches a multiple of this length.
@@ -29,15 +29,16 @@ type WithToken<T> = (TokenHash, Arc<T>);
 /// A workload certificate.
 #[derive(Debug)]
 pub(crate) struct IssuedCertificate {
-    /// The `need` of the request; a different one requires a new certificate.
+    /// The [`CertificateRequest::need`] for which the certificate was issued. A request with a different `need` requires a new
+    /// certificate.
     pub(crate) need: ContentHash,
-    /// The CA that signed the certificate, by [`key_hash`].
+    /// The [`key_hash`] of the CA that signed the certificate.
     issuer: ContentHash,
     /// The identity, with certificate and key.
     pub(crate) workload: Arc<WorkloadIdentity>,
     /// The system clock and the monotonic clock at the time of signing.
     signed_at: (Timestamp, Instant),
-    /// The start of the validity period, without [`identity::BACKDATE`].
+    /// The start of the validity period, before [`identity::BACKDATE`] is subtracted.
     pub(crate) issued_at: Timestamp,
     pub(crate) renew_at: Timestamp,
     pub(crate) expires_at: Timestamp,
@@ -103,10 +104,11 @@ impl CertificateIssuer {
         }
     }
 
-    /// Returns the cached certificate of the proxy if it still satisfies the request, or else a new one. After a failure
-    /// this waits for the backoff, and returns `None`.
+    /// Returns the proxy's cached certificate if it still satisfies the request, and otherwise issues a new one. If issuing
+    /// fails, this method sleeps for the backoff time and returns `None`.
     ///
-    /// A proxy with another token gets a new key, because a thief of the previous token may have the cached key.
+    /// A proxy whose token has changed gets a new key, because someone who stole the previous token may have obtained the
+    /// cached key.
     pub(crate) async fn issue(
         &self,
         id: &ProxyId,
@@ -163,7 +165,7 @@ impl CertificateIssuer {
         Ok(tokio::task::spawn_blocking(sign).await.map_err(|_| IssueError::Thread)??)
     }
 
-    /// Parses a CA, unless it is cached under this hash.
+    /// Returns the CA that is cached under `hash`, or else parses and caches `pair`.
     pub(super) fn load_ca(&self, hash: ContentHash, pair: &CertificatePair) -> Result<Arc<LoadedCa>, X509Error> {
         let mut cached_cas = lock(&self.cached_cas);
         if let Some(known) = cached_cas.get(&hash) {
@@ -203,8 +205,8 @@ fn sign_certificate(
     previous: Option<&IssuedCertificate>,
 ) -> Result<Arc<IssuedCertificate>, X509Error> {
     let signed_at @ (now, _) = (Timestamp::now(), Instant::now());
-    // A jump may have corrected the clock or broken it, so the first certificate after a jump is valid by both the old and
-    // the new time.
+    // A jump of the system clock may have made the clock either right or wrong. The first certificate after a jump is therefore
+    // valid according to both the old and the new clock.
     let has_jumped = |other: &Timestamp| now.duration_since(*other).unsigned_abs() >= CLOCK_JUMP_MIN;
     let other = previous.map(IssuedCertificate::now_by_its_clock).filter(has_jumped).unwrap_or(now);
     let validity = wanted.validity.saturating_add(now.duration_since(other).abs());

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use xds::generators::admin::AdminCerts;
 use xds::{ContentHash, IdentitySource, ProxyConfig, ViewSettings};
 
-/// The gRPC method. Requests are those of ADS, and responses are [`WireEntry`].
+/// The gRPC method that an ingress replica calls. Requests have the same type as ADS requests, and responses are [`WireEntry`].
 pub(crate) const REPLICATE: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/ReplicateToIngress";
 
 /// A [`LogEntry`] in a gRPC message.
@@ -17,7 +17,8 @@ pub(crate) struct WireEntry {
     pub(crate) json: Vec<u8>,
 }
 
-/// The committed changes since the last entry. The first entry of a stream or a file has all resources.
+/// The changes that were committed since the previous entry. The first entry of a stream or of a log file contains all
+/// resources.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct LogEntry {
     /// Starts at 1 in each stream and increases, possibly with gaps. Reports refer to entries by this index.
@@ -26,10 +27,11 @@ pub(crate) struct LogEntry {
     pub(crate) revision: u64,
     pub(crate) mesh: Arc<str>,
     pub(crate) settings: Arc<ViewSettings>,
-    /// The certificates of the ingress itself, as every proxy gets them.
+    /// The ingress's own workload identity. Like any other proxy, the ingress gets an identity and an admin certificate.
     pub(crate) identity: Option<IdentityRecord>,
     pub(crate) admin: Option<Arc<AdminCerts>>,
-    /// See [`fingerprint`]; `None` when the Dataplane was deleted.
+    /// The [`fingerprint`] of the configuration that the replica should generate; `None` if the ingress's Dataplane was
+    /// deleted.
     pub(crate) fingerprint: Option<u64>,
     pub(crate) put: Vec<ReplicatedResource>,
     pub(crate) deleted: Vec<ReplicatedKey>,
@@ -42,8 +44,8 @@ pub(crate) struct IdentityRecord {
     pub(crate) source: IdentitySource,
 }
 
-/// A hash of a configuration. It shows whether an ingress replica, which may run another release, generates the same
-/// configuration as the control plane.
+/// Hashes a configuration. Comparing the hashes shows whether an ingress replica, which may run a different release, generates
+/// the same configuration as the control plane.
 pub(crate) fn fingerprint(config: &ProxyConfig) -> u64 {
     config
         .iter()

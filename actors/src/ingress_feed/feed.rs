@@ -1,4 +1,4 @@
-//! The control plane's side: sends entries to one ingress replica, and reads its reports.
+//! The control plane's side of the replication: sends log entries to one ingress replica, and reads the replica's reports.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,10 +15,11 @@ use crate::context::SharedContext;
 use crate::propagation::RejectedResource;
 use crate::transport::{Outgoing, OutgoingSender, encode_message};
 
-/// Number of recent entries whose revisions are remembered. An older entry is treated like the first entry of the stream.
+/// Number of recent entries whose revisions are remembered. An older entry is assumed to have the revision of the stream's
+/// first entry.
 const REVISIONS_KEPT: usize = 1024;
 
-/// A view, and its entry without resources.
+/// A view to send, and its log entry. The entry's changed resources are filled in when the entry is sent.
 type Offer = Option<(Arc<MeshView>, LogEntry)>;
 
 /// Feeds one ingress replica. A slow replica gets fewer and larger entries, and never blocks the actor.
@@ -31,12 +32,12 @@ pub(crate) struct ReplicaFeed {
     /// Revisions of the last entries, newest first.
     revisions: VecDeque<u64>,
     report: ProgressReport,
-    /// The rejections in the last report, until they are taken.
+    /// The rejections in the last report, until the dataplane actor takes them.
     pub(crate) rejections: Option<Arc<[RejectedResource]>>,
 }
 
 impl ReplicaFeed {
-    /// The status with which replicas are rejected, if this control plane cannot feed any.
+    /// The gRPC error to return to ingress replicas if this control plane does not support them.
     pub(crate) fn refusal(shared: &SharedContext) -> Option<Status> {
         let why = "this zone stores its resources in Kubernetes, and has no Raft group to replicate";
         (shared.store.atomicity() == Atomicity::Resource).then(|| Status::unimplemented(why))
@@ -49,7 +50,7 @@ impl ReplicaFeed {
         Self { ingress, offers, index: 0, first_revision: 0, revisions, report, rejections: None }
     }
 
-    /// Sends a view. `config` is what the replica must generate from it.
+    /// Queues a view for sending to the replica. `config` is the configuration that the replica must generate from the view.
     pub(crate) fn offer(
         &mut self,
         view: &Arc<MeshView>,
@@ -58,8 +59,8 @@ impl ReplicaFeed {
         config: Option<&ProxyConfig>,
     ) {
         if self.index == 0 {
-            // The first view may be older than the proxy's registration, and then lacks its Dataplane. Such a view must not
-            // replace the state that the replica has.
+            // The first view may be older than the proxy's registration, and then lacks the proxy's Dataplane. Such a view must
+            // not replace the replica's existing state.
             if config.is_none() {
                 return;
             }
@@ -138,7 +139,7 @@ async fn send_entries(ingress: Arc<str>, mut offers: watch::Receiver<Offer>, out
     }
 }
 
-/// The gRPC message with the difference of two views.
+/// Encodes `entry` as a gRPC message, with the resources that differ between `previous` and `view`.
 fn encode(mut entry: LogEntry, ingress: &str, previous: Option<&MeshView>, view: &MeshView) -> Result<Vec<u8>, Status> {
     if view.dataplane(ingress).is_some_and(|own| !own.may_have_replica()) {
         return Err(Status::unimplemented(

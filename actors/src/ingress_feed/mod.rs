@@ -1,5 +1,5 @@
-//! The protocol between a control plane and an ingress replica, and the control plane's side of it. The module `ingress_replica`
-//! has the other side, and an overview.
+//! The protocol between a control plane and an ingress replica, and the control plane's side of that protocol. See the module
+//! `ingress_replica` for the replica's side and for an overview.
 
 mod entry;
 mod feed;

@@ -1,4 +1,5 @@
-//! The report of an ingress replica to the control plane: the answers of its Envoy. A replica can send nothing else.
+//! The report in which an ingress replica passes its Envoy's ACKs and NACKs to the control plane. Reports are the only messages
+//! that a replica can send.
 
 use std::sync::Arc;
 
@@ -12,10 +13,11 @@ use crate::insights::ExchangeLog;
 use crate::propagation::RejectedResource;
 use crate::transport::WireNode;
 
-/// Maximum number of rejected resources in a report, to keep it small. The replica logs the others.
+/// Maximum number of rejected resources in a report, to keep the report small. Further rejections appear only in the replica's
+/// log output.
 const REJECTIONS_MAX: usize = 256;
 
-/// The stream of the local Envoy. The stream has ended when `progress` is closed.
+/// The xDS stream between an ingress replica and its local Envoy. `progress` is closed when the stream ends.
 #[derive(Clone)]
 pub(crate) struct EnvoyStream {
     pub(crate) node: Option<WireNode>,
@@ -25,7 +27,8 @@ pub(crate) struct EnvoyStream {
 /// Announces the newest stream of the local Envoy.
 pub(crate) type EnvoyStreams = watch::Sender<Option<EnvoyStream>>;
 
-/// The state of the replica's Envoy. Positions are indexes of entries; 0 stands for anything before the current stream.
+/// The state of the replica's Envoy. Progress is expressed as indexes of log entries; index 0 stands for any entry from before
+/// the current replication stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ProgressReport {
@@ -65,15 +68,16 @@ impl ProgressReport {
         self.rejections = rejected.iter().take(REJECTIONS_MAX).map(reported).collect();
     }
 
-    /// Converts local positions into the entry indexes of a stream that began after the local position `start`.
+    /// Converts the replica's local positions in this report into entry indexes of the current replication stream. `start` is
+    /// the local position at which that stream began.
     pub(crate) fn since(mut self, start: u64) -> Self {
         let spans = self.rejections.iter_mut().flat_map(|rejection| &mut rejection.spans).flatten();
         spans.chain([&mut self.answered]).for_each(|position| *position = position.saturating_sub(start));
         self
     }
 
-    /// The rejections, with revisions of the control plane in place of entry indexes. An ingress can blame only resources
-    /// that it receives.
+    /// The reported rejections, with entry indexes converted into the control plane's revisions. A reported cause is dropped
+    /// unless it is a resource that is replicated to this ingress.
     pub(super) fn rejected(
         &self,
         view: &MeshView,

@@ -1,4 +1,5 @@
-//! The ingress's side: follows the control plane, stores its entries, and serves the local Envoy from them.
+//! The ingress's side of the replication: receives log entries from the control plane, stores the entries, and serves the local
+//! Envoy from the stored state.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -26,7 +27,7 @@ use crate::ingress_feed::{EnvoyStream, ProgressReport, REPLICATE, UnreadableEntr
 use crate::settings::ActorSettings;
 use crate::transport::WireRequest;
 
-/// The pauses between connection attempts. They grow until an entry arrives, like Envoy's own backoff.
+/// The backoff between connection attempts. Like Envoy's own backoff, it is reset only when data (here, a log entry) arrives.
 const RECONNECT_BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
 
 /// The interval at which a failed write of the log is retried.
@@ -35,13 +36,14 @@ const SAVE_RETRY: Duration = Duration::from_secs(5);
 /// Connects to the dataplane server of any control plane in the zone's Raft group.
 #[async_trait::async_trait]
 pub trait GroupDialer: Send + Sync {
-    /// Returns a new connection, which must fail if its peer stops responding, and the current dataplane token.
+    /// Returns a new connection and the current dataplane token. The connection must fail if its peer stops responding.
     ///
     /// # Errors
     /// If no member is reachable. The error is logged, and the call is repeated.
     async fn dial(&self) -> Result<(Channel, Option<String>), Box<dyn std::error::Error + Send + Sync>>;
 
-    /// Called with the reason when an attempt ends, and with `Ok` when a stream delivers its first entry.
+    /// Called with the error status when a connection attempt or a stream fails, and with an `Ok` status when a stream delivers
+    /// its first entry.
     fn observe(&self, _status: &Status) {}
 }
 
@@ -75,7 +77,8 @@ impl std::fmt::Debug for IngressReplica {
 }
 
 impl IngressReplica {
-    /// Starts with the entries in `log_file`. An unreadable log is logged, and replaced when the control plane answers.
+    /// Opens the replica, and replays the entries in `log_file`. If the file is unreadable, a warning is logged, and the file
+    /// is replaced when the control plane answers.
     ///
     /// # Errors
     /// [`IngressReplicaError::Runtime`].
@@ -85,7 +88,8 @@ impl IngressReplica {
             authentication: Authentication::None,
             ..ActorSettings::default()
         };
-        // The store stays empty: the control plane handles certificates, registration and the insight.
+        // The replica's own store stays empty, because the control plane handles the ingress's certificates, registration and
+        // DataplaneInsight.
         let shared = Arc::new(SharedContext::new(settings, Arc::new(MemoryStore::new()), Arbiters::start(Some(1))?));
         shared.start_insight_writer();
         let envoys = watch::Sender::new(None);
@@ -104,8 +108,9 @@ impl IngressReplica {
         Ok(replica)
     }
 
-    /// Makes this the replica of an Envoy that starts or drains during a reload. It follows on a standby stream, and does
-    /// not write the log, which belongs to the serving replica.
+    /// Makes this a standby replica, which serves an Envoy that is starting or draining during a reload. A standby replica
+    /// follows the control plane on a standby stream. It does not write the log file, because the replica of the active Envoy
+    /// owns that file.
     pub fn set_standby_key(&mut self, key: AsciiMetadataValue) {
         self.standby_key = Some(key);
     }
@@ -118,13 +123,13 @@ impl IngressReplica {
         Ok(())
     }
 
-    /// The discovery service for the local Envoy. The service checks no token, so nothing else must be able to reach it.
+    /// The discovery service for the local Envoy. The service checks no token, so it must be reachable only by that Envoy.
     pub fn ads(&self) -> AdsService {
         AdsService::for_replica(Arc::clone(&self.shared), self.envoys.clone())
     }
 
-    /// Follows the control plane, but only while Envoy is connected, so that a dead proxy never appears online. This blocks
-    /// its thread while it writes to disk.
+    /// Follows the control plane, but only while Envoy is connected, so that a dead proxy never appears online. The future
+    /// blocks its thread during disk writes.
     pub async fn follow(mut self, dialer: &dyn GroupDialer) -> IngressReplicaError {
         let mut envoys = WatchStream::new(self.envoys.subscribe());
         loop {
@@ -182,8 +187,8 @@ impl IngressReplica {
         }
     }
 
-    /// Applies an entry, and writes it to disk before Envoy gets it. Whatever Envoy has acknowledged therefore survives a
-    /// power loss.
+    /// Applies an entry, and writes the entry to disk before publishing it to Envoy. Every change that Envoy has acknowledged
+    /// therefore survives a power loss.
     fn apply(&mut self, json: &[u8], start: u64) -> Result<(), UnreadableEntry> {
         let is_first = self.position == start;
         let state = AppliedState::after(self.state.as_ref().filter(|_| !is_first), json, self.position + 1)?;
@@ -197,7 +202,8 @@ impl IngressReplica {
         Ok(())
     }
 
-    /// Writes `entry`, or else the whole state. A failure such as a full disk is reported, and Envoy still gets the changes.
+    /// Appends `entry` to the log file, or writes a snapshot of the whole state if `entry` is `None`. A failure such as a full
+    /// disk is reported, and Envoy still gets the changes.
     fn save(&mut self, entry: Option<&[u8]>) {
         let (Some(state), None) = (&self.state, &self.standby_key) else { return };
         let snapshot = || state.snapshot().map_err(std::io::Error::from);
@@ -212,7 +218,8 @@ impl IngressReplica {
     }
 }
 
-/// Opens a stream to the control plane, with the node that Envoy has presented to the replica.
+/// Opens a replication stream to the control plane. The stream identifies itself with the xDS node that Envoy has sent to the
+/// replica.
 async fn open_stream(
     dialer: &dyn GroupDialer,
     envoy: &EnvoyStream,

@@ -1,4 +1,5 @@
-//! The log of an ingress replica on disk: a line for each entry, after its BLAKE3 hash. The first entry is a snapshot.
+//! The on-disk log of an ingress replica. Each line contains the BLAKE3 hash of an entry, followed by the entry. The first
+//! entry is a snapshot.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
@@ -9,7 +10,8 @@ const GROWTH_MIN: usize = 1 << 20;
 
 pub(super) struct LogFile {
     pub(super) path: PathBuf,
-    /// How many bytes may still be appended. Zero after an error, because the file may then end with a partial line.
+    /// How many bytes may still be appended before a snapshot replaces the file. Zero after an error, because the file may then
+    /// end with a partial line.
     room: usize,
 }
 

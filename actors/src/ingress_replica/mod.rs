@@ -1,5 +1,5 @@
-//! The non-voting replica on the machine of a zone ingress. The module `ingress_feed` has the protocol, and the part of the
-//! control plane that feeds the replica.
+//! The non-voting replica on the machine of a zone ingress. The module `ingress_feed` contains the protocol, and the part of
+//! the control plane that feeds the replica.
 //!
 //! ```text
 //! control plane                                 machine of the ingress
@@ -7,9 +7,9 @@
 //!                        <-- ProgressReport --           -> DataplaneActor <- xDS -> Envoy
 //! ```
 //!
-//! The machine of an ingress is exposed, so it does not speak the Raft protocol and has none of the group's credentials.
-//! The replica's single stream is admitted like that of any proxy. The replica receives committed changes, and can only
-//! report the responses of its Envoy.
+//! The machine of an ingress is exposed to outside traffic, so the replica does not speak the Raft protocol and has none of the
+//! Raft group's credentials. The replica opens a single stream, which the control plane admits like the stream of any proxy.
+//! The replica receives committed changes, and can only report the responses of its Envoy.
 
 mod follower;
 mod log_file;

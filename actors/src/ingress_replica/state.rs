@@ -1,4 +1,4 @@
-//! The state machine of an ingress replica: entries in, views of the mesh out.
+//! The state machine of an ingress replica: applies log entries, and produces views of the mesh.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,7 +13,7 @@ use crate::ingress_feed::{LogEntry, ReplicatedResource, UnreadableEntry};
 use crate::propagation::{RevisionEffect, ViewChanges};
 use crate::publisher::{Expected, PublishedView};
 
-/// The result of all entries so far.
+/// The state that results from applying all entries so far.
 pub(super) struct AppliedState {
     /// The last entry, without its resources.
     pub(super) last: LogEntry,
@@ -50,14 +50,14 @@ impl AppliedState {
         Ok(Self { last: entry, resources, view: Arc::new(view), expected, changed })
     }
 
-    /// The JSON of one entry that leads to this state.
+    /// The JSON of a single entry that contains this whole state.
     pub(super) fn snapshot(&self) -> serde_json::Result<Vec<u8>> {
         let put = self.resources.values().map(|resource| ReplicatedResource::from_resource(resource)).collect();
         serde_json::to_vec(&LogEntry { put, ..self.last.clone() })
     }
 
-    /// Offers the view to the local Envoy. The session uses local positions as its revisions, because real revisions go
-    /// back after a restore.
+    /// Publishes the view for the local Envoy. The xDS session uses the replica's local positions as revisions, because the
+    /// control plane's revisions decrease when its store is restored from a backup.
     pub(super) fn publish(&self, shared: &SharedContext, position: u64) {
         let revision = Revision(position);
         let mut changes = ViewChanges::new(revision);
@@ -92,7 +92,8 @@ fn expected(entry: &LogEntry, previous: Option<&Expected>) -> Result<Expected, U
         next.identity =
             Some(Arc::new(WorkloadIdentity { mesh_identity, spiffe_id: record.spiffe_id, source: record.source }));
     }
-    // Reuse the previous values if they are equal, because generation recognizes unchanged inputs by their pointers.
+    // Reuse the previous `Arc`s if their values are equal, because configuration generation detects unchanged inputs by pointer
+    // equality.
     let same = previous.filter(|previous| previous.identity == next.identity && previous.admin == next.admin);
     Ok(same.map_or(next, |same| Expected { fingerprint: entry.fingerprint, ..same.clone() }))
 }

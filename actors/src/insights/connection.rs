@@ -29,7 +29,7 @@ pub(crate) struct OpenedStream<'a> {
     /// The node metadata in the form that is stored.
     pub(crate) raw_metadata: &'a NodeMetadata,
     pub(crate) deferred: Option<&'a Arc<DeferredRegistration>>,
-    /// Whether the proxy came with the configuration of an earlier stream.
+    /// Whether the proxy already had a configuration from an earlier stream when it connected.
     pub(crate) is_resumed: bool,
 }
 
@@ -48,9 +48,9 @@ pub(crate) struct StreamInsight {
     pub(super) disconnect_time: Option<Timestamp>,
     /// The id of the proxy's `kuma-dp` process; may be empty.
     pub(super) agent_id: Arc<str>,
-    /// The registration that admission has left to be written into the Dataplane.
+    /// The registration that was deferred when the stream was admitted. The insight writer stores it in the Dataplane.
     pub(super) deferred: Option<Arc<DeferredRegistration>>,
-    /// Whether the proxy came with the configuration of an earlier stream.
+    /// Whether the proxy already had a configuration from an earlier stream when it connected.
     pub(super) is_resumed: bool,
     /// Whether the proxy has acknowledged the configuration that it needs to answer calls.
     pub(super) is_configured: bool,
@@ -94,7 +94,8 @@ impl StreamInsight {
         let is_outdated = self.disconnect_time.is_some() && insight.subscriptions.iter().any(is_newer);
         match insight.subscriptions.iter_mut().find(|known| known.id == subscription.id) {
             Some(known) => *known = subscription,
-            // A replica that was cut off must not close the subscription that the proxy has opened elsewhere since.
+            // After a network partition, a replica may write an ended stream late. That write must not close the newer
+            // subscription that the proxy has opened at another replica.
             None if is_outdated => return,
             None => {
                 for older in insight.subscriptions.iter_mut().filter(|older| older.disconnect_time.is_none()) {

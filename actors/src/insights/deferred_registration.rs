@@ -1,4 +1,4 @@
-//! A registration that admission leaves to the insight writer.
+//! A Dataplane registration that is not written when the proxy is admitted, but later by the insight writer.
 
 use std::sync::Arc;
 
@@ -7,8 +7,8 @@ use model::{Resource, Spec};
 
 use crate::credentials::is_same_but_for_health;
 
-/// The registration of a proxy whose Dataplane is already stored. It is written later, together with the insight, so the
-/// proxy can connect while the store has no quorum.
+/// The registration of a proxy whose Dataplane is already stored. The registration is written later, together with the insight,
+/// so that the proxy can connect even while the store has no quorum.
 #[derive(Debug)]
 pub(crate) struct DeferredRegistration {
     /// The stored Dataplane at the time of admission.
@@ -19,7 +19,8 @@ pub(crate) struct DeferredRegistration {
 }
 
 impl DeferredRegistration {
-    /// Whether the Dataplane is still the one from admission: neither a user nor another proxy has replaced it.
+    /// Whether the stored Dataplane is still the one that was seen at admission, and has not been replaced by a user or another
+    /// proxy.
     pub(crate) fn applies_to(&self, stored: &Resource) -> bool {
         registering_token(stored) == registering_token(&self.known)
             && is_same_but_for_health(stored, &self.known.meta.labels, &self.spec)

@@ -8,7 +8,8 @@ use xds::session::RequestKind;
 /// Message counts of one stream, by type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct ExchangeLog {
-    /// Ingress replicas of all releases report six types, so the runtime type is counted together with the sixth.
+    /// The counts for each xDS type. The array has six elements because ingress replicas of all releases report that many. The
+    /// runtime type therefore shares the last element with `ExtensionConfig`.
     stats: [DiscoveryServiceStats; 6],
     #[serde(skip)]
     last: Option<Timestamp>,
@@ -52,7 +53,8 @@ impl ExchangeLog {
         self.stats.iter().map(|stats| stats.responses_rejected).sum()
     }
 
-    /// The status of the subscription. Secrets, filters and the runtime are only part of the total.
+    /// The status of the subscription. Messages for secrets, filters and the runtime have no counters of their own, and are
+    /// counted only in the total.
     pub(crate) fn status(&self) -> DiscoverySubscriptionStatus {
         let stats = |ty: ResourceType| Some(self.stats[ty as usize]);
         let mut total = DiscoveryServiceStats::default();

@@ -1,8 +1,8 @@
 //! Writes the state of connected proxies into DataplaneInsights, in batches.
 //!
-//! Actors report changes, and one task writes the newest state of each stream. Connects and disconnects
-//! are written soon. Message counts are written later and at a limited rate, so that a thousand proxies
-//! cost little.
+//! Dataplane actors report changes, and a single task writes the newest state of each stream. Connects and disconnects are
+//! written promptly. Message counts are written later and at a limited rate, so that even a thousand proxies put little load on
+//! the store.
 
 mod connection;
 mod deferred_registration;

@@ -1,6 +1,6 @@
-//! Updates the presence (pending, serving or offline) of a Dataplane whose proxy is connected. The presence is written
-//! together with the insight. Many proxies that start at once therefore become endpoints in few transactions, and a proxy
-//! that reconnects in time causes no change.
+//! Updates the presence (pending, serving or offline) of a Dataplane whose proxy is connected. The presence is written together
+//! with the insight, in batches. Many proxies that start at once therefore become endpoints in only a few transactions. A proxy
+//! that reconnects before it is marked offline causes no change of its presence.
 
 use model::Spec;
 use model::kinds::dataplane::{Dataplane, Presence, Registration};
@@ -10,7 +10,8 @@ use store::{Op, Put, ReconnectPeriod, State, StatusChange};
 use super::StreamInsight;
 use crate::settings::ActorSettings;
 
-/// The change of the stream's Dataplane, if it needs one. `insight` already contains the stream.
+/// The operation that updates the stream's Dataplane; `None` if no update is needed. The stream must already be merged into
+/// `insight`.
 pub(super) fn change(
     settings: &ActorSettings,
     state: &State,
@@ -27,7 +28,8 @@ pub(super) fn change(
     let presence = match previous {
         _ if stream.is_configured || !dataplane.is_callable() => Presence::Serving,
         Presence::Serving | Presence::Offline(_) if stream.is_resumed => Presence::Serving,
-        // The proxy gets no configuration to acknowledge until the reconnect period ends.
+        // During the reconnect period after a restore, running proxies are sent no configuration. The proxy therefore has
+        // nothing to acknowledge, and would otherwise stay pending until the period ends.
         Presence::Pending if stream.is_resumed && ReconnectPeriod::find(state).is_some() => Presence::Serving,
         Presence::Serving | Presence::Offline(_) | Presence::Pending => Presence::Pending,
     };
@@ -35,14 +37,16 @@ pub(super) fn change(
         Some(deferred) => Registration { presence, ..deferred.registration.clone() },
         None => presence.in_status_of(stored),
     };
-    // After a crash, the stream of the previous process can still seem open at another replica.
+    // Only the newest open stream may change the Dataplane. After a proxy crashes, the stream of its previous process can still
+    // seem open at another replica.
     let is_newest = insight.subscriptions.iter().rfind(|it| it.is_online())?.id == stream.opened.id;
     if !is_newest || !status.agent_id.is_empty() && !stream.agent_id.is_empty() && *status.agent_id != *stream.agent_id
     {
         return None;
     }
-    // After a restart, the stored results of probes belong to the previous process, and are reset. The exception is a write
-    // that has waited for a quorum: the instance has been serving calls for a while by then, and keeps doing so.
+    // After a proxy restarts, the stored probe results belong to its previous process, so they are reset. They are not reset if
+    // this write was delayed by a missing quorum: the instance has been serving calls for a while by then, and a reset would
+    // take it out of service.
     let is_late = deferred.is_some() && stream.is_configured;
     let has_restarted = !is_known && !stream.is_resumed && !is_late && settings.health.is_some();
     let unprobed = has_restarted.then(|| xds::health::brought(dataplane.clone(), None)).filter(|it| it != dataplane);

@@ -15,7 +15,8 @@ pub(super) enum Urgency {
     Soon,
 }
 
-/// Number of streams that carry the heartbeat of this control plane. One would be enough, but its Dataplane may be deleted.
+/// Number of streams whose insights are rewritten as the heartbeat of this control plane. One stream would be enough, but the
+/// heartbeat would be lost if that stream's Dataplane were deleted.
 const HEARTBEAT_STREAMS_MAX: usize = 4;
 
 /// All streams of this process with their current state.
@@ -34,7 +35,8 @@ struct QueuedStream {
 }
 
 impl Queue {
-    /// The highest urgency in the queue. It may belong to a stream that was already written.
+    /// The highest urgency in the queue. The result may be too high, because the queue can contain stale entries for streams
+    /// that were already written.
     pub(super) fn most_urgent(&self) -> Urgency {
         match (self.soon.is_empty(), self.later.is_empty()) {
             (false, _) => Urgency::Soon,
@@ -69,8 +71,8 @@ impl Queue {
         }
     }
 
-    /// Takes at most `count` streams with at least the urgency `due`: those that waited longest, sorted
-    /// by their number. Ended streams are removed.
+    /// Takes at most `count` streams whose urgency is at least `due`. Within each urgency, the streams that have waited longest
+    /// are taken first. The result is sorted by stream number. A stream that has ended is forgotten once it is taken.
     pub(super) fn take(&mut self, due: Urgency, count: usize) -> Vec<StreamInsight> {
         let mut taken = Vec::new();
         while taken.len() < count {

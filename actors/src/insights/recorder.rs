@@ -16,9 +16,9 @@ use super::queue::{Queue, Urgency};
 #[derive(Debug, Default)]
 pub(crate) struct InsightRecorder {
     queue: Mutex<Queue>,
-    /// Notified when there is something to write, or something more urgent.
+    /// Notified when the queue's highest urgency rises, which includes an empty queue getting an entry.
     pub(super) wake: Notify,
-    /// Cancelled when insights receive no further changes.
+    /// Cancelled at shutdown, when no further changes will be recorded. The writer then writes the remaining insights.
     pub(super) last_write: CancellationToken,
     /// Cancelled when all insights are written.
     pub(super) all_written: CancellationToken,

@@ -42,7 +42,8 @@ pub(super) fn build_transaction(settings: &ActorSettings, state: &State, batch: 
             continue;
         }
         let mut labels = stored.map(|stored| stored.meta.labels.clone()).unwrap_or_default();
-        // The global control plane matches an insight to its Dataplane by the names of their copies, which depend on this label.
+        // Copy the Dataplane's namespace label to the insight. The global control plane pairs its copies of an insight and a
+        // Dataplane by name, and the names of these copies depend on that label.
         match state.get(&connection.id.dataplane()).and_then(|dataplane| dataplane.label(NAMESPACE)) {
             Some(namespace) => labels.insert(NAMESPACE.to_owned(), namespace.to_owned()),
             None => labels.remove(NAMESPACE),

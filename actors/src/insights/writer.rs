@@ -16,8 +16,8 @@ use crate::settings::ActorSettings;
 /// Maximum number of streams per transaction.
 const BATCH_LEN_MAX: usize = 128;
 
-/// Delay of urgent writes when there are many. Certificate and first configuration of a new proxy are
-/// then part of the same write.
+/// Delay of urgent writes when there are many. The delay lets a single write record both the certificate and the first
+/// configuration of a new proxy.
 const SOON: Duration = Duration::from_secs(1);
 
 /// Delay of urgent writes when there are few, so that users see a new proxy immediately.
@@ -26,11 +26,12 @@ const AT_ONCE: Duration = Duration::from_millis(30);
 /// Up to this many urgent writes per second count as few.
 const FEW: usize = 16;
 
-/// The pause for each insight that is written only for its message counts. This allows at most a hundred such writes per
-/// second, however many proxies there are.
+/// The pause per insight after a batch that only updates message counts. The pause limits such updates to a hundred insights
+/// per second, however many proxies there are.
 const PACE: Duration = Duration::from_millis(10);
 
-/// A proxy controls the size of its insight, so for rate limits this many bytes count as one more insight.
+/// For rate limiting, every this many bytes of a batch count as one additional insight, because a proxy can make its own
+/// insight large.
 const INSIGHT_BYTES: usize = 16 << 10;
 
 /// Pause after a failed write.
@@ -92,8 +93,8 @@ impl InsightWriter<'_> {
         self.insights.all_written.cancel();
     }
 
-    /// Writes a batch with at least the urgency `due`, and returns its size. After a failure each insight is
-    /// retried alone, so that one deleted Dataplane does not block the others.
+    /// Writes a batch of streams whose urgency is at least `due`, and returns the size of the batch. If the write fails, each
+    /// insight is retried separately, so that one deleted Dataplane does not block the other insights.
     async fn flush(&self, due: Urgency) -> Written {
         let batch = self.insights.queue().take(due, BATCH_LEN_MAX);
         let mut written = Written { count: batch.len(), bytes: 0 };
@@ -123,9 +124,9 @@ impl InsightWriter<'_> {
     /// Writes these streams in one transaction. After an error they must be written again.
     async fn commit(&self, batch: &[StreamInsight], written: &mut Written) -> Result<(), CommitError> {
         let mut txn = build_transaction(self.settings, &self.store.snapshot(), batch);
-        // A write of a Dataplane resets the health of a restarted instance. A leader that has just lost its quorum would
-        // keep that write in its log, and take the instance out of service when the quorum returns. So check the quorum
-        // with a read first, which leaves nothing behind if it fails.
+        // Writing a Dataplane resets the health of a restarted instance. A leader that has just lost its quorum would keep that
+        // write in its Raft log and commit it when the quorum returns, which would take the instance out of service. So check
+        // the quorum first with a read, because a failed read leaves nothing in the log.
         if txn.ops.iter().any(|op| matches!(op, Op::Put(put) if put.key.kind == DATAPLANE)) {
             let state = self.store.caught_up().await.map_err(|error| CommitError::Unavailable(error.to_string()))?;
             txn = build_transaction(self.settings, &state, batch);
@@ -171,7 +172,7 @@ impl Written {
     }
 }
 
-/// Number of urgent writes since `since`; restarted every second.
+/// Number of urgent writes since `since`. The count is reset every second.
 struct RecentWrites {
     since: Instant,
     written: usize,

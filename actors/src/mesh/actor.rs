@@ -26,10 +26,11 @@ use crate::context::SharedContext;
 use crate::propagation::{RevisionEffect, ViewChanges};
 use crate::publisher::{MeshPublisher, PublishedView};
 
-/// Maximum number of batches that become one view.
+/// Maximum number of change batches that are combined into one new view.
 const BURST_LEN_MAX: usize = 64;
 
-/// How long the view of a snapshot waits for DNS lookups. Names that are resolved later are added to a later view.
+/// How long the actor waits for DNS lookups before it builds a view from a snapshot. Names that are resolved later are added to
+/// a later view.
 const LOOKUP_WAIT: Duration = Duration::from_secs(5);
 /// Minimum interval between DNS lookups, whatever the settings say.
 const NAMES_TTL_MIN: Duration = Duration::from_secs(1);
@@ -40,13 +41,14 @@ struct StoreEvents(Vec<Event>);
 /// Results of DNS lookups that were ready at the same time.
 struct LookupResults(Vec<Found>);
 
-/// A snapshot and the events after it, held back until its host names are resolved.
+/// A snapshot and the events that follow it. They are held back until the snapshot's host names are resolved.
 struct Held {
     events: Vec<Event>,
     deadline: SpawnHandle,
 }
 
-/// Keeps the view of one mesh up to date. All its state can be rebuilt from the store and DNS, so it can be restarted.
+/// Keeps the view of one mesh up to date. The actor can be restarted, because all its state can be rebuilt from the store and
+/// DNS.
 pub(crate) struct MeshActor {
     mesh: Arc<str>,
     publisher: Arc<MeshPublisher>,
@@ -58,18 +60,18 @@ pub(crate) struct MeshActor {
     revision: Revision,
     addresses: ResolvedNames,
     stored_addresses: StoredAddresses,
-    /// Whether a write of the addresses, or the pause after it, is in progress.
+    /// Whether the resolved addresses are being written to the store, or the pause after such a write is still running.
     is_saving: bool,
     lookups: PendingLookups,
     /// Set while a snapshot waits for DNS lookups.
     held: Option<Held>,
     mass_start: MassStart,
-    /// Runs during a mass start.
+    /// The timer that ends the current round of collecting changes. Set only during a mass start (see [`mass_start`]).
     collect_timer: Option<SpawnHandle>,
     names_ttl: Duration,
     /// Timer of the next DNS lookup.
     lookup_timer: Option<SpawnHandle>,
-    /// Set when each view is compared with one built from scratch.
+    /// Set if verification is enabled: each view is then compared with a view built from scratch.
     verifier: Option<Arc<SharedContext>>,
     /// Dropped when the actor ends, for whatever reason.
     _alive: oneshot::Sender<()>,
@@ -139,7 +141,8 @@ impl MeshActor {
         debug!(mesh = %self.mesh, revision = folded.changes.revision.0, touched, "published a view");
     }
 
-    /// Builds the view from scratch from the same resources. A difference is a bug in the incremental update, and is logged.
+    /// Rebuilds `view` from scratch from its own resources. Any difference between the two views is a bug in the incremental
+    /// update, and is logged.
     fn rebuilt(&self, view: &MeshView, shared: &SharedContext) -> MeshView {
         let rebuilt = view.rebuilt();
         if let Some(difference) = view.difference(&rebuilt) {
@@ -156,8 +159,8 @@ impl MeshActor {
         self.identity_epoch += u64::from(view::decides_identities(batch));
         let view = self.view.as_deref().filter(|_| view::concerns(&self.mesh, batch))?;
         let translated = self.addresses.translated(&batch.changes);
-        // Never defer on Kubernetes, where applications call a Pod by its address as soon as it exists. Verification also
-        // needs every view to reach every proxy.
+        // Never defer endpoint updates on Kubernetes, where applications call a Pod by its address as soon as the Pod exists.
+        // Do not defer them during verification either, which needs every view to reach every proxy.
         let may_defer = self.mass_start.is_active() && !self.settings.kubernetes && self.verifier.is_none();
         let ViewUpdate { view, touched, urgent: added } =
             mass_start::fold(view, translated.as_deref().unwrap_or(&batch.changes), may_defer);
@@ -172,8 +175,9 @@ impl MeshActor {
         Some(RevisionEffect { first, revision: batch.revision, touched, changed: changed.into() })
     }
 
-    /// Builds the view of a whole state. An existing view is updated instead: an actor that has fallen behind the feed
-    /// would fall behind again while it builds a large view from scratch.
+    /// Builds the view from a snapshot of the store. If a view exists already, it is updated instead of rebuilt. An actor gets
+    /// a snapshot when it has fallen behind the change feed, and would fall behind again while building a large view from
+    /// scratch.
     fn build(&self, state: &State) -> MeshView {
         let own = state.iter().filter(|resource| MeshView::holds(&self.mesh, &resource.key));
         let resolved: Vec<_> = own.filter_map(|resource| self.addresses.resolved(resource)).collect();
@@ -211,7 +215,7 @@ impl MeshActor {
         }
     }
 
-    /// Stores the addresses of the host names if they have changed.
+    /// Writes the resolved addresses of the host names to the store, if the addresses have changed.
     fn save_addresses(&mut self, ctx: &mut Context<Self>) {
         if self.is_saving || self.held.is_some() || !self.stored_addresses.is_writer() {
             return;
@@ -297,7 +301,7 @@ impl MeshActor {
     }
 }
 
-/// The update from one burst of events.
+/// The view update that results from one burst of store events.
 struct Folded {
     changes: ViewChanges,
     /// When the oldest revision of the update was proposed.
@@ -346,11 +350,12 @@ impl MeshActor {
         }
         let mut is_waiting = false;
         let is_snapshot = |event: &Event| matches!(event, Event::Snapshot(_));
-        // A snapshot contains all events before it.
+        // Drop the events before the last snapshot, because the snapshot already includes their changes.
         events.drain(..events.iter().rposition(is_snapshot).unwrap_or(0));
         if let Some(Event::Snapshot(state)) = events.first() {
             self.addresses.begin(state.iter().filter(|resource| MeshView::holds(&self.mesh, &resource.key)));
-            // Proxies that reconnect after a restart must not lose endpoints, so the view waits for new names.
+            // Hold back the view until new host names are resolved. Otherwise proxies that reconnect after a control plane
+            // restart would lose the endpoints that have host names.
             is_waiting = self.look_up_new(ctx);
             self.held.iter_mut().for_each(|held| held.events.clear());
         }

@@ -1,9 +1,10 @@
 //! Resolves host names in the addresses of dataplanes and zone proxies, because Envoy needs IP addresses
 //! in endpoints.
 //!
-//! A resource whose host name was never resolved is left out of the view. If a later lookup fails, the resource keeps its
-//! last addresses, or gets the stored ones. A MeshZoneAddress gets all addresses of its name. A Dataplane is one proxy, and
-//! gets only the first address.
+//! A resource whose host name has never been resolved is left out of the view. If a lookup fails, the resource keeps the
+//! addresses from this replica's last successful lookup, or else gets the addresses that the leader has stored. A
+//! MeshZoneAddress gets all addresses of its host name. A Dataplane represents a single proxy, so it gets only the first
+//! address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -30,11 +31,11 @@ pub(super) type Found = (HostName, Vec<IpAddr>);
 
 #[derive(Debug, Default)]
 pub(super) struct ResolvedNames {
-    /// The last addresses that this replica has found.
+    /// The addresses from this replica's last successful lookup of each name.
     known: HostAddresses,
-    /// The addresses in the store. They are used for names that this replica has not resolved.
+    /// The addresses that the leader has stored. Used for names that this replica has not resolved itself.
     stored: HostAddresses,
-    /// Whether `stored` may be out of date.
+    /// Whether `stored` may differ from the current addresses, so that [`Self::find_unsaved`] must compare the two.
     needs_comparison: bool,
     /// The names whose last lookup has failed.
     failing: OrdSet<Arc<str>>,
@@ -70,7 +71,8 @@ impl ResolvedNames {
     pub(super) fn load(&mut self, stored: HostAddresses) -> Vec<Change> {
         let previous = std::mem::replace(&mut self.stored, stored);
         self.needs_comparison = true;
-        // Keep the addresses that have disappeared from the store: a restore removes names that are newer than its backup.
+        // Keep using addresses that have disappeared from the store, because restoring a backup removes the names that were
+        // added after the backup was taken.
         for (name, ips) in previous.iter().filter(|(name, _)| !self.stored.contains_key(*name)) {
             self.known.entry(Arc::clone(name)).or_insert_with(|| ips.clone());
             self.has_changed = true;
@@ -115,14 +117,15 @@ impl ResolvedNames {
         Some(self.hosts.difference(&previous).cloned().collect())
     }
 
-    /// Starts again from a snapshot with these resources.
+    /// Replaces the tracked resources with the resources of a snapshot.
     pub(super) fn begin<'a>(&mut self, resources: impl Iterator<Item = &'a Arc<Resource>>) {
         let named = resources.filter(|resource| host_name_of(resource).is_some());
         self.named = named.map(|resource| (resource.key.clone(), Arc::clone(resource))).collect();
         self.has_changed = true;
     }
 
-    /// The resource with an IP address; `None` when its host name was never resolved.
+    /// The resource with its host name, if it has one, replaced by IP addresses; `None` if the host name has never been
+    /// resolved.
     pub(super) fn resolved(&self, resource: &Arc<Resource>) -> Option<Arc<Resource>> {
         match host_name_of(resource) {
             None => Some(Arc::clone(resource)),
@@ -172,7 +175,8 @@ impl ResolvedNames {
         self.changes(|name| moved.contains(name))
     }
 
-    /// A change for each resource whose host name `has_moved`, with its current addresses.
+    /// Returns a change for each resource whose host name satisfies `has_moved`. The change contains the resource with its
+    /// current addresses.
     fn changes(&self, has_moved: impl Fn(&str) -> bool) -> Vec<Change> {
         let moved = self.named.values().filter(|resource| host_name_of(resource).is_some_and(&has_moved));
         moved

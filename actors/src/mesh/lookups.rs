@@ -1,5 +1,5 @@
-//! Looks up host names in the background. A zone or proxy that supplies a host name also controls how slow its name server
-//! is. Each name is therefore looked up separately, and queues only behind names of the same origin.
+//! Looks up host names in the background. A zone or proxy that supplies a host name may also control the name server, and can
+//! make lookups slow. Each name is therefore looked up separately, and queues only behind names of the same origin.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -11,7 +11,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::addresses::{Found, HostName};
 use crate::context::SharedContext;
 
-/// At most this many results wait for the actor.
+/// Maximum number of lookup results that are queued for the mesh actor.
 pub(super) const FOUND_LEN_MAX: usize = 256;
 
 /// The lookups of one mesh that have no result yet. They are aborted when this value is dropped.
@@ -22,7 +22,7 @@ pub(super) struct PendingLookups {
 }
 
 impl PendingLookups {
-    /// The results arrive at the receiver, and must be passed to [`Self::finish`].
+    /// Also returns the receiver for the lookup results. The caller must pass each received result to [`Self::finish`].
     pub(super) fn new(shared: &Arc<SharedContext>) -> (Self, mpsc::Receiver<Found>) {
         let (found, results) = mpsc::channel(FOUND_LEN_MAX);
         (Self { shared: Arc::clone(shared), pending: BTreeMap::new(), found }, results)
@@ -32,7 +32,7 @@ impl PendingLookups {
         self.pending.is_empty()
     }
 
-    /// Starts a lookup for each name that has none pending.
+    /// Starts a lookup for each name, unless a lookup of that name is already pending.
     pub(super) fn start<'a>(&mut self, hosts: impl IntoIterator<Item = &'a HostName>) {
         for host in hosts {
             self.pending.entry(host.clone()).or_insert_with(|| {
@@ -57,7 +57,8 @@ impl PendingLookups {
 async fn look_up(shared: Arc<SharedContext>, host: HostName, results: mpsc::Sender<Found>) {
     let permit = shared.dns_lookups.wait(&format!("{:?}", host.origin)).await;
     let lookup = shared.settings.names.look_up(&host.name);
-    // The resolver cannot be cancelled, so a separate task holds the permit until it returns, even if this lookup is aborted.
+    // A call to the resolver cannot be cancelled. A separate task therefore holds the permit until the resolver returns, even
+    // if this lookup is aborted.
     let lookup = tokio::spawn(async move {
         let _permit = permit;
         lookup.await

@@ -1,8 +1,9 @@
-//! Limits the work that many starting proxies cause for each other.
+//! Limits the configuration updates during a mass start, when many proxies start at the same time.
 //!
-//! Each new instance changes the endpoints of all its callers. Sending these changes one by one would cost more than the
-//! first configurations do. During a mass start they therefore become a view only every [`COLLECT_TIME`], and callers get
-//! them every [`DEFER_TIME`]. Any other change is sent at once, together with all endpoints.
+//! Each new instance of a service changes the endpoints of all proxies that call the service. Sending these changes one by one
+//! would cost more than sending the new proxies their initial configurations. During a mass start, such changes are therefore
+//! applied to the view only every [`COLLECT_TIME`], and sent to callers only every [`DEFER_TIME`]. Any other change is sent at
+//! once, together with the pending endpoint changes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -17,28 +18,29 @@ use xds::{MeshView, Touched};
 
 use super::view;
 
-/// How long changes are collected at most.
+/// The maximum time for which changes are collected before they are applied to the view.
 pub(super) const COLLECT_TIME: Duration = Duration::from_millis(500);
 
-/// How long a caller waits at most for further instances of a service that is available.
+/// The maximum delay until a caller learns about additional instances of a service that is already available.
 pub(super) const DEFER_TIME: Duration = Duration::from_secs(10);
 
-/// A mass start begins when this many changes of starting instances arrive within [`WINDOW`].
+/// A mass start begins when starting instances cause this many Dataplane changes within [`WINDOW`].
 const CHANGES_MIN: usize = 64;
 const WINDOW: Duration = Duration::from_secs(2);
 
-/// A mass start ends when `QUIET_ROUNDS` rounds of [`COLLECT_TIME`] have fewer than `QUIET_CHANGES` changes in total.
-/// Rounds are counted instead of seconds, because they get longer on a replica that lacks CPU time.
+/// A mass start ends when the last `QUIET_ROUNDS` rounds of [`COLLECT_TIME`] have fewer than `QUIET_CHANGES` changes in total.
+/// The limit is in rounds instead of seconds, because rounds take longer on a replica that is short of CPU time.
 const QUIET_ROUNDS: usize = 4;
 const QUIET_CHANGES: usize = 16;
 
-/// Detects a mass start in one mesh, and collects its batches.
+/// Detects a mass start in one mesh, and collects the change batches that the starting proxies cause.
 #[derive(Debug, Default)]
 pub(super) struct MassStart {
     batches: Vec<Arc<ChangeBatch>>,
     /// When the changes of starting instances arrived, within the last [`WINDOW`].
     arrivals: VecDeque<Instant>,
-    /// The number of these changes in the last rounds, newest first. `None` outside a mass start.
+    /// The number of changes that starting instances caused in each of the last rounds, newest first. `None` outside a mass
+    /// start.
     rounds: Option<[usize; QUIET_ROUNDS]>,
 }
 
@@ -109,7 +111,8 @@ pub(super) struct ViewUpdate {
     pub(super) urgent: Touched,
 }
 
-/// Updates the view. With `may_defer`, a proxy is not urgent if it is only affected by further starting instances of a service.
+/// Applies `changes` to the view. With `may_defer`, a proxy is not marked as urgent if the only changes that affect it are
+/// additional starting instances of a service.
 pub(super) fn fold(before: &MeshView, changes: &[Change], may_defer: bool) -> ViewUpdate {
     let is_start = |change: &Change| change.key.kind == DATAPLANE && is_caused_by_start(change);
     if !may_defer || !changes.iter().any(is_start) {
@@ -125,8 +128,8 @@ pub(super) fn fold(before: &MeshView, changes: &[Change], may_defer: bool) -> Vi
     ViewUpdate { view, urgent: urgent.or(by_others.clone()), touched: by_starts.or(by_others) }
 }
 
-/// Whether the change only marks a starting proxy as serving. The proxy's actor has requested that itself, and need not be
-/// woken for it. It must see all other changes of its Dataplane at once.
+/// Whether the change only marks a starting proxy as serving. The proxy's actor has requested this change itself, so the actor
+/// need not be woken. Any other change of a Dataplane must reach the proxy's actor at once.
 fn ends_startup(change: &Change) -> bool {
     let presences = [&change.before, &change.after].map(|it| it.as_deref().map(Presence::from_dataplane));
     presences == [Some(Presence::Pending), Some(Presence::Serving)] && !change.alters_content()
@@ -147,7 +150,8 @@ fn is_caused_by_start(change: &Change) -> bool {
                 change.before.as_ref().is_none_or(|before| !change.alters_content() || passes_probe(before, after));
             !is_offline && !is_zone_proxy && is_starting
         }
-        // On Kubernetes, the status also says which Pods are stopping.
+        // On Kubernetes, a MeshService's status lists the service's Pods. A status change can then also mean that a Pod is
+        // stopping, so it does not count as part of a start.
         kind if kind == MESH_SERVICE => !change.alters_content() && ServiceEndpoints::from_service(after).is_none(),
         kind => kind == DATAPLANE_INSIGHT || kind == WORKLOAD,
     }
@@ -173,7 +177,7 @@ mod tests {
     #[test]
     fn only_a_mass_start_is_collected_and_only_until_another_change() {
         let (mut state, mut start, mut now) = (State::new(), MassStart::default(), Instant::now());
-        // Returns the revision and the number of changes of each batch that is due.
+        // Commits `txn`, and returns the revision and the number of changes of each batch that must be applied now.
         let mut write = |txn: Txn, gap: Duration| {
             now += gap;
             let event = Event::Batch(state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap());

@@ -1,4 +1,5 @@
-//! The last known addresses of the host names of a mesh. The leader stores them for replicas that start while DNS fails.
+//! The last known IP addresses of a mesh's host names. The leader stores the addresses, so that a replica that starts during a
+//! DNS outage can use them.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -18,7 +19,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(30);
 /// IP addresses by host name.
 pub(super) type HostAddresses = BTreeMap<Arc<str>, Vec<IpAddr>>;
 
-/// The Config resource that holds the addresses, at the version that the mesh actor saw last.
+/// Reads and writes the Config resource that contains the addresses. Remembers the last version of that resource that the mesh
+/// actor has seen.
 pub(super) struct StoredAddresses {
     store: Arc<dyn Store>,
     mesh: Key,
@@ -47,7 +49,8 @@ impl StoredAddresses {
         self.store.leadership().borrow().leads
     }
 
-    /// Replaces the version that was read last. The future resolves after a pause, when the next write may start.
+    /// Writes the addresses, provided that the Config resource has not changed since it was last read. The future resolves only
+    /// after a pause, when the next write may start.
     pub(super) fn write(&self, addresses: &HostAddresses) -> impl Future<Output = ()> + use<> {
         let txn = match self.version {
             Some(version) => Txn::new().require_version(self.key.clone(), version),

@@ -79,8 +79,8 @@ async fn keep_running(shared: Arc<SharedContext>, mesh: Arc<str>, deleted: Cance
     .await;
 }
 
-/// Starts an actor, restarts it when it ends, and stops it when its mesh is deleted. `start` returns a
-/// function that stops the actor, and a receiver that fails when it has ended.
+/// Starts an actor, restarts it when it ends, and stops it when its mesh is deleted. `start` returns a function that stops the
+/// actor, and a receiver that resolves with an error when the actor has ended.
 async fn restart<Stop: FnOnce()>(
     mesh: &str,
     deleted: &CancellationToken,
@@ -94,7 +94,7 @@ async fn restart<Stop: FnOnce()>(
             _ = ended => {}
             () = deleted.cancelled() => return stop(),
         }
-        // During shutdown all actors end, which is not a panic.
+        // All actors end during shutdown, so do not treat this end as a panic.
         if draining.is_cancelled() {
             return;
         }
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
     use crate::arbiters::Arbiters;
 
-    /// Reports that it runs, and panics on request.
+    /// A test actor that echoes each word that it receives, and panics on the word "die".
     struct Mortal {
         _alive: oneshot::Sender<()>,
     }

@@ -36,8 +36,7 @@ pub(crate) fn concerns(mesh: &str, batch: &ChangeBatch) -> bool {
     batch.changes.iter().any(|change| MeshView::holds(mesh, &change.key) || is_admin_ca(&change.key))
 }
 
-/// Whether a batch can change the certificates that proxies need. Changes of their own Dataplanes do not
-/// count.
+/// Whether a batch can change which certificates proxies need. Changes of Dataplanes are not considered here.
 pub(crate) fn decides_identities(batch: &ChangeBatch) -> bool {
     const KINDS: [Kind; 6] = [MESH, MESH_IDENTITY, MESH_TRUST, MESH_TLS, SECRET, GLOBAL_SECRET];
     batch.changes.iter().any(|change| KINDS.contains(&change.key.kind))
@@ -48,8 +47,8 @@ pub(crate) fn is_dataplane_status(change: &Change) -> bool {
     change.key.kind == DATAPLANE && !change.alters_content()
 }
 
-/// Updates the view, and returns the affected proxies. After a change of a CA all proxies must check
-/// their certificates.
+/// Updates the view, and returns the affected proxies. A change of a CA affects all proxies, because each proxy's certificate
+/// must be checked again.
 pub(crate) fn fold(view: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
     let (view, touched) = view.fold(changes);
     let mut secrets = changes.iter().filter(|change| change.key.kind == SECRET);
@@ -64,7 +63,7 @@ pub(crate) fn fold(view: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
     (view, touched)
 }
 
-/// Whether a secret contains the certificate or key of a CA.
+/// Whether `secret` contains the certificate or key of this MeshIdentity's CA.
 fn holds_ca_of(identity: &Resource, secret: &Key) -> bool {
     let own = authority_secrets(identity);
     let given = mesh_ca::provider(identity).and_then(|provider| provider.bundled()?.ca.as_ref());

@@ -1,8 +1,9 @@
 //! Propagation: which proxies a revision affects, which of them run it, and which rejected it.
 //!
-//! [`Subscribers`] holds this state for one mesh. Each affected proxy is in one of three states: it has not answered yet,
-//! it runs the revision, or it rejects something in it. A revision also affects proxies that connect later, because it is
-//! part of their first configuration. A revision does not affect a proxy whose configuration turns out to be unchanged.
+//! [`Subscribers`] tracks this state for one mesh. Each affected proxy is in one of three states: it has not answered yet, it
+//! runs the revision, or it rejects a resource from the revision. A revision also affects proxies that connect later, because
+//! their initial configuration includes the revision. A revision does not affect a proxy whose configuration turns out to be
+//! unchanged.
 
 pub(crate) mod commit_latency;
 mod rejected_resource;

@@ -10,6 +10,7 @@ use xds::session::Rejection;
 pub struct RejectedResource {
     /// The resource, with the proxy's error message.
     pub rejection: Rejection,
-    /// The policies and other stored resources that caused the rejection, sorted; empty if they are not known, or not yet.
+    /// The policies and other stored resources that caused the rejection, sorted. Empty if no cause was found, or the diagnosis
+    /// has not finished yet.
     pub causes: Arc<[Key]>,
 }

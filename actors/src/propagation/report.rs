@@ -14,14 +14,14 @@ use crate::proxy_id::ProxyId;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectedProxy {
     pub id: ProxyId,
-    /// The newest revision that affects the proxy and that it has fully answered; `None` before it has
-    /// answered its first configuration.
+    /// The newest revision that affects the proxy and for which the proxy has answered all responses with an ACK or NACK.
+    /// `None` until the proxy has answered its initial configuration.
     pub answered: Option<Revision>,
     /// Resources that the proxy rejected, with its error messages and the causes.
     pub rejections: Arc<[RejectedResource]>,
     /// When the proxy first rejected each resource on this connection, by resource name.
     pub rejected_at: BTreeMap<Arc<str>, Timestamp>,
-    /// Policies and other resources that could not be applied to the proxy. The rest is in force.
+    /// Policies and other resources that could not be applied to the proxy. The rest of the proxy's configuration is in effect.
     pub unapplied: Arc<[Fault]>,
 }
 
@@ -34,7 +34,8 @@ pub struct Propagation {
     pub concerned: usize,
     /// Number of affected proxies that run the revision.
     pub acked: usize,
-    /// The names of the proxies that run the revision; empty in a report on the newest configuration.
+    /// The names of the proxies that run the revision. Empty if the report is about the newest configuration instead of one
+    /// specific revision.
     pub acked_by: Vec<AcknowledgedProxies>,
     /// The affected proxies that have not answered yet.
     pub pending: Vec<PendingProxy>,
@@ -46,9 +47,10 @@ pub struct Propagation {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AcknowledgedProxies {
     pub mesh: Arc<str>,
-    /// The proxies whose configuration the revision changed.
+    /// The proxies whose configuration was changed by the revision.
     pub altered: Vec<Arc<str>>,
-    /// The proxies for which it is unknown whether their configuration changed: they connected later, or the revision is too old.
+    /// The proxies whose configuration may or may not have been changed by the revision. Either the proxy connected after the
+    /// revision, or the revision is too old to tell.
     pub undetermined: Vec<Arc<str>>,
 }
 

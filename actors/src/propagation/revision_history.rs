@@ -1,4 +1,4 @@
-//! Recent revisions of a mesh, with the proxies that each affected and the resources that it changed.
+//! The recent revisions of a mesh. For each revision, the history records the affected proxies and the changed resources.
 
 use std::collections::BTreeSet;
 use std::collections::VecDeque;
@@ -18,8 +18,8 @@ const NAMES_LEN_MAX: usize = 1 << 17;
 /// The effect of one revision on a mesh.
 #[derive(Clone, Debug)]
 pub(crate) struct RevisionEffect {
-    /// The first revision of a range that was applied together; otherwise equal to `revision`. Each revision in the range
-    /// counts as affecting all of the proxies.
+    /// If several revisions were applied together, the first revision of that range; otherwise equal to `revision`. Each
+    /// revision in the range counts as affecting every proxy in `touched`.
     pub(crate) first: Revision,
     pub(crate) revision: Revision,
     /// The affected proxies.
@@ -54,7 +54,7 @@ pub(crate) struct RevisionHistory {
     /// The revisions that affected a proxy, oldest first, with the time when each was published.
     steps: VecDeque<(RevisionEffect, Instant)>,
     names_len: usize,
-    /// Revisions up to this one are forgotten.
+    /// The history has no information about revisions up to and including this revision.
     forgotten: Revision,
 }
 
@@ -64,7 +64,7 @@ impl RevisionHistory {
         *self = Self { forgotten: revision, ..Self::default() };
     }
 
-    /// Adds a newer revision.
+    /// Appends a revision, and evicts the oldest revisions if the history exceeds its size limits.
     pub(crate) fn push(&mut self, step: RevisionEffect, at: Instant) {
         if step.touched == Touched::None {
             return;
@@ -89,8 +89,8 @@ impl RevisionHistory {
         }
     }
 
-    /// Resources changed by the revisions that affected the proxy and for which `covers` is true; `None`
-    /// when some of these revisions are forgotten.
+    /// Returns the resources changed by the revisions that both affected `proxy` and satisfy `covers`. Returns `None` if
+    /// `covers` selects revisions that are no longer in the history.
     pub(crate) fn changed(&self, proxy: &str, covers: impl Fn(u64) -> bool) -> Option<BTreeSet<Key>> {
         if self.forgotten.0 > 0 && covers(self.forgotten.0) {
             return None;

@@ -1,4 +1,4 @@
-//! The connected proxies of a mesh: the views they were notified of, and their answers.
+//! Tracks the connected proxies of a mesh: which views each proxy was notified of, and how it answered (ACK or NACK).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,20 +15,21 @@ use super::{AcknowledgedProxies, PendingProxy, Propagation, RejectedResource, Re
 
 #[derive(Debug)]
 pub(crate) struct Subscriber<T> {
-    /// Number of the proxy's stream.
+    /// The ID of the proxy's xDS stream.
     pub(crate) stream: u64,
     /// The channel on which the proxy's actor receives new views.
     pub(crate) offers: T,
-    /// Revisions up to this one are part of the proxy's first configuration.
+    /// The last revision that the mesh had processed when the proxy connected. All revisions up to here are included in the
+    /// proxy's initial configuration.
     joined: Revision,
     joined_at: Instant,
-    /// Revision of the view from which the first configuration is generated.
+    /// The revision of the view from which the proxy's initial configuration is generated.
     first_view: Revision,
     /// Revision of the newest view that the proxy was notified of.
     notified: Revision,
     /// When the proxy was notified of its oldest unanswered view.
     behind_since: Instant,
-    /// Since when the proxy has a view for which its actor was not woken.
+    /// When a view was first delivered to the proxy's actor without waking the actor; `None` if no wake-up is outstanding.
     deferred_since: Option<Instant>,
     answered: Option<Revision>,
     rejections: Arc<[RejectedResource]>,
@@ -38,7 +39,7 @@ pub(crate) struct Subscriber<T> {
     unaltered: UnalteredRevisions,
 }
 
-/// The state of a proxy for a revision that affects it.
+/// How a proxy has answered a revision that affects the proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum AckState {
     Pending { since: Instant },
@@ -47,12 +48,13 @@ enum AckState {
 }
 
 impl<T> Subscriber<T> {
-    /// What could not be applied to the proxy.
+    /// The faults of the resources that could not be applied to the proxy's configuration.
     pub(crate) fn unapplied(&self) -> &Arc<[Fault]> {
         &self.unapplied
     }
 
-    /// The newest fully answered revision; `None` before the first configuration was answered.
+    /// The newest revision that the proxy has fully ACKed or NACKed; `None` until the proxy has answered its initial
+    /// configuration.
     pub(crate) fn answered(&self) -> Option<Revision> {
         self.answered
     }
@@ -61,7 +63,7 @@ impl<T> Subscriber<T> {
         &self.rejections
     }
 
-    /// Whether the proxy has a view that it has not answered yet.
+    /// Whether the proxy was notified of a view that it has not answered yet.
     fn is_behind(&self) -> bool {
         self.answered.is_none_or(|answered| answered < self.notified)
     }
@@ -77,11 +79,11 @@ impl<T> Subscriber<T> {
 /// The changes that lead to a new view.
 #[derive(Clone, Debug)]
 pub(crate) struct ViewChanges {
-    /// Set when the whole mesh was read again, to the revision of that state.
+    /// If the whole mesh was reloaded from a snapshot of the store, the revision of that snapshot.
     pub(crate) snapshot_revision: Option<Revision>,
     /// The applied revisions, in order.
     pub(crate) steps: Vec<RevisionEffect>,
-    /// Proxies affected by other changes, such as a new address of a host name.
+    /// The proxies affected by changes that have no revision, such as a host name that resolves to a new address.
     pub(crate) touched_otherwise: Touched,
     /// The proxies to wake at once. The other affected proxies count as pending, but wait for [`Subscribers::take_deferred`].
     pub(crate) urgent: Touched,
@@ -90,7 +92,7 @@ pub(crate) struct ViewChanges {
 }
 
 impl ViewChanges {
-    /// No changes yet.
+    /// Creates an empty set of changes for a view at `revision`.
     pub(crate) fn new(revision: Revision) -> Self {
         Self {
             snapshot_revision: None,
@@ -128,7 +130,7 @@ impl<T> Default for Subscribers<T> {
 }
 
 impl<T> Subscribers<T> {
-    /// Adds a proxy; `false` when it is already there.
+    /// Adds a proxy. Returns `false` if a proxy with this name is already subscribed.
     pub(crate) fn join(&mut self, name: Arc<str>, stream: u64, offers: T, now: Instant) -> bool {
         if self.by_name.contains_key(&name) {
             return false;
@@ -152,7 +154,7 @@ impl<T> Subscribers<T> {
         true
     }
 
-    /// Removes the proxy, if it still has this stream.
+    /// Removes the proxy, but only if `stream` is still its current stream.
     pub(crate) fn leave(&mut self, name: &str, stream: u64) {
         if self.by_name.get(name).is_some_and(|subscriber| subscriber.stream == stream) {
             self.by_name.remove(name);
@@ -167,8 +169,8 @@ impl<T> Subscribers<T> {
         self.by_name.get_key_value(name)
     }
 
-    /// Records a new view. Calls `tell` for each connected proxy in `touched`, with a flag that says whether to wake it.
-    /// Returns the number of these proxies.
+    /// Records a new view. Calls `tell` for each connected proxy in `touched`, with a flag that says whether to wake the
+    /// proxy's actor now. Returns the number of notified proxies.
     pub(crate) fn publish(
         &mut self,
         changes: &ViewChanges,
@@ -205,7 +207,8 @@ impl<T> Subscribers<T> {
         count
     }
 
-    /// The proxies that must be woken now, because they have waited for `delay`.
+    /// Yields the channels of the proxies whose wake-up has been deferred for at least `delay`. The caller must wake these
+    /// proxies.
     pub(crate) fn take_deferred(&mut self, now: Instant, delay: Duration) -> impl Iterator<Item = &T> {
         self.by_name.values_mut().filter_map(move |subscriber| {
             subscriber.deferred_since.take_if(|since| now - *since >= delay).map(|_| &subscriber.offers)
@@ -222,7 +225,8 @@ impl<T> Subscribers<T> {
         self.folded = self.folded.max(revision);
     }
 
-    /// Records the answered revision of a proxy, and its rejected resources if they changed.
+    /// Records the newest revision that a proxy has answered. `rejections` replaces the proxy's list of rejected resources;
+    /// `None` keeps the current list.
     pub(crate) fn answered(
         &mut self,
         name: &str,
@@ -243,14 +247,14 @@ impl<T> Subscribers<T> {
         subscriber.answered = subscriber.answered.max(revision);
     }
 
-    /// Records that these revisions left the configuration of the proxy as it was.
+    /// Records that `revisions` did not change the proxy's configuration.
     pub(crate) fn unaltered(&mut self, name: &str, stream: u64, revisions: RevisionRange) {
         if let Some(subscriber) = self.by_name.get_mut(name).filter(|subscriber| subscriber.stream == stream) {
             subscriber.unaltered.push(revisions);
         }
     }
 
-    /// Records what could not be applied to the proxy.
+    /// Records the faults of the resources that could not be applied to the proxy's configuration.
     pub(crate) fn unapplied(&mut self, name: &str, stream: u64, unapplied: &[Fault]) {
         let subscriber = self.by_name.get_mut(name).filter(|subscriber| subscriber.stream == stream);
         if let Some(subscriber) = subscriber.filter(|subscriber| *subscriber.unapplied != *unapplied) {
@@ -258,18 +262,18 @@ impl<T> Subscribers<T> {
         }
     }
 
-    /// Resources changed by the revisions that affected the proxy and for which `covers` is true; `None`
-    /// when that is not fully known.
+    /// Returns the resources changed by the revisions that both affected the proxy and satisfy `covers`. Returns `None` if
+    /// the proxy is not connected, or if the changes of some selected revisions are unknown.
     pub(crate) fn changed(&self, name: &str, covers: impl Fn(u64) -> bool) -> Option<Vec<Key>> {
         let subscriber = self.by_name.get(name)?;
-        // Revisions up to `joined` are part of the first configuration, so their changes are not known one by one.
+        // Revisions up to `joined` are part of the proxy's initial configuration, so their changes are not tracked individually.
         if subscriber.joined.0 > 0 && covers(subscriber.joined.0) {
             return None;
         }
         self.history.changed(name, covers).map(|keys| keys.into_iter().collect())
     }
 
-    /// Adds the propagation in this mesh to `total`.
+    /// Adds the ACK state of this mesh's proxies for `query` to the report `total`.
     pub(crate) fn propagation(&self, mesh: &Arc<str>, query: RevisionQuery, now: Instant, total: &mut Propagation) {
         total.folded &= self.folded >= query.revision();
         let mut acked = AcknowledgedProxies { mesh: Arc::clone(mesh), ..AcknowledgedProxies::default() };
@@ -302,7 +306,8 @@ impl<T> Subscribers<T> {
         }
     }
 
-    /// Whether waiting is over: no answer is pending, or a proxy has rejected something.
+    /// Whether a caller can stop waiting for `query`: the mesh has processed the revision, and either all affected proxies
+    /// have answered or at least one proxy has rejected a resource.
     pub(crate) fn is_settled(&self, query: RevisionQuery) -> bool {
         let mut all = self.list_ack_states(query, |_| true);
         let mut refusing = self.list_ack_states(query, |subscriber| !subscriber.rejections.is_empty());
@@ -311,8 +316,8 @@ impl<T> Subscribers<T> {
                 || !all.any(|(_, _, ack_state)| matches!(ack_state, AckState::Pending { .. })))
     }
 
-    /// The state of each selected proxy for the query, if it affects the proxy. A revision that is
-    /// forgotten counts as affecting every proxy.
+    /// Yields the ACK state of each proxy that passes the filter `of` and is affected by the queried revisions. A revision
+    /// that is no longer in the history counts as affecting every proxy.
     fn list_ack_states(
         &self,
         query: RevisionQuery,
@@ -335,8 +340,9 @@ impl<T> Subscribers<T> {
                     };
                     let view = if revision <= subscriber.joined { subscriber.first_view } else { subscriber.notified };
                     let has_it = subscriber.answered.is_some_and(|answered| answered >= revision.min(view));
-                    // An unaltered proxy stops counting as affected only once it has answered, because an earlier revision
-                    // with the same effect may still be on its way.
+                    // Even if this revision did not change the proxy's configuration, the proxy counts as affected until it
+                    // has answered. An earlier revision may have made the same change, and that change may still be in
+                    // flight.
                     if has_it && !is_refused && subscriber.unaltered.contains(revision.0) {
                         return None;
                     }

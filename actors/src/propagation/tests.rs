@@ -1,4 +1,4 @@
-//! Single cases; `model` meets them in any order.
+//! Tests of individual propagation scenarios. The `model` module tests random interleavings of the same events.
 
 mod model;
 
@@ -29,7 +29,7 @@ fn changes(steps: Vec<RevisionEffect>) -> ViewChanges {
     ViewChanges { steps, ..ViewChanges::new(revision) }
 }
 
-/// Proxies that run all up to revision 1.
+/// Creates subscribers with these names, each of which has acknowledged revision 1.
 fn subscribers(names: &[&str]) -> Subscribers<()> {
     let mut subscribers = Subscribers::default();
     let anew = ViewChanges { snapshot_revision: Some(Revision(1)), ..ViewChanges::new(Revision(1)) };
@@ -61,7 +61,7 @@ fn ask(subscribers: &Subscribers<()>, query: RevisionQuery) -> Propagation {
     total
 }
 
-/// `acked`, pending names, refusing names of a revision.
+/// For one revision: the number of proxies that ACKed, the names of the pending proxies, and the names of the rejecting proxies.
 fn counts(subscribers: &Subscribers<()>, revision: u64) -> (usize, String, String) {
     let total = ask(subscribers, RevisionQuery::Exactly(Revision(revision)));
     assert!(total.folded);

@@ -1,13 +1,14 @@
-//! The revisions after which the configuration of one proxy turned out to be the same as before.
+//! Tracks the revisions that turned out not to change a proxy's configuration.
 
 use std::collections::VecDeque;
 
 use xds::session::RevisionRange;
 
-/// Keeps the list at 512 bytes for each proxy. Older revisions are treated as if they had altered the configuration.
+/// Maximum number of remembered ranges, which limits the list to 512 bytes per proxy. Revisions in evicted ranges are no
+/// longer known to have left the configuration unchanged.
 const RANGES_LEN_MAX: usize = 32;
 
-/// Ranges of revisions, oldest first.
+/// The ranges of revisions that did not change the proxy's configuration, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct UnalteredRevisions {
     ranges: VecDeque<RevisionRange>,
@@ -15,7 +16,7 @@ pub(super) struct UnalteredRevisions {
 }
 
 impl UnalteredRevisions {
-    /// Adds a newer range.
+    /// Appends a range, merging it with the last range if the two are adjacent. Evicts the oldest range if the list is full.
     pub(super) fn push(&mut self, range: RevisionRange) {
         if let Some(last) = self.ranges.back_mut().filter(|last| last.upto == range.after) {
             last.upto = range.upto;

@@ -24,7 +24,8 @@ pub(crate) struct MeshPublisher {
     mesh: Arc<str>,
     newest: watch::Sender<Option<Arc<PublishedView>>>,
     subscribers: Mutex<Subscribers<watch::Sender<Option<Arc<PublishedView>>>>>,
-    /// The standby streams, by stream number. If both locks are needed, `subscribers` is locked first.
+    /// The standby streams (extra streams that a proxy opens during a reload), by stream ID. If both locks are needed, lock
+    /// `subscribers` before `standbys`.
     standbys: Mutex<BTreeMap<u64, Standby>>,
     /// Notified when a stream ends, and its connection slot becomes free.
     pub(crate) slot_freed: Notify,
@@ -32,8 +33,8 @@ pub(crate) struct MeshPublisher {
     checked: Mutex<Option<(Arc<MeshView>, Vec<Fault>)>>,
     /// Notified when the propagation of a revision may have changed.
     propagation_changed: Arc<Notify>,
-    /// The policies that each proxy runs without. They outlive its stream, because a proxy that restarts needs a
-    /// configuration that works.
+    /// The policies that are excluded from each proxy's configuration because the proxy rejected them. Exclusions outlive
+    /// the proxy's stream, because a proxy that restarts needs a working configuration.
     exclusions: Mutex<BTreeMap<Arc<str>, Exclusions>>,
 }
 
@@ -43,8 +44,8 @@ struct Standby {
     offers: watch::Sender<Option<Arc<PublishedView>>>,
 }
 
-/// The policies that a proxy has rejected. They are excluded only for the same token: another proxy that takes over the
-/// name must get all policies.
+/// The policies that a proxy has rejected. The exclusions apply only to connections with the same token, because a
+/// different proxy that takes over the name must get all policies.
 #[derive(Debug)]
 struct Exclusions {
     token: TokenHash,
@@ -72,7 +73,7 @@ impl MeshPublisher {
         self.newest.borrow().clone()
     }
 
-    /// The newest view, and the last revision at which it is known to be current.
+    /// The newest view, and the last revision at which that view is known to be up to date.
     pub(crate) fn current_view(&self) -> Option<(Arc<MeshView>, Revision)> {
         // Read the revision first, so that the view is never older than the revision.
         let revision = self.subscribers().folded();
@@ -91,7 +92,7 @@ impl MeshPublisher {
         self.subscribers().get(name).is_some()
     }
 
-    /// The resources of the mesh that are not in effect.
+    /// Returns a fault for each resource of the mesh that is not fully in effect.
     pub(crate) fn list_unapplied(&self) -> Vec<Fault> {
         let mut checked = self.checked.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(newest) = self.newest() else { return Vec::new() };
@@ -103,7 +104,7 @@ impl MeshPublisher {
         newest.with_host_names.values().filter_map(|resource| newest.check_host_name(resource)).chain(found).collect()
     }
 
-    /// The connected proxies, sorted by name; only those in `names`, if it is given.
+    /// Lists the connected proxies, sorted by name. If `names` is given, lists only the proxies with these names.
     pub(crate) fn list_connected(&self, names: Option<&BTreeSet<String>>) -> Vec<ConnectedProxy> {
         let subscribers = self.subscribers();
         let selected: Vec<_> = match names {
@@ -120,7 +121,7 @@ impl MeshPublisher {
         members.collect()
     }
 
-    /// Publishes a view to the affected proxies, and returns how many there are.
+    /// Publishes a view to the affected proxies, and returns the number of these proxies.
     pub(crate) fn publish(&self, published: &Arc<PublishedView>, changes: &ViewChanges) -> usize {
         let count = {
             let mut subscribers = self.subscribers();
@@ -132,7 +133,8 @@ impl MeshPublisher {
                 });
             };
             if published.rebuilt.is_some() {
-                // Views are being verified: wake the unaffected proxies too, so they check that their configuration is unchanged.
+                // View verification is enabled: also wake the unaffected proxies, so that their actors check that the
+                // configuration really is unchanged.
                 let others = subscribers.iter().filter(|(name, _)| !published.touched.contains(name));
                 others.for_each(|(_, subscriber)| offer(&subscriber.offers, true));
             }
@@ -144,7 +146,7 @@ impl MeshPublisher {
         count
     }
 
-    /// Wakes the proxies whose view was not urgent, if they have waited for `delay`.
+    /// Wakes the proxies whose wake-up for a non-urgent view has been deferred for at least `delay`.
     pub(crate) fn wake_deferred(&self, delay: Duration) {
         self.subscribers().take_deferred(Instant::now(), delay).for_each(|offers| offers.send_modify(|_| {}));
     }
@@ -160,7 +162,8 @@ impl MeshPublisher {
         self.propagation_changed.notify_waiters();
     }
 
-    /// Records the answered revision of a proxy, and its rejected resources if they changed.
+    /// Records the newest revision that a proxy has answered. `rejections` replaces the proxy's list of rejected resources;
+    /// `None` keeps the current list.
     pub(crate) fn record_answers(
         &self,
         proxy: &str,
@@ -172,31 +175,32 @@ impl MeshPublisher {
         self.propagation_changed.notify_waiters();
     }
 
-    /// Records that these revisions left the configuration of the proxy as it was.
+    /// Records that `revisions` did not change the proxy's configuration.
     pub(crate) fn record_unaltered(&self, proxy: &str, stream: u64, revisions: RevisionRange) {
         self.subscribers().unaltered(proxy, stream, revisions);
     }
 
-    /// Stored resources whose change may have caused the rejection; `None` when unknown.
+    /// Returns the stored resources whose changes may have caused the rejection `refused`; `None` if the changes are unknown.
     pub(crate) fn find_changed_resources(&self, proxy: &str, refused: &Rejection) -> Option<Vec<Key>> {
         self.subscribers().changed(proxy, |revision| refused.covers(revision))
     }
 
-    /// The policies that the proxy ran without when it was last connected with this token.
+    /// The policies that were excluded from the proxy's configuration when the proxy was last connected with this token.
     pub(crate) fn exclusions(&self, proxy: &str, token: TokenHash) -> ExcludedPolicies {
         let exclusions = self.exclusions.lock().unwrap_or_else(PoisonError::into_inner);
         let own = exclusions.get(proxy).filter(|previous| previous.token == token);
         own.map(|own| own.policies.on_new_stream()).unwrap_or_default()
     }
 
-    /// Remembers the policies that the proxy runs without.
+    /// Remembers the policies that are excluded from the proxy's configuration, for use when the proxy reconnects.
     pub(crate) fn remember_exclusions(&self, proxy: &Arc<str>, token: TokenHash, excluded: &ExcludedPolicies) {
         let mut exclusions = self.exclusions.lock().unwrap_or_else(PoisonError::into_inner);
         if excluded.is_empty() {
             exclusions.remove(proxy);
             return;
         }
-        // Each remembered rejection needs about a kilobyte. The proxy with the most rejections is forgotten first.
+        // Each remembered rejection takes about a kilobyte. If a limit is exceeded, the proxy with the most rejections is
+        // evicted first.
         const REJECTIONS_MAX: usize = 32_768;
         exclusions.insert(Arc::clone(proxy), Exclusions { token, policies: excluded.on_new_stream() });
         while exclusions.len() > EXCLUSIONS_LEN_MAX
@@ -208,17 +212,17 @@ impl MeshPublisher {
         }
     }
 
-    /// Records what could not be applied to the proxy.
+    /// Records the faults of the resources that could not be applied to the proxy's configuration.
     pub(crate) fn record_unapplied(&self, proxy: &str, stream: u64, unapplied: &[Fault]) {
         self.subscribers().unapplied(proxy, stream, unapplied);
     }
 
-    /// Adds the propagation in this mesh to `total`.
+    /// Adds the ACK state of this mesh's proxies for `query` to the report `total`.
     pub(crate) fn propagation(&self, query: RevisionQuery, total: &mut Propagation) {
         self.subscribers().propagation(&self.mesh, query, Instant::now(), total);
     }
 
-    /// Whether waiting is over for this mesh: all affected proxies have answered, or one has rejected the change.
+    /// Whether a caller can stop waiting for this mesh: all affected proxies have answered, or a proxy has rejected the change.
     pub(crate) fn is_settled(&self, query: RevisionQuery) -> bool {
         self.subscribers().is_settled(query)
     }
@@ -227,7 +231,7 @@ impl MeshPublisher {
         self.subscribers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Subscribes a proxy; `None` if it already has a stream.
+    /// Subscribes a proxy to new views. Returns `None` if the proxy already has a stream.
     pub(crate) fn join(&self, name: &Arc<str>, stream: u64) -> Option<ViewReceiver> {
         let mut subscribers = self.subscribers();
         let (offers, receiver) = watch::channel(self.newest());

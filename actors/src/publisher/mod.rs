@@ -1,5 +1,6 @@
-//! The link between the actor of a mesh and the actors of its proxies. The mesh actor publishes views here, and each dataplane
-//! actor receives the views that affect its proxy and reports the answers. A publisher outlives restarts of its mesh actor.
+//! Connects the actor of a mesh to the actors of the mesh's proxies. The mesh actor publishes views here. Each dataplane
+//! actor receives the views that affect its proxy, and reports the proxy's ACKs and NACKs. A publisher survives restarts of
+//! its mesh actor.
 
 mod mesh_publisher;
 mod published_view;

@@ -23,26 +23,26 @@ pub(crate) struct Expected {
 #[derive(Debug)]
 pub(crate) struct PublishedView {
     pub(crate) view: Arc<MeshView>,
-    /// The stored form of the resources in which the view has replaced a host name by an IP address.
+    /// The original, stored versions of the resources whose host name is replaced by an IP address in the view.
     pub(crate) with_host_names: OrdMap<Key, Arc<Resource>>,
     /// The host names whose last lookup has failed.
     pub(crate) failing_names: OrdSet<Arc<str>>,
-    /// The same view built from scratch, if views are verified.
+    /// The same view rebuilt from scratch for comparison; set only if view verification is enabled.
     pub(crate) rebuilt: Option<Arc<MeshView>>,
-    /// Number of the view in its mesh.
+    /// The sequence number of this view within its mesh.
     pub(crate) number: u64,
     /// The newest revision in the view.
     pub(crate) revision: Revision,
     /// The affected proxies.
     pub(crate) touched: Touched,
-    /// When the oldest new revision in the view was proposed.
+    /// When the oldest of the revisions that are new in this view was proposed.
     pub(crate) committed_at: Timestamp,
     /// Increases whenever the certificates that proxies need may have changed.
     pub(crate) identity_epoch: u64,
     /// When the mesh actor finished the view.
     pub(crate) folded_at: Instant,
-    /// The histogram for the time from commit to ACK. Its label is the kind of the changed resource, or `Mesh` if the whole
-    /// mesh was read again.
+    /// The histogram for the time from commit to ACK. The histogram's label is the kind of the changed resource, or `Mesh`
+    /// if the whole mesh was reloaded.
     pub(crate) propagation: metrics::Histogram,
     /// Only set in an ingress replica.
     pub(crate) expected: Option<Expected>,
@@ -65,7 +65,7 @@ impl PublishedView {
         Some(Fault::new(&resource.key, FaultReason::DnsLookupFailed, message))
     }
 
-    /// The stored form of a resource of the view: with its host name, if the view has replaced that.
+    /// Returns a resource of the view as it is stored, that is, with its original host name instead of the resolved IP address.
     pub(crate) fn stored<'a>(&'a self, resource: &'a Resource) -> &'a Resource {
         self.with_host_names.get(&resource.key).map_or(resource, Arc::as_ref)
     }

@@ -1,4 +1,5 @@
-//! When the tokens of the connected proxies expire. The entry of a proxy is for the token that its next connection will use.
+//! Tracks when the tokens of connected proxies expire. Each entry describes the token that the proxy will use for its next
+//! connection.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -22,7 +23,7 @@ struct Entry {
 }
 
 impl TokenLifetimes {
-    /// Lists the token of a stream until the result is dropped.
+    /// Tracks the token of a proxy's stream until the returned guard is dropped.
     pub(crate) fn track(&self, id: &ProxyId, token: &str) -> Arc<()> {
         let stream = Arc::new(());
         let validity = validity(token);

@@ -1,4 +1,4 @@
-//! The proxies or zones that this replica rejects, so that the operator can see who is locked out and why.
+//! Records the proxies and zones that this replica rejects, so that the operator can see which clients are locked out and why.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,13 +14,15 @@ use tokio::time::Instant;
 
 use crate::proxy_id::ProxyId;
 
-/// A client that has not retried for this long has stopped. Envoy and Kuma's zones wait at most a minute between attempts.
+/// A client that has not retried for this long is assumed to have stopped. Envoy and Kuma zones wait at most a minute
+/// between connection attempts.
 const FORGET_AFTER: Duration = Duration::from_secs(70);
-/// A machine that returns with a new address looks like a duplicate until its previous connection has timed out.
+/// A duplicate is reported only after it has been retrying for this long. A machine that reconnects from a new address
+/// looks like a duplicate until its previous connection has timed out.
 const DUPLICATE_AFTER: Duration = Duration::from_secs(40);
 /// Maximum number of entries for each reason, because clients can choose any number of names. Further rejections are only logged.
 const ENTRIES_MAX: usize = 500;
-/// No resource has a longer name.
+/// The maximum length of a resource name. Rejections of clients that claim a longer name are not recorded.
 const NAME_LEN_MAX: usize = 253;
 
 /// Why a client is rejected, and how far its token can be trusted.
@@ -29,10 +31,10 @@ pub enum Lockout {
     /// This control plane has signed the client's token, so the message may quote its claims.
     #[error("{0}")]
     Authentic(String),
-    /// The token is authentic but revoked, so the operator may want the client to stay out.
+    /// The token is authentic but revoked, so the operator may have locked the client out on purpose.
     #[error("the token is revoked")]
     Revoked,
-    /// The client could be anybody, so the message quotes nothing that it has sent.
+    /// The client is not authenticated, so the message must not quote anything that the client has sent.
     #[error("{0}")]
     Anonymous(&'static str),
     /// The token is valid, but a proxy at another address is connected under the same name.
@@ -46,7 +48,7 @@ impl Lockout {
         let is_revoked = || ring.has_revoked(&token_id(token), &|key| secret_data(state.get(key)?));
         match error {
             TokenError::Revoked => Self::Revoked,
-            // Validation stops at an expired token, before it reads the revocation lists.
+            // Validation fails on an expired token before it reads the revocation lists, so check for revocation here.
             TokenError::Unacceptable { cause: JwtError::Expired, .. } if is_revoked() => Self::Revoked,
             TokenError::Unacceptable { cause: JwtError::Expired, .. } => {
                 Self::Authentic(format!("the token expired at {:.0}", expiry(token).unwrap_or_default()))
@@ -81,8 +83,9 @@ struct Entry {
 }
 
 impl Lockouts {
-    /// Records a rejection. An anonymous client causes at most a warning, and only about a resource that exists. A revoked
-    /// token also causes only a warning once its resource is deleted.
+    /// Records a rejection. An anonymous client causes at most a warning, which is attached to an existing Dataplane, Zone
+    /// or Mesh. A revoked token causes an error while the client's Dataplane or Zone exists, and only a warning after that
+    /// resource is deleted.
     pub fn record(&self, state: &State, key: Key, lockout: &Lockout) {
         let mesh = Key::global(MESH, &key.mesh);
         let (reason, key) = match (lockout, state.get(&key).is_some()) {
@@ -118,8 +121,8 @@ impl Lockouts {
         }
     }
 
-    /// Lists the clients that are still retrying and are not online at any replica, and the duplicates. Other entries are
-    /// removed.
+    /// Lists the rejected clients that are still retrying. Clients that are online at some replica are omitted, unless they
+    /// were rejected as duplicates. Also removes the entries that have become obsolete.
     pub fn report(&self, is_online: impl Fn(&Key) -> bool) -> Vec<Fault> {
         let mut items = Vec::new();
         for (reason, entries) in &mut *self.entries() {

@@ -1,4 +1,4 @@
-//! The status of tokens for the operator: which clients are locked out, and when the tokens of the others expire.
+//! Token status for the operator: which clients are locked out, and when the tokens of connected proxies expire.
 
 mod lifetimes;
 mod lockouts;

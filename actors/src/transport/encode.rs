@@ -1,5 +1,5 @@
-//! Encodes `DeltaDiscoveryResponse` by hand, in chunks, as the connection accepts them. The encoded responses for many
-//! proxies are therefore never in memory at once.
+//! A hand-written encoder for `DeltaDiscoveryResponse`. The encoder produces each chunk only when the connection can accept
+//! it, so the complete encoded responses of many proxies are never in memory at the same time.
 //!
 //! Field numbers: `DeltaDiscoveryResponse` {system_version_info 1, resources 2, type_url 4, nonce 5,
 //! removed_resources 6, control_plane 7}, `Resource` {version 1, resource 2, name 3}, `Any`
@@ -23,10 +23,10 @@ const SPARE_LEN: usize = 4 * 1024;
 /// Protobuf wire type of strings, bytes and messages.
 const LENGTH_DELIMITED: u64 = 2;
 
-/// Length of the prefix of a gRPC message.
+/// Length in bytes of the prefix of a gRPC message: a compression flag and a four-byte length.
 pub(super) const PREFIX_LEN: usize = 5;
 
-/// Encodes any other protobuf message as a gRPC message, with its length prefix.
+/// Encodes a protobuf message as a gRPC message, with its length prefix. Used for messages other than xDS responses.
 pub(crate) fn encode_message(message: &impl prost::Message) -> Vec<u8> {
     let body = message.encode_to_vec();
     [&[0][..], &u32::try_from(body.len()).unwrap_or(u32::MAX).to_be_bytes(), &body].concat()
@@ -102,7 +102,7 @@ impl Iterator for Encoder {
     }
 }
 
-/// Lengths of the nested messages.
+/// The encoded lengths of one `Resource` message, of its `Any` field, and of the body inside the `Any`.
 #[derive(Clone, Copy)]
 struct ResourceLens {
     resource: usize,
@@ -119,10 +119,11 @@ impl ResourceLens {
     }
 }
 
-/// Length of a version: 16 hexadecimal digits.
+/// Length of a resource version: 16 hexadecimal digits.
 const VERSION_LEN: usize = 16;
 
-/// Length of a field whose number is below 16, with `content` bytes of content.
+/// The encoded length of a length-delimited field with `content` bytes of payload. The field number must be below 16, so
+/// that the tag fits into one byte.
 fn field_len(content: usize) -> usize {
     1 + varint_len(content) + content
 }
@@ -136,7 +137,7 @@ fn decimal_len(value: u64) -> usize {
     value.max(1).ilog10() as usize + 1
 }
 
-/// Bytes that are written and not yet taken.
+/// Buffers the encoded bytes that the encoder has not yielded yet.
 #[derive(Default)]
 struct Chunks {
     done: VecDeque<Bytes>,

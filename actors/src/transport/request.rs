@@ -1,4 +1,4 @@
-//! Converts Envoy's requests into those of the session, and protobuf `Struct`s into JSON.
+//! Converts Envoy's protobuf requests into the session's `DeltaRequest`s, and protobuf `Struct`s into JSON.
 
 use std::sync::Arc;
 
@@ -13,11 +13,12 @@ use xds::{ContentHash, ResourceType};
 const METADATA_LEN_MAX: usize = 320 << 10;
 /// Maximum memory that the metadata may need as parsed JSON, in bytes.
 const METADATA_PARSED_MAX: usize = 512 << 10;
-/// Decoding stops after this many reads, because more fields would not fit into [`METADATA_PARSED_MAX`].
+/// Maximum number of buffer reads while decoding the metadata. Metadata that needs more reads has too many fields to fit
+/// into [`METADATA_PARSED_MAX`].
 const METADATA_READS_MAX: usize = METADATA_PARSED_MAX / 8;
 
-/// The fields of `DeltaDiscoveryRequest` that the control plane uses. Other fields are skipped to save memory: in a list of
-/// messages, such as the extensions of a node, two bytes become hundreds when they are decoded.
+/// The fields of `DeltaDiscoveryRequest` that the control plane uses. Other fields are skipped to save memory: in a
+/// repeated message field, such as the extensions of a node, two bytes on the wire can decode into hundreds of bytes.
 #[derive(Message)]
 pub(crate) struct WireRequest {
     #[prost(message, optional, tag = "1")]
@@ -28,17 +29,19 @@ pub(crate) struct WireRequest {
     resource_names_subscribe: Vec<String>,
     #[prost(string, repeated, tag = "4")]
     resource_names_unsubscribe: Vec<String>,
-    /// A protobuf map is a list of entries on the wire. The entries are sorted only once, in [`delta_request`].
+    /// A protobuf map, decoded as the list of entries that it is on the wire. The entries are then sorted only once, when
+    /// [`delta_request`] builds the map.
     #[prost(message, repeated, tag = "5")]
     initial_resource_versions: Vec<WireVersion>,
     #[prost(string, tag = "6")]
     response_nonce: String,
     #[prost(message, optional, tag = "7")]
     error_detail: Option<WireStatus>,
-    /// Not a field of Envoy: the report of an ingress replica, as JSON.
+    /// An extension to Envoy's message: the report of an ingress replica, as JSON.
     #[prost(bytes = "vec", tag = "1000")]
     pub(crate) replica_report: Vec<u8>,
-    /// Not a field of Envoy: see [`call_stats::ReportEnvelope`]. The report is decoded only after the proxy was admitted.
+    /// An extension to Envoy's message: a report of call statistics, see [`call_stats::ReportEnvelope`]. The report is
+    /// decoded only after the proxy was admitted.
     #[prost(bytes = "vec", optional, tag = "1001")]
     pub(crate) call_report: Option<Vec<u8>>,
 }
@@ -113,7 +116,7 @@ impl WireNode {
     }
 }
 
-/// Converts a request; `None` when its resource type is not served.
+/// Converts a decoded request into a `DeltaRequest`; `None` if the control plane does not serve the requested resource type.
 pub(crate) fn delta_request(request: WireRequest) -> Option<DeltaRequest> {
     let ty = ResourceType::from_type_url(&request.type_url)?;
     let versions = request.initial_resource_versions.into_iter();
@@ -137,7 +140,7 @@ fn parse_version(version: &str) -> Option<ContentHash> {
 /// Maximum nesting depth of node metadata.
 const DEPTH_MAX: usize = 32;
 
-/// A protobuf `Struct` as a JSON object. Values below the maximum depth become `null`.
+/// Converts a protobuf `Struct` into a JSON object. Values nested deeper than `DEPTH_MAX` become `null`.
 fn json_object(message: &Struct) -> serde_json::Map<String, serde_json::Value> {
     object(message, DEPTH_MAX)
 }
@@ -158,7 +161,7 @@ fn json_value(field: &Value, depth: usize) -> serde_json::Value {
     }
 }
 
-/// Writes whole numbers as integers, as protobuf's JSON does.
+/// Converts a number to JSON. Whole numbers become integers, as in protobuf's JSON mapping.
 fn json_number(value: f64) -> serde_json::Value {
     const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
     if value.fract() == 0.0 && value.abs() <= EXACT_MAX {

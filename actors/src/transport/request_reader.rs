@@ -1,5 +1,5 @@
-//! Reads the requests of a stream, and keeps no buffer between them. Tonic's reader would keep a buffer as large as the
-//! longest request, which names all resources of the proxy.
+//! Reads the requests of a stream without keeping a buffer between requests. Tonic's reader would retain a buffer as large
+//! as the longest request, and that request lists the names of all of the proxy's resources.
 //!
 //! The format is "Length-Prefixed-Message" of gRPC over HTTP/2: a flag for compression, four bytes of length, and the message.
 
@@ -14,7 +14,7 @@ use super::request::WireRequest;
 /// The incoming half of a stream.
 pub(crate) struct RequestReader {
     body: Body,
-    /// The rest of the last frame.
+    /// The bytes of the last received frame that have not been consumed yet.
     unread: Bytes,
     /// Maximum length of a request, in bytes.
     len_max: usize,
@@ -29,7 +29,8 @@ impl RequestReader {
     /// cancelled call.
     ///
     /// # Errors
-    /// The request is compressed, too long, incomplete or malformed, or the connection has failed. Nothing is read after that.
+    /// The request is compressed, too long, incomplete or malformed, or the connection has failed. After an error, the
+    /// reader returns no further requests.
     pub(crate) async fn next(&mut self) -> Result<Option<WireRequest>, Status> {
         self.read_request().await.or_else(|status| {
             *self = Self::new(Body::empty(), 0);
@@ -37,7 +38,7 @@ impl RequestReader {
         })
     }
 
-    /// The remaining requests.
+    /// Converts the reader into a stream of the remaining requests.
     pub(crate) fn into_stream(self) -> impl futures::Stream<Item = Result<WireRequest, Status>> {
         futures::stream::unfold(self, async |mut reader| Some((reader.next().await.transpose()?, reader)))
     }
@@ -60,7 +61,7 @@ impl RequestReader {
     }
 
     async fn read_exact(&mut self, len: usize) -> Result<Vec<u8>, Status> {
-        // The buffer grows with the bytes that arrive, so a client cannot allocate memory by announcing a large length.
+        // The buffer grows only as bytes arrive, so a client cannot force a large allocation by announcing a large length.
         let mut read = Vec::new();
         while read.len() < len {
             if !self.has_more().await? {
@@ -71,7 +72,7 @@ impl RequestReader {
         Ok(read)
     }
 
-    /// Waits until there are unread bytes, or the stream has ended.
+    /// Waits for unread bytes. Returns `false` if the stream ends first.
     async fn has_more(&mut self) -> Result<bool, Status> {
         while self.unread.is_empty() {
             let Some(frame) = self.body.frame().await else { return Ok(false) };
@@ -91,7 +92,7 @@ mod tests {
 
     use super::*;
 
-    /// All requests in these frames, encoded again, and the codes of errors.
+    /// Reads all requests from `frames`. Returns each request re-encoded, or the status code if reading failed.
     fn read_all(frames: Vec<Result<Vec<u8>, Status>>) -> Vec<Result<Vec<u8>, Code>> {
         let frames = frames.into_iter().map(|frame| frame.map(|data| Frame::data(Bytes::from(data))));
         let mut reader = RequestReader::new(Body::new(StreamBody::new(futures::stream::iter(frames))), 100);

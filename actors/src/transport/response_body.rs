@@ -1,4 +1,4 @@
-//! The outgoing half of a stream. Responses are encoded when the connection can take them.
+//! The outgoing half of a proxy's stream. A response is encoded only when the connection is ready to send it.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -18,13 +18,14 @@ use super::encode::Encoder;
 use crate::permits::Permit;
 use crate::when_woken::WhenWoken;
 
-/// Shortens the message of a status. The message can quote a long request, and stays in memory until the proxy reads it.
+/// Truncates the message of a gRPC status. The message may quote a long request, and stays in memory until the proxy reads it.
 pub(crate) fn short_status(status: Status) -> Status {
     let message = model::shortened(status.message().to_owned());
     if message == status.message() { status } else { Status::new(status.code(), message) }
 }
 
-/// The status for a client whose first message was not read: it timed out, or the client was evicted.
+/// The gRPC status for a client whose first message was not read, either because the read timed out or because the client
+/// was evicted to make room for newer anonymous clients.
 pub(crate) fn unauthenticated(why: FirstMessageError) -> Status {
     match why {
         FirstMessageError::Timeout(_) => Status::deadline_exceeded(why.to_string()),
@@ -43,7 +44,8 @@ pub(crate) enum Outgoing {
     End(Status),
 }
 
-/// Messages are boxed, because even an empty channel has room for 32 of them.
+/// The sending side of a stream's outgoing queue. Messages are boxed to save memory, because even an empty Tokio channel
+/// allocates space for 32 messages.
 pub(crate) type OutgoingSender = mpsc::Sender<Box<Outgoing>>;
 
 /// The body of the HTTP response of one stream.
@@ -71,7 +73,7 @@ impl OutgoingBody {
     fn end(&mut self, status: &Status) -> Frame<Bytes> {
         self.ended = true;
         let mut trailers = http::HeaderMap::new();
-        // A status message that is not a valid header still ends the stream.
+        // If the status message is not a valid header value, end the stream with the bare code 2 (`UNKNOWN`).
         if status.add_header(&mut trailers).is_err() {
             trailers.insert("grpc-status", http::HeaderValue::from_static("2"));
         }

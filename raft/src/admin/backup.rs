@@ -1,4 +1,4 @@
-//! Backups: all resources in one file, written and read while the replica runs.
+//! Writes and reads backups while the replica is running. A backup is a single file that contains all resources.
 
 use std::io;
 use std::path::PathBuf;
@@ -13,11 +13,11 @@ use crate::open::blocking;
 use crate::storage::snapshot;
 
 impl RaftStore {
-    /// Writes all resources to a file, from a state that includes every acknowledged write. Secrets in it
-    /// are sealed: keep the key file too, in another place.
+    /// Writes all resources to a file, from a state that includes every acknowledged write. Secrets in the backup are
+    /// encrypted, so the key file must be backed up too, in a separate location.
     ///
     /// # Errors
-    /// If no leader confirms the state, or the file cannot be written.
+    /// If no leader confirms that the state is up to date, or the file cannot be written.
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<Revision, BackupError> {
         let state = self.consistent().await?;
         let path = path.into();
@@ -30,10 +30,10 @@ impl RaftStore {
         tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
     }
 
-    /// Reads a backup of this group, or of another one with the same sealing keys.
+    /// Reads a backup of this Raft group, or of another group that has the same sealing keys (the keys that encrypt secrets).
     ///
     /// # Errors
-    /// If the file cannot be read; [`OpenError::KeyLost`] if this group lacks the key for its secrets.
+    /// If the file cannot be read; [`OpenError::KeyLost`] if this group lacks the key that decrypts the backup's secrets.
     pub async fn read_backup(&self, path: impl Into<PathBuf>) -> Result<State, OpenError> {
         let path = path.into();
         let keys = self.keys();

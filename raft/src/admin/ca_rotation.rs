@@ -1,9 +1,9 @@
 //! Replaces the certificate authority (CA) of the replicas while the group keeps running.
 //!
-//! The leader takes all replicas through the same three steps, see [`crate::security::trust`]. A step starts only after
-//! every replica has confirmed the previous one, so all replicas trust every certificate in use, even after a crash. If
-//! a rotation is interrupted, the next one resumes it from the state that the replicas report. The old CA stays trusted
-//! until the last step.
+//! The leader guides all replicas through the same three steps, see [`crate::security::trust`]. A step starts only after
+//! every replica has confirmed the previous step, so all replicas trust every certificate in use, even after a crash. If a
+//! rotation is interrupted, the next rotation request resumes it from the state that the replicas report. The old CA stays
+//! trusted until the last step.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::security::trust_state::{CaRotationStep, CaStepError};
 /// How long one replica may take for a step, including a new connection from another continent.
 const STEP_MAX: Duration = Duration::from_secs(4);
 
-/// How long to wait for another change of the group to finish.
+/// How long to wait for the membership lock, which is held during other changes to the Raft group.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The kind of a [`CaRotationStep`].
@@ -34,7 +34,7 @@ enum Stage {
 
 const ALL_STAGES: [Stage; 3] = [Stage::TrustNew, Stage::UseNew, Stage::DropOld];
 
-/// Why a rotation did not start or finish. The operator reads the message.
+/// Why a rotation did not start or finish. The error message is shown to the operator.
 #[derive(Debug, thiserror::Error)]
 enum RotationError {
     #[error("replica {id} does not answer, bring it back or remove it: {source}; nothing was changed")]
@@ -77,7 +77,7 @@ impl RaftStore {
                 "this replica has no replica listener, so it has no certificate to rotate".to_owned(),
             );
         };
-        // No replica may join during the rotation, because it would miss a step.
+        // No replica may join during the rotation, because the new replica would miss a step.
         let Ok(_guard) = tokio::time::timeout(LOCK_TIMEOUT, self.membership_lock().lock()).await else {
             return Reply::Refused(
                 "another change of the group is in progress; nothing was changed, try again".to_owned(),
@@ -100,13 +100,13 @@ impl RaftStore {
                 Stage::UseNew => CaRotationStep::UseNew { authority, generation },
                 Stage::DropOld => pki.drop_old_step(),
             };
-            // If another replica leads now, the rotation continues there.
+            // If the leadership has changed, the caller retries and the new leader resumes the rotation.
             if self.leading_term().await != Some(term) {
                 return Ok(Reply::NotLeader(None));
             }
             let missed = |id, source| RotationError::Missed { stage: *stage, id, source };
             let missed_by_leader = |error| missed(self.id(), StepFailure::Leader(error));
-            // The leader takes `DropOld` last and the other steps first.
+            // The leader performs `DropOld` after the other replicas, and every other step before them.
             if *stage != Stage::DropOld {
                 self.take_ca_step(term, step.clone()).await.map_err(missed_by_leader)?;
             }
@@ -131,7 +131,7 @@ impl RaftStore {
         Ok(Reply::Done)
     }
 
-    /// The term of this leader, if a majority confirms it.
+    /// Returns the current term if a majority confirms that this replica is still the leader.
     async fn leading_term(&self) -> Option<u64> {
         let term = self.raft().metrics().borrow().current_term;
         let confirmed = tokio::time::timeout(STEP_MAX, self.raft().get_read_log_id()).await;
@@ -139,7 +139,7 @@ impl RaftStore {
         (same && matches!(confirmed, Ok(Ok(_)))).then_some(term)
     }
 
-    /// The reports of all other replicas. Fails if one does not answer.
+    /// Collects the status reports of all other replicas. Fails if any replica does not answer.
     async fn collect_reports(&self) -> Result<BTreeMap<ReplicaId, (String, ReplicaReport)>, RotationError> {
         let others = self.members().into_iter().filter(|(id, _)| *id != self.id());
         let asked = others.map(|(id, address)| async move {
@@ -154,11 +154,11 @@ impl RaftStore {
     async fn take_ca_step(&self, term: u64, step: CaRotationStep) -> Result<(), CaStepError> {
         let certificates = self.certificates().cloned().ok_or(CaStepError::NoListener)?;
         let store = self.clone();
-        // This generates keys and waits for the disk.
+        // A step generates keys and does blocking disk I/O, so run it on a blocking thread.
         tokio::task::spawn_blocking(move || certificates.take_step(&store, term, &step)).await?
     }
 
-    /// Takes a step on request of the leader.
+    /// Performs a CA rotation step that the leader has requested.
     pub(crate) async fn answer_ca_step(&self, term: u64, step: CaRotationStep) -> Reply {
         match self.take_ca_step(term, step).await {
             Ok(()) => Reply::Done,
@@ -167,7 +167,7 @@ impl RaftStore {
     }
 }
 
-/// Determines from the reports which steps remain.
+/// Determines which rotation steps remain, from the CA status of this replica and the reports of the other replicas.
 fn remaining_stages(
     own: &CaStatus,
     others: &BTreeMap<ReplicaId, (String, ReplicaReport)>,

@@ -1,6 +1,6 @@
-//! Changes of the group: members, voters, leader, secrets.
+//! Administrative changes to the Raft group: membership changes, promotions, leadership transfers and secret rotations.
 //!
-//! The leader makes the change; any replica accepts the request and forwards it.
+//! Any replica accepts a request and forwards it to the leader, which makes the change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -17,14 +17,14 @@ use crate::storage::data_dir::NON_VOTING;
 /// Learners are promoted automatically until the group has this many voters.
 const VOTERS_MAX: usize = 5;
 
-/// How many entries a learner may lag behind when it becomes a voter.
+/// The maximum number of log entries by which a learner may lag behind the leader and still be promoted automatically.
 const PROMOTION_LAG_MAX: u64 = 100;
 
 /// Pause after a promotion has failed.
 const PROMOTION_PAUSE: Duration = Duration::from_secs(2);
 
-/// How many round trips the timeout of a change allows for. The longest change is a CA rotation, which replaces all
-/// connections three times.
+/// The timeout of a change is extended by this many network round trips. The slowest change is a CA rotation, which
+/// re-establishes all connections three times.
 const ROUND_TRIPS_MAX: u32 = 30;
 
 /// Pause before a request is retried after the leader was lost.
@@ -42,13 +42,13 @@ pub enum ChangeError {
     /// The change is not possible; nothing was changed.
     #[error("{0}")]
     Refused(String),
-    /// The change was sent, but no result arrived. Check the status before a retry.
+    /// The request was sent, but no result arrived. Check the group's status before retrying.
     #[error("outcome of the change is unknown: {0}")]
     Unknown(String),
 }
 
 impl RaftStore {
-    /// Makes a learner a voter, also one that would not become a voter automatically.
+    /// Promotes a learner to a voter, even if the learner is not eligible for automatic promotion.
     ///
     /// # Errors
     /// See [`ChangeError`].
@@ -56,8 +56,8 @@ impl RaftStore {
         self.change(Change::Promote(id)).await
     }
 
-    /// Removes a replica from the group. Its ID is never used again; to come back it must join with an
-    /// empty data directory.
+    /// Removes a replica from the group. The replica's ID is never reused; to rejoin, the replica must start with an empty
+    /// data directory.
     ///
     /// # Errors
     /// See [`ChangeError`]. The leader cannot be removed: transfer the leadership first.
@@ -73,7 +73,8 @@ impl RaftStore {
         self.change(Change::TransferLeadership(id)).await
     }
 
-    /// Creates a new sealing key on every replica, uses it from now on, and writes new snapshots with it.
+    /// Distributes a new sealing key (the key that encrypts stored secrets) to all replicas. Each replica activates the key
+    /// and writes a new snapshot with it.
     ///
     /// # Errors
     /// See [`ChangeError`]; every replica must be reachable.
@@ -84,15 +85,15 @@ impl RaftStore {
     /// Creates a new join token; the old one becomes invalid.
     ///
     /// # Errors
-    /// See [`ChangeError`]. The error names replicas that were not reached; they get the token when they
-    /// are back.
+    /// See [`ChangeError`]. The error names a replica that was not reached. Such a replica receives the new token when it
+    /// is reachable again.
     pub async fn rotate_join_token(&self) -> Result<(), ChangeError> {
         self.change(Change::RotateSecret).await
     }
 
-    /// Replaces the certificate authority (CA) of the replicas. All replicas trust the new CA before one
-    /// uses it; then the old one is dropped, and its key and the old join token become useless. An
-    /// interrupted rotation is continued.
+    /// Replaces the certificate authority (CA) of the replicas. All replicas trust the new CA before any replica uses it.
+    /// Then the old CA is dropped, which makes the old CA key and the old join token useless. If an earlier rotation was
+    /// interrupted, this call resumes it.
     ///
     /// # Errors
     /// See [`ChangeError`]; every replica must be reachable. The group keeps working after any error.
@@ -150,7 +151,8 @@ impl RaftStore {
         }
     }
 
-    /// Changes the members. openraft makes one change at a time, so this waits for another one to finish.
+    /// Changes the membership. openraft allows only one membership change at a time, so this first waits for any change in
+    /// progress.
     async fn change_members(&self, change: ChangeMembers<ReplicaId, Replica>) -> Reply {
         let mut metrics = self.raft().metrics();
         let changed = async {
@@ -184,7 +186,7 @@ impl RaftStore {
     /// Completes a membership change that a previous leader left unfinished. Until then, every log entry needs a
     /// majority of both the old and the new voters.
     async fn finish_change(&self) {
-        // Wait for any change that this replica is making, because that one completes without help.
+        // If this replica is itself making a membership change, wait for it: such a change completes on its own.
         drop(self.membership_lock().lock().await);
         if self.raft().metrics().borrow().membership_config.membership().get_joint_config().len() > 1 {
             let reply = self.change_members(ChangeMembers::AddVoterIds(BTreeSet::new())).await;
@@ -192,7 +194,7 @@ impl RaftStore {
         }
     }
 
-    /// Replaces a replica that lost its disk: the new one has another ID and the same address.
+    /// Replaces a replica that has lost its disk. The replacement has the same address but a new ID.
     async fn replace_as_leader(&self, id: ReplicaId, address: String) -> Reply {
         let previous = self.members().into_iter().find(|(other, known)| *other != id && *known == address);
         if let Some((previous, _)) = previous {
@@ -228,7 +230,8 @@ impl RaftStore {
         self.change_members(ChangeMembers::RemoveNodes(one)).await
     }
 
-    /// Makes learners voters once they have caught up, while this replica leads.
+    /// A background task that promotes learners to voters once they have caught up. The task acts only while this replica
+    /// is the leader.
     pub(crate) async fn promote_learners(self) {
         let mut metrics = self.raft().metrics();
         let mut last_failed = None;
@@ -258,8 +261,8 @@ impl RaftStore {
                     .nodes()
                     .map(|(id, _)| *id)
                     .filter(|id| id & NON_VOTING == 0 && !voters.contains(id) && is_close(id))
-                    // Prefer IDs after the one that failed last, so that an unreachable learner does not block the
-                    // others.
+                    // Prefer IDs greater than that of the last failed promotion, so that an unreachable learner does not
+                    // block the other learners.
                     .min_by_key(|id| Some(*id) <= last_failed);
                 learner.filter(|_| voters.len() < VOTERS_MAX)
             };

@@ -1,4 +1,5 @@
-//! Recovery while the group is down: a new group from a backup, an import, or its last replica.
+//! Recovery while the Raft group is down: creates a new group from a backup, from imported resources, or from the last
+//! surviving replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,12 +18,13 @@ use crate::settings::RaftSettings;
 use crate::storage::data_dir::{DataDir, random_id};
 use crate::storage::snapshot;
 
-/// The minimum number of revisions that a restored group skips. Writes after the backup are lost, but clients may
-/// remember their revisions and versions, so these numbers must not be reused.
+/// The minimum number of revisions that a restored group skips. Writes made after the backup are lost, but clients may
+/// still remember the revisions and resource versions of those writes, so these numbers must not be reused.
 const REVISIONS_SKIPPED: u64 = 1 << 24;
 
-/// Creates a data directory from a backup: a group of one replica, which others may join. The key file must
-/// exist: `settings.key_file`, or `cluster.keys` in the directory. `amend` returns changes to the state of the backup.
+/// Creates a data directory from a backup. The result is a single-replica group that other replicas can join. The key file
+/// must exist, either at `settings.key_file` or as `cluster.keys` in the directory. `amend` receives the backup's state and
+/// returns a transaction that is applied on top of that state.
 ///
 /// # Errors
 /// If the directory is in use or not new, the key is missing, or the backup cannot be read.
@@ -62,16 +64,16 @@ pub async fn restore(
     .await
 }
 
-/// Creates a data directory with this state: a group of one replica, which others may join. This replaces an earlier
-/// import, unless a replica has already started on it. If the import is interrupted, no replica starts in the directory
-/// until the import is repeated.
+/// Creates a data directory that contains `state`. The result is a single-replica group that other replicas can join. An
+/// earlier import is overwritten, unless a replica has already started in the directory. If the import is interrupted, no
+/// replica can start in the directory until the import is repeated.
 ///
 /// If `state` is `None`, only the settings and the directory are checked.
 ///
 /// # Errors
-/// If a replica has run in the directory, or the settings are those of a replica that joins.
+/// If a replica has already run in the directory, or the settings configure this replica to join another replica's group.
 pub async fn import(settings: RaftSettings, state: Option<State>) -> Result<(), OpenError> {
-    // An import on each machine would create several groups.
+    // Only the replica that founds the group may import: importing on every machine would create several separate groups.
     if settings.peers.as_ref().map_or(settings.join.is_some(), |peers| peers.addresses.first() != Some(&peers.own)) {
         let what = "import only on the first replica of store.raft.peers, or on one without store.raft.join; the others \
                     get the data from it";
@@ -90,7 +92,8 @@ pub async fn import(settings: RaftSettings, state: Option<State>) -> Result<(), 
     .await
 }
 
-/// Fills a new directory. The identity is written last: it marks the directory as complete.
+/// Initializes a new data directory with `state`. The replica's identity is written last, because it marks the directory as
+/// complete.
 fn create(dir: DataDir, key_file: Option<&Path>, state: &State) -> Result<(), OpenError> {
     let id = random_id();
     let mut disk = read_disk(dir, key_file, &GroupEntry::default(), false, Some(id))?;
@@ -98,8 +101,8 @@ fn create(dir: DataDir, key_file: Option<&Path>, state: &State) -> Result<(), Op
     disk.dir.initialise(id, false)
 }
 
-/// Turns the last replica of a lost group into a group of one, with everything in its log. Do not use it
-/// while a majority of the group is alive: there would be two groups.
+/// Turns the last surviving replica of a group into a single-member group, and applies every entry in its log, committed or
+/// not. Do not call this while a majority of the old group is alive, because the result would be two independent groups.
 ///
 /// # Errors
 /// If the directory is in use or unusable.
@@ -112,7 +115,7 @@ pub async fn recover_alone(settings: &RaftSettings) -> Result<Revision, OpenErro
             let path = data_dir.display();
             return Err(OpenError::Settings(format!("data directory {path} contains no replica to recover")));
         }
-        // The other replicas may have removed this one before they were lost.
+        // Clear the expelled flag: the other replicas may have removed this replica from the group before they were lost.
         dir.set_expelled(false).map_err(|e| OpenError::from_io(&data_dir, &data_dir, e))?;
         read_disk(dir, key_file.as_deref(), &GroupEntry::default(), false, None)
     })
@@ -143,8 +146,8 @@ pub async fn recover_alone(settings: &RaftSettings) -> Result<Revision, OpenErro
     .await
 }
 
-/// Makes this replica the only member of a group with this state. The snapshot is written before the log is purged, so
-/// that a crash in between loses no data.
+/// Makes this replica the only member of a group whose state is `state`. The snapshot is written before the log is purged,
+/// so that a crash in between loses no data.
 fn reset_to_single_member(disk: &mut OpenedDir, last: LogId, term: u64, state: &State) -> Result<(), OpenError> {
     let path = disk.dir.path().to_owned();
     let id = disk.id;

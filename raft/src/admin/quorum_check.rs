@@ -1,4 +1,4 @@
-//! Rejects a change of the group that would leave it unable to commit writes.
+//! Rejects a membership change or leadership transfer that would leave the Raft group unable to commit writes.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +15,8 @@ use crate::rpc::message::Change;
 pub(super) struct UnsafeChange(Vec<String>);
 
 impl RaftStore {
-    /// Checks the health of the replicas on which the group would depend after the change: its new leader, or a
-    /// majority of its new voters.
+    /// Checks the health of the replicas on which the group would depend after the change: the new leader for a leadership
+    /// transfer, or a majority of the new voters for a removal or promotion.
     pub(super) async fn check_change(&self, change: &Change) -> Result<(), UnsafeChange> {
         let mut voters = self.voters();
         match *change {
@@ -28,8 +28,8 @@ impl RaftStore {
         self.check_majority(&voters).await
     }
 
-    /// Checks that a majority of `voters` is healthy. Returns as soon as that is known, so an unreachable replica
-    /// causes no delay. IDs of non-members are ignored.
+    /// Checks that a majority of `voters` is healthy. Returns as soon as a majority has reported good health, so an
+    /// unreachable minority causes no delay. IDs of non-members are ignored.
     async fn check_majority(&self, voters: &BTreeSet<ReplicaId>) -> Result<(), UnsafeChange> {
         let members = self.members().into_iter().filter(|(id, _)| voters.contains(id));
         let mut answers: FuturesUnordered<_> = members.map(|(id, address)| self.member_report(id, address)).collect();

@@ -1,4 +1,4 @@
-//! Restores a backup while the group runs, as one transaction with the differences.
+//! Restores a backup while the group is running, by committing the difference from the current state as one transaction.
 //!
 //! The restore is an ordinary write: all replicas apply it, revisions keep growing, watchers miss nothing, and it
 //! succeeds or fails as a whole. If the differences are too large for one transaction, the backup must be restored
@@ -24,18 +24,18 @@ const ATTEMPTS_MAX: usize = 10;
 /// A summary of the changes that a restore made.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restored {
-    /// The revision of the transaction, or the current one if there was no difference.
+    /// The revision of the restore transaction, or the current revision if nothing needed to change.
     pub revision: Revision,
-    /// Resources that were missing.
+    /// The number of resources that were missing and have been created.
     pub created: usize,
-    /// Resources that were different.
+    /// The number of resources that differed from the backup and have been updated.
     pub updated: usize,
-    /// Resources that were deleted. Those deleted together with their owner are not counted.
+    /// The number of resources that were deleted because the backup does not contain them.
     pub deleted: usize,
     /// Secrets, MeshTrusts and MeshIdentities that differ from the backup, and were left as they are.
     pub kept_secrets: Vec<Key>,
-    /// The meshes whose trusted CAs, or whose MeshIdentities with a user-provided CA, have changed since the backup.
-    /// Only the administrator knows whether such a change was intended or made by an attacker.
+    /// The meshes in which the trusted CAs, or a MeshIdentity with a user-provided CA, have changed since the backup. Only
+    /// the administrator knows whether such a change was intended or made by an attacker.
     pub changed_authorities: Vec<String>,
 }
 
@@ -54,16 +54,17 @@ pub enum RestoreError {
 }
 
 impl RaftStore {
-    /// Makes the resources equal to those in a backup, with these exceptions. Both predicates also receive the state of
-    /// the backup.
+    /// Makes the stored resources match a backup, with the exceptions below. The predicates `is_kept_on_restore` and
+    /// `is_foreign` receive the backup's state as their second argument.
     ///
     /// Resources that `is_kept_on_restore` selects are created if they are missing, but never changed or deleted.
     ///
     /// Resources that `is_foreign` selects belong to other control planes. They are not restored, and are deleted only
     /// together with their owner.
     ///
-    /// Old secrets and MeshTrusts would make revoked tokens and replaced keys valid again. So unless `with_secrets` is set, none of
-    /// them is created or changed, and they are deleted only together with their owner.
+    /// Restoring old secrets and MeshTrusts would make revoked tokens and replaced keys valid again. So unless
+    /// `with_secrets` is set, secrets and MeshTrusts are never created or changed, and are deleted only together with their
+    /// owner.
     ///
     /// # Errors
     /// See [`RestoreError`].
@@ -107,20 +108,21 @@ fn is_credential(key: &Key) -> bool {
     is_secret(key.kind) || key.kind == registry::MESH_TRUST
 }
 
-/// Whether `state` contains the owner of a resource or, if it has no owner, its mesh. True for a resource that has
-/// neither.
+/// Whether `state` contains the owner of `resource`. For a resource without an owner, its mesh counts as the owner. Returns
+/// `true` for a resource that has neither an owner nor a mesh.
 fn has_owner(state: &State, resource: &Resource) -> bool {
     let mesh = (!resource.key.mesh.is_empty()).then(|| Key::global(registry::MESH, &resource.key.mesh));
     resource.meta.owner.clone().or(mesh).is_none_or(|owner| state.get(&owner).is_some())
 }
 
-/// Returns the backup with the current copies of the resources that other control planes have sent. Those control
-/// planes would not notice that older copies were restored, and so would not replace them.
+/// Returns the backup, with the resources synced from other control planes replaced by their current versions. If older
+/// versions were restored, those control planes would not notice, and so would not send the current versions again.
 fn with_current_copies(backup: &State, current: &State, is_foreign: &impl Fn(&Resource) -> bool) -> State {
     let is_own = |old: &&Arc<Resource>| !is_foreign(old) && !current.get(&old.key).is_some_and(|new| is_foreign(new));
     let both = backup.iter().filter(is_own).chain(current.iter().filter(|new| is_foreign(new)));
     let mut state = State::restore(backup.revision(), both.map(|resource| Resource::clone(resource)));
-    // A copy can arrive before its mesh, so it is kept if its owner is missing from the current state too.
+    // A synced resource can arrive before its mesh. So a synced resource is not an orphan if its owner is also missing from
+    // the current state.
     let is_orphan = |state: &State, resource: &Resource| {
         !has_owner(state, resource) && (!is_foreign(resource) || has_owner(current, resource))
     };
@@ -132,11 +134,11 @@ fn with_current_copies(backup: &State, current: &State, is_foreign: &impl Fn(&Re
     state
 }
 
-/// Returns `state` with the current secrets and MeshTrusts in place of those from the backup, except those whose owner
-/// the restore deletes. MeshIdentities that are unsafe to restore also keep their current version.
+/// Returns `state` with the backup's secrets and MeshTrusts replaced by the current ones. A current secret or MeshTrust is
+/// dropped if the restore deletes its owner. MeshIdentities that are unsafe to restore also keep their current version.
 fn with_current_secrets(state: &State, backup: &State, current: &State) -> State {
     let mut meshes = meshes_with_a_changed_provided_identity(state, current);
-    // A mesh that has no MeshIdentity now gets those of the backup, because it would otherwise have no mTLS.
+    // A mesh that currently has no MeshIdentity gets the backup's MeshIdentities, because the mesh would otherwise have no mTLS.
     meshes.retain(|mesh| current.in_mesh(registry::MESH_IDENTITY, mesh).next().is_some());
     let is_kept = |key: &Key| {
         let is_replaced = key.kind == registry::MESH_IDENTITY && meshes.contains(&*key.mesh);
@@ -145,8 +147,8 @@ fn with_current_secrets(state: &State, backup: &State, current: &State) -> State
     let from_backup = state.iter().filter(|old| !is_kept(&old.key));
     let from_current =
         current.iter().filter(|new| is_kept(&new.key) && (has_owner(state, new) || !has_owner(current, new)));
-    // The current CAs are kept, and so are the labels that request their rotation, which an offline zone has yet to
-    // see.
+    // Because the current CAs are kept, also keep the current labels that request a CA rotation. A zone that is offline has
+    // not seen the request yet.
     let with_rotation = |resource: &Arc<Resource>| {
         let mut resource = Resource::clone(resource);
         if let Some(stored) = current.get(&resource.key) {
@@ -157,9 +159,9 @@ fn with_current_secrets(state: &State, backup: &State, current: &State) -> State
     State::restore(backup.revision(), from_backup.chain(from_current).map(with_rotation))
 }
 
-/// The meshes in which a MeshIdentity with a user-provided CA was changed or deleted since the backup. That CA may have
-/// been stolen, and the restored identity would publish it again. Or its Secrets are gone, and the identity would not
-/// become ready.
+/// The meshes in which a MeshIdentity with a user-provided CA was changed or deleted since the backup. Restoring such an
+/// identity is unsafe: its CA may have been stolen, and the restored identity would publish that CA again. The CA's Secrets
+/// may also have been deleted, in which case the restored identity would never become ready.
 fn meshes_with_a_changed_provided_identity<'a>(backup: &'a State, current: &State) -> BTreeSet<&'a str> {
     let is_provided = |old: &&Arc<Resource>| {
         let is_stored = |secret: &Key| current.get(secret).is_some_and(|secret| !secret.is_owned_by(&old.key));
@@ -172,8 +174,8 @@ fn meshes_with_a_changed_provided_identity<'a>(backup: &'a State, current: &Stat
     backup.list_kind(registry::MESH_IDENTITY).filter(is_provided).filter(is_changed).map(|old| &*old.key.mesh).collect()
 }
 
-/// The meshes of [`meshes_with_a_changed_provided_identity`], and those whose MeshTrusts list different CAs for a trust
-/// domain than in the backup.
+/// The meshes returned by [`meshes_with_a_changed_provided_identity`], plus the meshes whose MeshTrusts list different CAs
+/// for a trust domain than they did in the backup.
 fn meshes_with_changed_authorities(backup: &State, current: &State) -> Vec<String> {
     let trusted = |state: &State, mesh: &str| {
         let mut authorities = BTreeSet::new();
@@ -189,9 +191,9 @@ fn meshes_with_changed_authorities(backup: &State, current: &State) -> Vec<Strin
     meshes.into_iter().map(str::to_owned).collect()
 }
 
-/// Whether a restored MeshIdentity would load its CA from Secrets that it does not own, and that were created or
-/// changed since the backup. Those Secrets were not meant for it, and a global control plane would send them to all
-/// zones.
+/// Whether a restored MeshIdentity would load its CA from Secrets that the identity does not own, and that were created or
+/// changed since the backup. Such Secrets were not meant for this identity, and a global control plane would send them to
+/// all zones.
 fn would_take_secrets(key: &Key, backup: &State, current: &State) -> bool {
     if key.kind != registry::MESH_IDENTITY {
         return false;
@@ -205,7 +207,7 @@ fn would_take_secrets(key: &Key, backup: &State, current: &State) -> bool {
     !current.get(key).is_some_and(is_same) && authority_secrets(old).iter().any(is_new)
 }
 
-/// The secrets and identities that only one state has, or that have different values.
+/// The keys of the secrets, MeshTrusts and MeshIdentities that exist in only one of the two states, or whose specs differ.
 fn differing_secrets(a: &State, b: &State) -> Vec<Key> {
     let keys: BTreeSet<_> = a
         .iter()
@@ -220,7 +222,8 @@ fn differing_secrets(a: &State, b: &State) -> Vec<Key> {
 fn difference(current: &State, wanted: &State, is_kept_on_restore: &impl Fn(&Key, &State) -> bool) -> (Txn, Restored) {
     let mut txn = Txn::new();
     let mut restored = Restored::default();
-    // Collect the deletions first. They also delete owned resources, so they determine which resources must be put.
+    // Collect the deletions first. A deletion cascades to owned resources, so the deletions determine which resources must
+    // be written again.
     for resource in current.iter().filter(|resource| !is_kept_on_restore(&resource.key, wanted)) {
         let is_same = |other: &Resource| other.meta.owner == resource.meta.owner;
         if !wanted.get(&resource.key).is_some_and(|other| is_same(other)) {
@@ -229,7 +232,8 @@ fn difference(current: &State, wanted: &State, is_kept_on_restore: &impl Fn(&Key
         }
     }
     let mut remaining = current.clone();
-    // Without guards this cannot fail. If it did, every resource would be put, which is correct too.
+    // Applying the deletions without guards cannot fail. If it failed anyway, the empty state would cause every resource to
+    // be written, which is also correct.
     let deletions = Txn { guards: Vec::new(), ..txn.clone() };
     if !deletions.is_empty() && remaining.apply(&deletions, Timestamp::now(), 0).is_err() {
         remaining = State::new();
@@ -260,7 +264,7 @@ fn guarded(txn: Txn, stored: &Resource) -> Txn {
     txn.require_version(stored.key.clone(), stored.meta.version)
 }
 
-/// Whether a resource of the backup must be put.
+/// Whether a resource of the backup must be written, given the state that is `remaining` after the deletions.
 fn differs(
     remaining: &State,
     resource: &Resource,
@@ -285,7 +289,7 @@ fn depth(state: &State, resource: &Resource) -> usize {
 }
 
 /// Builds the operation that restores a resource. A resource that still exists after the deletions keeps its status and
-/// creation time; any other gets those of the backup.
+/// creation time. A resource that must be recreated gets the status and creation time from the backup.
 fn put(resource: &Resource, still_exists: bool) -> Put {
     let status = resource.status.clone().filter(|_| !still_exists);
     Put {

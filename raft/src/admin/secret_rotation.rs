@@ -1,4 +1,4 @@
-//! Rotates the secrets that all replicas share: the sealing key and the join token.
+//! Rotates the secrets that all replicas share: the sealing key, which encrypts stored secrets, and the join token.
 
 use std::fmt::Display;
 
@@ -13,8 +13,8 @@ impl RaftStore {
         let mut ring = (*self.keys()).clone();
         let before = ring.active();
         let id = ring.add();
-        // Two rounds: all replicas store the new key before any of them activates it, so each can decrypt what the
-        // others encrypt.
+        // Use two rounds: all replicas store the new key before any replica activates it, so that every replica can always
+        // decrypt data that another replica has encrypted.
         for active in [before, id] {
             let keys: Vec<_> = ring.keys().map(|(id, key)| (id, *key)).collect();
             if let Err(error) = self.take_keys(keys.clone(), active) {
@@ -38,7 +38,8 @@ impl RaftStore {
         let Some(pki) = self.pki() else {
             return Reply::Refused("this replica has no replica listener, so no replica can join".to_owned());
         };
-        // A replica ignores a secret that is not newer than its own.
+        // The new secret needs a higher generation than any replica has, because a replica ignores a secret that is not
+        // newer than its current secret.
         let reports = self.member_reports().await.into_iter().filter_map(|member| member.report.ok());
         let newest = reports.map(|report| report.join_secret).fold(pki.generation(), u64::max);
         let generation = match generation_after(newest) {

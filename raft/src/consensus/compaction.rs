@@ -1,4 +1,5 @@
-//! Limits the size of the log. openraft counts only entries, and one entry can have megabytes.
+//! Limits the size of the Raft log in bytes. openraft's own snapshot policy counts only entries, but a single entry can be
+//! several megabytes.
 
 use tokio::sync::watch;
 
@@ -15,7 +16,7 @@ pub(crate) struct Growth {
 }
 
 impl Growth {
-    /// Counts an applied entry. Returns `true` only when the total passes another mebibyte, so that the compaction task
+    /// Counts an applied entry. Returns `true` only when the total crosses a mebibyte boundary, so that the compaction task
     /// does not wake up for every write.
     pub(crate) fn add(&mut self, index: u64, bytes: u64) -> bool {
         let before = self.bytes;
@@ -24,14 +25,15 @@ impl Growth {
     }
 }
 
-/// Takes a snapshot after every `step` bytes of entries, and keeps the entries of the last step for slow followers. A
-/// step is at least as large as the last snapshot, so that a large store is not rewritten constantly.
+/// Takes a snapshot after every `step` bytes of log entries. The log is purged only up to the previous such snapshot, so
+/// that slow followers can still catch up from the log. If the last snapshot is larger than `step`, its size is used as the
+/// interval instead, so that a large store is not rewritten constantly.
 pub(crate) async fn compact_by_size(raft: Raft, mut growth: watch::Receiver<Growth>, step: u64) {
     let mut previous = Growth::default();
     loop {
         let is_due = |now: &Growth| now.bytes - previous.bytes >= step.max(now.snapshot_bytes);
         let Ok(now) = growth.wait_for(is_due).await.map(|now| *now) else { return };
-        // openraft purges only what is in a snapshot.
+        // openraft purges only log entries that are already covered by a snapshot.
         if raft.trigger().purge_log(previous.index).await.is_err() || raft.trigger().snapshot().await.is_err() {
             return;
         }

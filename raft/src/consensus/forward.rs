@@ -24,7 +24,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// A write waits for a leader at least this long, so that a client that retries at once does not spin.
 const WAIT_MIN: Duration = Duration::from_millis(100);
 
-/// How long to wait for the answer of a leader that has just stepped down.
+/// How long to keep waiting for the response to a forwarded write after the leader has been lost.
 const LAST_ANSWER_WAIT: Duration = Duration::from_millis(500);
 
 fn millis(duration: Duration) -> u64 {
@@ -62,8 +62,8 @@ impl RaftStore {
         Some((leader, replica.address.clone()))
     }
 
-    /// Waits until there is a leader or this replica stops. `false` if that takes until `deadline`, or if
-    /// there has been no leader for too long already.
+    /// Waits until there is a leader or this replica stops. Returns `false` if neither happens before `deadline`, or if the
+    /// group has already been without a leader for longer than `leader_wait`.
     pub(crate) async fn leader_known(&self, deadline: Instant) -> bool {
         let mut metrics = self.raft().metrics();
         let stops = async { drop(metrics.wait_for(|now| now.running_state.is_err()).await) };
@@ -77,7 +77,7 @@ impl RaftStore {
         drop(contact.wait_for(|now| now.leader != Some(leader)).await);
     }
 
-    /// Commits a transaction, here or on the leader.
+    /// Commits a transaction: proposes it locally if this replica is the leader, and otherwise forwards it to the leader.
     pub(crate) async fn write(&self, txn: Txn) -> Result<Committed, CommitError> {
         let deadlines = self.deadlines();
         let bytes: bytes::Bytes =
@@ -109,7 +109,8 @@ impl RaftStore {
         Err(CommitError::NoLeader { waited_ms: millis(deadlines.start.elapsed()) })
     }
 
-    /// Sends a transaction to the leader. `None` means that it was certainly not committed, so the caller may retry.
+    /// Sends a transaction to the leader. `None` means that the transaction was definitely not committed, so the caller may
+    /// retry.
     async fn forward(
         &self,
         leader: ReplicaId,
@@ -163,7 +164,7 @@ impl RaftStore {
         Err(ReadError::NoLeader { waited_ms: millis(deadlines.start.elapsed()) })
     }
 
-    /// The log index that must be applied before a read may start; `None` means retry.
+    /// The log index that this replica must apply before it serves a read; `None` means that the caller should retry.
     async fn read_index(&self, deadline: Instant) -> Result<Option<u64>, ReadError> {
         let left = deadline.saturating_duration_since(Instant::now());
         match self.leader() {
@@ -185,8 +186,8 @@ impl RaftStore {
     }
 }
 
-/// Waits until there is a leader or `stops` resolves. Returns `false` at `deadline`, or once the group has had no
-/// leader for `timeout`. If that time has already passed, the wait lasts only [`WAIT_MIN`].
+/// Waits until there is a leader or `stops` resolves. Returns `false` at `deadline`, or once the group has had no leader
+/// for `timeout`. If the group has already been leaderless for `timeout`, the wait lasts only [`WAIT_MIN`].
 async fn wait_for_leader(
     contact: &mut watch::Receiver<Contact>,
     stops: impl Future<Output = ()>,
@@ -242,8 +243,8 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(2);
 
-    /// Waits for a leader after there was none for `alone`. One is elected after `comes`. Returns the
-    /// result and the virtual time that it took.
+    /// Calls `wait_for_leader` after the group has been leaderless for `alone`. A leader is elected `comes` after the call,
+    /// or never if `comes` is `None`. Returns the result and the elapsed virtual time.
     async fn waited(alone: Duration, comes: Option<Duration>, deadline: Duration) -> (bool, Duration) {
         let (sender, mut contact) = watch::channel(Contact::none());
         tokio::time::advance(alone).await;

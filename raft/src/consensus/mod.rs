@@ -1,4 +1,4 @@
-//! The path of a write: it is forwarded to the leader, proposed, replicated, and applied.
+//! The write path: a transaction is forwarded to the leader, proposed, replicated, and applied.
 
 pub(crate) mod compaction;
 pub(crate) mod forward;

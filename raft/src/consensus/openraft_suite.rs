@@ -39,7 +39,7 @@ fn storage_passes_openrafts_suite() {
     Suite::test_all(Builder).unwrap();
 }
 
-/// A previous leader may still read entries for a follower while the new leader replaces them.
+/// A deposed leader may still be reading log entries to replicate to a follower while the new leader overwrites those entries.
 #[tokio::test]
 async fn reading_truncated_entries_is_not_an_error() {
     let at = |index| -> LogId { log_id(LogIdRecord { term: 1, replica: 1, index }) };

@@ -23,8 +23,8 @@ const ENTRY_TXNS_MAX: usize = 256;
 /// Maximum size of a log entry, unless a single transaction is larger.
 const ENTRY_BYTES_MAX: usize = 1024 * 1024;
 
-/// Maximum size of an encoded transaction. A log entry is sent as one message, and a follower receives no heartbeat
-/// while that message arrives.
+/// Maximum size of an encoded transaction. The size is limited because a log entry is sent as one message, and a follower
+/// receives no heartbeats while that message is being transferred.
 pub(crate) const TXN_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// Maximum number of queued transactions. Further writers wait.
@@ -39,7 +39,7 @@ pub(crate) struct Proposal {
     pub(crate) reply: oneshot::Sender<Result<Outcome, ProposeError>>,
 }
 
-/// The time source for entries.
+/// The clock that provides the timestamps of log entries.
 pub(crate) type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// Writes transactions to the log.
@@ -123,7 +123,8 @@ impl Proposer {
 
     async fn write(&self, command: Command) -> Result<Vec<Outcome>, ProposeError> {
         let mut contact = self.contact.clone();
-        // The channel closes when the replica stops. `client_write` reports that, so this future stays pending.
+        // The `contact` channel closes when the replica stops. `client_write` reports the stop as an error, so this future
+        // stays pending in that case.
         let quorum_loss = async {
             if contact.wait_for(|now| now.lost_quorum).await.is_err() {
                 std::future::pending::<()>().await;
@@ -145,8 +146,8 @@ fn propose_error(
     error: RaftError<ReplicaId, ClientWriteError<ReplicaId, crate::format::raft_types::Replica>>,
 ) -> ProposeError {
     match error {
-        // openraft reports this either before it appends the entry, or after it has removed the entry again. In both
-        // cases the entry is not committed.
+        // openraft returns `ForwardToLeader` either before it appends the entry, or after it has truncated the entry from
+        // the log. In both cases the entry is not committed.
         RaftError::APIError(ClientWriteError::ForwardToLeader(to)) => ProposeError::NotLeader(to.leader_id),
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => ProposeError::Stopped(error.to_string()),
         RaftError::Fatal(fatal) => ProposeError::Stopped(fatal.to_string()),

@@ -25,7 +25,7 @@ const CHUNK_BYTES: usize = 1024 * 1024;
 /// How long a leader waits before it retries an unreachable replica.
 const UNREACHABLE_WAIT: Duration = Duration::from_millis(200);
 
-/// Creates connections for openraft. `peers` is `None` if the replica has no certificates, and so cannot call others.
+/// Creates connections for openraft. `peers` is `None` if this replica has no certificates, and so cannot call other replicas.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
     pub(crate) peers: Option<Peers>,
@@ -39,7 +39,7 @@ pub(crate) struct Connection {
     pipeline: Pipeline<PeerLink>,
 }
 
-/// The address of one replica, and the client to reach it.
+/// The address of one replica, and the RPC client for calling that replica.
 #[derive(Clone, Debug)]
 struct PeerLink {
     target: ReplicaId,

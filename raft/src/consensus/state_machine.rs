@@ -1,7 +1,7 @@
 //! Applies committed log entries to the state, and publishes the new state to the feed.
 //!
-//! Applying must not wait or do I/O: openraft runs it in one task, and all writers wait for it. Snapshots
-//! are written from a clone of the state, which shares its data.
+//! Applying entries must not block or do I/O: openraft applies all entries in one task, and every writer waits for that
+//! task. Snapshots are written from a clone of the state, which is cheap because the clone shares data with the original.
 
 use std::io;
 use std::num::NonZero;
@@ -29,7 +29,7 @@ use crate::storage::snapshot::{self, SnapshotDir};
 /// The newest snapshot, shared between the state machine and the snapshot builders.
 type CurrentSnapshot = Arc<Mutex<Option<(SnapshotMeta, SnapshotFile)>>>;
 
-/// The replicated [`State`], and how far the log is applied to it.
+/// The replicated [`State`], and the ID of the last log entry that was applied to it.
 #[derive(Debug)]
 pub(crate) struct StateMachine {
     state: State,
@@ -48,12 +48,12 @@ impl StateMachine {
     /// Loads the newest snapshot. Returns the state machine and the feed that it publishes to.
     ///
     /// # Errors
-    /// Errors of the disk; a damaged snapshot as [`io::ErrorKind::InvalidData`].
+    /// Disk I/O errors. A corrupted snapshot is reported as [`io::ErrorKind::InvalidData`].
     pub(crate) fn open(snapshots: SnapshotDir, keys: ClusterKeys) -> io::Result<(Self, Arc<Feed>)> {
         let (state, meta, current) = match snapshots.newest()? {
             None => (State::new(), SnapshotMeta::default(), None),
             Some(file) => {
-                // Nothing is served yet, so all processors are free.
+                // The replica is not serving requests yet, so use all CPU cores to read the snapshot.
                 let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
                 let Contents { meta, state } = snapshot::read_on(&file, &keys.current(), threads)?;
                 (state, meta.clone(), Some((meta, file)))

@@ -1,7 +1,7 @@
 //! A voter starts an election when it has heard nothing from a leader for too long, and a quorum would vote for it.
 //!
-//! This replaces the election timer of openraft, which has no [pre-vote](super::pre_vote). That timer also makes a replica
-//! wait longer after it has lost a vote, although the group may need exactly that replica as leader.
+//! This module replaces openraft's election timer, which has no [pre-vote](super::pre_vote). openraft's timer also makes a
+//! replica wait longer after losing an election, although the group may need exactly that replica as its leader.
 
 use std::time::Duration;
 
@@ -50,8 +50,8 @@ pub(crate) async fn campaign_on_silence<F: Future<Output = bool>>(
     }
 }
 
-/// When this replica should start an election. `Some(None)` means that no election is due, for example because it is
-/// the leader or a learner. `None` means that the replica has stopped.
+/// Returns the time at which this replica should start an election. `Some(None)` means that no election is due, for example
+/// because this replica is the leader or a learner. `None` means that the replica has stopped.
 async fn election_due(raft: &Raft, own: ReplicaId, lease: Duration, wait: Duration) -> Option<Option<Instant>> {
     let due = raft.with_raft_state(move |state| {
         let voters: Vec<_> = state.membership_state.effective().voter_ids().collect();
@@ -60,7 +60,8 @@ async fn election_due(raft: &Raft, own: ReplicaId, lease: Duration, wait: Durati
         }
         let heard_at = state.vote_last_modified()?;
         match voters.len() {
-            // The only voter always wins, as soon as its vote is on the disk.
+            // A sole voter starts an election at once. Once it is a candidate, it needs no retry: it wins as soon as its
+            // own vote is persisted.
             1 => (state.server_state != ServerState::Candidate).then_some(heard_at),
             _ if state.vote_ref().committed => Some(heard_at + lease + wait),
             _ => Some(heard_at + wait),

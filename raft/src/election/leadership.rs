@@ -14,23 +14,25 @@ use crate::health::STALLED_AFTER;
 use crate::pipeline::AppendNotifier;
 use crate::status::Contact;
 
-/// After the quorum loss timeout, a leader gets a grace period of that timeout divided by this number. It can then
-/// reach its followers again if it was this process that was paused.
+/// When the quorum loss timeout expires, the leader gets a grace period of that timeout divided by this number. If the
+/// timeout expired only because the leader's own process was paused, the grace period lets the leader reach its followers
+/// again.
 const GRACE_DIVISOR: u32 = 4;
 
-/// After a quorum loss, the leader contacts its followers only once per this many quorum loss timeouts. That is longer
-/// than the election timeout, so followers that can still receive its messages elect another leader.
+/// After losing its quorum, the leader contacts its followers only once per this many quorum loss timeouts. This interval
+/// is longer than the election timeout, so even followers that still receive the leader's messages elect a new leader.
 const PROBE_FACTOR: u32 = 2;
 
-/// The channels on which a replica publishes its leader.
+/// The watch channels that publish whether this replica is the leader, and which leader it is in contact with.
 #[derive(Debug)]
 pub(crate) struct Watches {
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) contact: watch::Receiver<Contact>,
 }
 
-/// Starts the task that publishes whether this replica is the leader. It counts as the leader only after it has applied
-/// all entries of earlier terms, so that a controller sees all acknowledged writes, and only while a majority responds.
+/// Starts the task that publishes whether this replica is the leader. An elected replica counts as the leader only after it
+/// has applied all entries of earlier terms, so that a controller sees all acknowledged writes. The replica stops counting
+/// as the leader when a majority no longer responds.
 pub(crate) fn start(raft: &Raft, timeouts: ElectionTimeouts, notifier: AppendNotifier) -> Watches {
     let mut metrics = raft.metrics();
     let mut silent = silent_leader::watch(raft.clone(), timeouts.clone());
@@ -65,7 +67,8 @@ pub(crate) fn start(raft: &Raft, timeouts: ElectionTimeouts, notifier: AppendNot
             if changed {
                 tracing::info!(term = now.term, leads = now.leads, lost_quorum, "leadership changed");
             }
-            // openraft updates its metrics with each heartbeat, unless it waits for the disk.
+            // openraft updates its metrics with each heartbeat, unless it is blocked on the disk. So a long time without an
+            // update means that this replica is stalled.
             let timeout = if stalled_for.is_zero() { STALLED_AFTER.max(silence) } else { silence };
             let changed;
             (changed, stalled_for) = tokio::select! {
@@ -84,7 +87,7 @@ pub(crate) fn start(raft: &Raft, timeouts: ElectionTimeouts, notifier: AppendNot
     Watches { leadership, contact }
 }
 
-/// The values of openraft's metrics from which the [`Tracker`] decides.
+/// The values from openraft's metrics that the [`Tracker`] uses to decide whether this replica is the leader.
 struct Observation {
     at: Instant,
     term: u64,
@@ -118,7 +121,7 @@ struct Term {
     /// The last log index when the term began. The leader must apply the log up to here before it counts as the leader.
     target: Option<u64>,
     since: Instant,
-    /// When the quorum loss timeout was first seen to have expired. The grace period starts then.
+    /// When the tracker first observed that the quorum loss timeout had expired. The grace period starts at this time.
     silent_since: Option<Instant>,
 }
 

@@ -14,8 +14,8 @@ use crate::RaftStore;
 use crate::format::raft_types::{LogId, Raft, ReplicaId, Vote, log_id_record};
 use crate::rpc::message::{Reply, Request};
 
-/// Sends a pre-vote request to all other voters, and returns `true` as soon as a quorum agrees. During a membership
-/// change, that takes a majority of both the previous and the new voters.
+/// Sends a pre-vote request to all other voters, and returns `true` as soon as a quorum agrees. During a membership change,
+/// a quorum requires a majority of both the old and the new voters.
 pub(super) async fn quorum_would_vote<F: Future<Output = bool>>(
     raft: &Raft,
     ask: impl Fn(ReplicaId, Option<LogId>) -> F,
@@ -33,8 +33,7 @@ pub(super) async fn quorum_would_vote<F: Future<Output = bool>>(
     true
 }
 
-/// Whether this replica would vote for a candidate whose log ends with `last`. It never would while a leader lease is
-/// valid.
+/// Whether this replica would vote for a candidate whose log ends with `last`. Always `false` while a leader lease is valid.
 pub(crate) async fn would_vote(raft: &Raft, lease: Duration, last: Option<LogId>) -> bool {
     let hears_leader = leased_vote(raft, lease).await.is_some();
     let is_running = raft.metrics().borrow().running_state.is_ok();
@@ -62,8 +61,8 @@ impl RaftStore {
         matches!(self.call_replica(id, &address, &request, self.timeout()).await, Ok(Reply::Done))
     }
 
-    /// Returns a rejection for any candidate while the lease of this follower's leader is valid. openraft has a lease
-    /// too, but its length is fixed, and it would expire between two heartbeats of a distant leader.
+    /// While the lease of this follower's leader is valid, returns the rejection to send to any candidate. openraft has its
+    /// own leader lease, but that lease has a fixed length and would expire between two heartbeats of a distant leader.
     pub(crate) async fn reject_during_lease(&self) -> Option<Reply> {
         let vote = leased_vote(self.raft(), self.inner().election_timeouts.lease()).await?;
         let last_log_id = self.raft().data_metrics().borrow().last_log;

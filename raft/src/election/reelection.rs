@@ -1,9 +1,9 @@
 //! A leader that was deposed by a candidate with a shorter log starts a new election at once.
 //!
-//! A follower that was disconnected during its own election, or that does not use pre-vote, reconnects with a higher
-//! term. Its log is too short to win, but it rejects entries of a lower term, so the leader must step down. Without
-//! this module, all replicas would then wait for an election timeout. In a group of three, the votes of that follower
-//! and of the previous leader are a majority.
+//! A follower can reconnect with a higher term if it was disconnected during its own election, or if it does not use
+//! pre-vote. That follower's log is too short to win an election, but the follower rejects entries of a lower term, so the
+//! leader must step down. Without this module, all replicas would then wait for an election timeout. In a group of three,
+//! the previous leader can win at once, because its own vote and that follower's vote are a majority.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,8 +29,8 @@ impl LastGrantedVote {
     }
 }
 
-/// Starts an election when this replica loses the leadership although a majority responded to it within the lease. No
-/// election starts if this replica voted for another one in the new term, or while `is_transferring` reports a
+/// Starts an election when this replica loses the leadership although a majority responded to it within the lease period.
+/// No election starts if this replica voted for another candidate in the new term, or while `is_transferring` reports a
 /// leadership transfer. Runs until the replica stops.
 pub(crate) async fn campaign_when_deposed(
     raft: Raft,

@@ -1,8 +1,8 @@
 //! Detects that a follower or learner no longer receives heartbeats from its leader.
 //!
-//! openraft keeps reporting a leader until a new term begins, and with pre-vote that may never happen. A replica that
-//! is cut off from its leader must stop forwarding writes: its state becomes stale, and it does not learn which tokens
-//! were revoked.
+//! openraft keeps reporting a leader until a new term begins, and with pre-vote a new term may never begin. A replica that
+//! is cut off from its leader must stop forwarding writes, because the replica's state becomes stale and it does not learn
+//! which tokens were revoked.
 
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use crate::format::raft_types::{Raft, Vote};
 /// How often to check whether a silent leader is back. This polls, because openraft has no event for a heartbeat.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Starts a task that runs until the replica stops. The returned channel holds the vote for the leader while that
-/// leader has been silent for too long, and `None` otherwise.
+/// Starts a task that watches for leader silence until the replica stops. While the leader has been silent for too long,
+/// the returned channel contains the Raft vote that identifies that leader. Otherwise the channel contains `None`.
 pub(super) fn watch(raft: Raft, timeouts: ElectionTimeouts) -> watch::Receiver<Option<Vote>> {
     let (sender, receiver) = watch::channel(None);
     let own = raft.metrics().borrow().id;

@@ -1,8 +1,8 @@
 //! Check quorum: a leader that loses its majority steps down and triggers an election.
 //!
-//! In a one-way partition, followers still receive the leader's heartbeats although their responses are lost. As long
-//! as heartbeats arrive, they reject every candidate. So the leader sends them a report at once, which says that it has
-//! no quorum.
+//! In a one-way partition, followers still receive the leader's heartbeats although their responses are lost. As long as
+//! heartbeats arrive, the followers reject every candidate. So as soon as the leader loses its quorum, it reports the loss
+//! to the followers, which then start an election.
 
 use std::future::Future;
 use std::time::Duration;
@@ -15,12 +15,12 @@ use crate::format::raft_types::ReplicaId;
 use crate::rpc::gossip::ReplicaReport;
 use crate::status::Contact;
 
-/// The head start that the other followers get before the follower with the highest ID is notified.
+/// How long the notification of the follower with the highest ID is delayed, to give the other followers a head start.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Calls `notify` for every follower each time this leader loses its quorum. A follower that starts an election also
-/// accepts other candidates again. Of two candidates in the same term, the one with the higher ID wins, so the follower
-/// with the highest ID is notified last.
+/// Calls `notify` for every follower each time this leader loses its quorum. A notified follower starts an election, and
+/// from then on no longer rejects other candidates. Of two candidates in the same term, the candidate with the higher ID
+/// wins. So the follower with the highest ID is notified last, when the other followers are ready to vote for it.
 pub(crate) async fn on_quorum_loss<F: Future<Output = ()>>(
     mut contact: watch::Receiver<Contact>,
     others: impl Fn() -> Vec<ReplicaId>,

@@ -1,7 +1,7 @@
-//! The timeouts of elections: the configured ones, plus multiples of the round-trip time to the farthest voter.
+//! Election timeouts: the configured values, plus multiples of the round-trip time to the farthest voter.
 //!
-//! This lets the same defaults work within one rack and across continents. The multiples leave time for a TLS
-//! handshake, a retransmission, or TCP slow start before a large log entry.
+//! Scaling with the round-trip time lets the same defaults work within one rack and across continents. The multiples leave
+//! time for a TLS handshake, a retransmission, or TCP slow start before a large log entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,13 +16,13 @@ use crate::settings::RaftSettings;
 /// mistaken for network distance.
 const SAMPLES: usize = 3;
 
-/// Limits how much an overloaded voter can delay a failover.
+/// The cap on the measured round-trip time, which limits how much an overloaded voter can delay a failover.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 
-/// The minimum time that a request waits for a leader. On a local network, an election that can succeed takes less.
+/// The minimum time that a request waits for a leader. On a local network, a successful election takes less time than this.
 const LEADER_WAIT_MIN: Duration = Duration::from_secs(2);
 
-/// The timeouts of one replica. Clones share the samples.
+/// The election timeouts of one replica. Clones share the round-trip time samples.
 #[derive(Clone, Debug)]
 pub(crate) struct ElectionTimeouts {
     min: Duration,
@@ -38,7 +38,7 @@ impl ElectionTimeouts {
         Self { min, max, commit: settings.commit_timeout, round_trips: Arc::default() }
     }
 
-    /// Adds a sample, and forgets the replicas that are not among `voters`.
+    /// Records a round-trip time sample for replica `id`, and drops the samples of replicas that are not in `voters`.
     pub(crate) fn record_round_trip(&self, id: ReplicaId, sample: Duration, voters: &BTreeSet<ReplicaId>) {
         let mut all = self.round_trips.lock().unwrap_or_else(PoisonError::into_inner);
         let samples = all.entry(id).or_insert([sample; SAMPLES]);
@@ -59,8 +59,8 @@ impl ElectionTimeouts {
         self.max + self.round_trip() * 6
     }
 
-    /// A random delay before an election. It is in whole milliseconds, so that the simulation can fix its value with a
-    /// range of one millisecond.
+    /// A random delay before an election. The delay is a whole number of milliseconds, so that simulation tests can make it
+    /// deterministic by configuring a range of one millisecond.
     pub(crate) fn random(&self) -> Duration {
         let spread = u32::try_from(self.max.saturating_sub(self.min).as_millis()).unwrap_or(u32::MAX);
         self.min + Duration::from_millis(rand::rng().random_range(0..spread.max(1)).into())
@@ -77,7 +77,8 @@ impl ElectionTimeouts {
         self.lease() + self.max + self.vote_delay()
     }
 
-    /// A leader without a majority steps down after this time. Usually the followers have elected another one by then.
+    /// A leader steps down after it has had no response from a majority for this long. Usually the followers have elected a
+    /// new leader by then.
     pub(crate) fn quorum_loss(&self) -> Duration {
         self.leader_silence() + self.max + self.vote_delay()
     }

@@ -9,21 +9,22 @@ use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
 use crate::rpc::message::{Reply, Request};
 
-/// The timeout of an election on a local network. It doubles after each failure, at most [`ELECTION_WAIT_DOUBLINGS`]
-/// times.
+/// The timeout of an election on a local network. The timeout doubles after each failed election, at most
+/// [`ELECTION_WAIT_DOUBLINGS`] times.
 const ELECTION_WAIT: Duration = Duration::from_millis(40);
 const ELECTION_WAIT_DOUBLINGS: u32 = 5;
 
-/// How long the target may take to catch up before the transfer, on a local network.
+/// How long the future leader may take to catch up with the log before a leadership transfer, on a local network.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
 impl RaftStore {
     /// Transfers the leadership from this replica to `target`.
     ///
-    /// openraft 0.9 has no such command, and voters reject candidates while the leader lease is valid. But a candidate
-    /// has no lease, and a leader steps down when it learns of a candidate. So the target starts an election, together
-    /// with as many other voters as are needed for a majority. None of them wins, but they are now free to vote, and
-    /// the target starts a second election.
+    /// openraft 0.9 has no command for a leadership transfer, and voters reject candidates while the leader lease is
+    /// valid. However, a voter that becomes a candidate gives up its lease, and a leader steps down when it learns of a
+    /// candidate. The transfer therefore makes the target start an election, together with as many other voters as are
+    /// needed for a majority. None of these candidates wins, but they are now free to vote, and the target starts a
+    /// second election.
     ///
     /// All steps are ordinary elections, so no committed write can be lost. Writes and membership changes wait during
     /// the transfer, because a voter with a newer log entry would reject the target.
@@ -54,7 +55,7 @@ impl RaftStore {
         let helpers = (voters.len() / 2 + 1).saturating_sub(2);
         let others = voters.iter().filter(|id| **id != target && **id != self.id()).take(helpers);
         for other in others.filter_map(|id| members.get(id)) {
-            // Ignore a failure: the target may win without this voter.
+            // Ignore a failed call: the target may win the election without this voter.
             drop(self.call(other, &Request::Elect, catch_up_max).await);
         }
         let start = Instant::now();

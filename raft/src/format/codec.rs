@@ -1,22 +1,23 @@
 //! The encoding of records, on disk and between replicas. Only this module uses bincode.
 //!
-//! A record is `format (1 byte) | xxh3-64 of the body (8 bytes, little endian) | body`. The
-//! format is also the seed of the hash, so that a flipped bit in it is detected. The body is bincode with
-//! fixed-width little-endian integers. Records are structs without serde attributes; specs of resources are
-//! JSON text inside, because bincode cannot encode self-describing values.
+//! A record is `format (1 byte) | xxh3-64 of the body (8 bytes, little endian) | body`. The format byte is also the
+//! seed of the hash, so that a flipped bit in the format byte is detected. The body is bincode with fixed-width
+//! little-endian integers. Records are structs without serde attributes. Resource specs are embedded as JSON text,
+//! because bincode cannot encode self-describing values.
 
 use bincode::Options;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The format that this build reads and writes. Replicas announce it in their reports, so that a later release can
-/// wait with a new format until all members read it.
+/// The version of the record format that this build reads and writes. Replicas announce this version in their reports,
+/// so that a later release can delay writing a new format until all members can read that format.
 pub(crate) const FORMAT: u8 = 1;
 
 const NEWER: &str = "written by a newer version";
 
-/// Maximum size of a record. This also limits what the decoder allocates if a length is corrupted.
+/// Maximum size of a record. The limit also bounds the memory that the decoder allocates if a length field is
+/// corrupted.
 pub(crate) const RECORD_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 const HEAD_BYTES: usize = 9;
@@ -35,7 +36,7 @@ pub(crate) enum CodecError {
     /// A resource kind that this version does not know.
     #[error("{NEWER} (unknown resource kind {0})")]
     UnknownKind(String),
-    /// The sealing key with this ID is missing: another replica created it, or the key file was lost.
+    /// This replica lacks the encryption key with this ID: another replica created the key, or the key file was lost.
     #[error("sealed with key {0}, which this replica does not have")]
     MissingKey(u32),
     #[error("corrupted: {0}")]

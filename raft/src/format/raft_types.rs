@@ -1,4 +1,4 @@
-//! The types that openraft is configured with, and how they become records.
+//! The types that openraft is configured with, and their conversions to and from stored records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -45,12 +45,12 @@ pub(crate) type Raft = openraft::Raft<TypeConfig>;
 /// The address of a replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Replica {
-    /// `host:port` of its replica listener; empty for a group of one without a listener.
+    /// The `host:port` on which the replica serves other replicas. Empty for a single replica that has no listener.
     pub(crate) address: String,
 }
 
-/// The encoded transactions of one log entry. The replica that proposed them also keeps the decoded form, so that it
-/// need not decode them again.
+/// The encoded transactions of one log entry. The replica that proposed the entry also keeps the decoded transactions,
+/// to avoid decoding them again.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Command {
     bytes: Bytes,
@@ -71,8 +71,8 @@ impl std::fmt::Debug for Command {
 }
 
 impl Command {
-    /// Makes a command from transactions that [`record::encode_txn`] encoded, proposed at `at`. `typed`
-    /// holds the same transactions decoded, if this replica has them.
+    /// Creates a command from transactions that were encoded with [`record::encode_txn`]. `at` is the time of the
+    /// proposal. `typed` contains the same transactions in decoded form, if available on this replica.
     pub(crate) fn commit(at: Timestamp, txns: Vec<Bytes>, typed: Option<Vec<Arc<Txn>>>) -> Result<Self, CodecError> {
         let bytes = codec::encode(&CommandRecord::Commit { at: at.into(), txns })?;
         let typed = typed.map(|txns| Arc::new(TypedCommand { at, txns }));
@@ -95,7 +95,7 @@ impl Command {
     }
 }
 
-/// Encodes a transaction so that every version reads it. Secrets are sealed.
+/// Encodes a transaction in the stored record format, with its secrets encrypted.
 #[cfg(test)]
 pub(crate) fn encode_txn(txn: &Txn, keys: &Keyring) -> Result<Bytes, CodecError> {
     Ok(record::encode_txn(txn, keys)?.into())
@@ -104,7 +104,8 @@ pub(crate) fn encode_txn(txn: &Txn, keys: &Keyring) -> Result<Bytes, CodecError>
 /// The result of one transaction.
 pub(crate) type Outcome = Result<Arc<ChangeBatch>, GuardFailure>;
 
-/// The results of one entry, one for each transaction. They are never sent or stored.
+/// The results of applying one log entry, one for each transaction. The results are never sent to other replicas or
+/// stored.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Response {
     #[serde(skip)]

@@ -1,8 +1,8 @@
 //! The stored form of transactions, resources, log entries and votes.
 //!
-//! These structs are the disk format, so their fields never change. For a new shape, add an enum variant at
-//! the end or a new [`crate::format::codec::FORMAT`]. Specs are stored as JSON text, which the codec of
-//! their kind decodes.
+//! These structs are the disk format, so their fields must never change. To store a new layout, append an enum variant
+//! or introduce a new [`crate::format::codec::FORMAT`]. A spec is stored as JSON text, and is decoded by the codec of
+//! its resource kind.
 
 use bytes::Bytes;
 use model::{Key, Labels, Meta, Resource, Spec, Timestamp, registry};
@@ -69,8 +69,8 @@ impl SpecRecord {
         Ok(Self::Plain(text.to_vec().into()))
     }
 
-    /// Decodes the text. If its kind no longer accepts it, the plain JSON is kept: one bad resource must
-    /// not prevent a start.
+    /// Decodes the stored JSON. If the JSON no longer matches the type of its resource kind, the spec is kept as raw
+    /// JSON, because one invalid resource must not prevent the replica from starting.
     fn spec(&self, key: &Key, part: Part, keys: &Keyring) -> Result<Spec, CodecError> {
         let opened;
         let text = match self {
@@ -201,7 +201,7 @@ pub(crate) struct TxnRecord {
 }
 
 impl TxnRecord {
-    /// Encodes a transaction; secrets are sealed.
+    /// Converts a transaction into its stored form, with its secrets encrypted.
     pub(crate) fn from_txn(txn: &Txn, keys: &Keyring) -> Result<Self, CodecError> {
         Ok(Self {
             guards: txn.guards.iter().map(GuardRecord::from_guard).collect(),
@@ -219,7 +219,7 @@ impl TxnRecord {
     }
 }
 
-/// Encodes a transaction; secrets are sealed.
+/// Encodes a transaction, with its secrets encrypted.
 pub(crate) fn encode_txn(txn: &Txn, keys: &Keyring) -> Result<Vec<u8>, CodecError> {
     codec::encode(&TxnRecord::from_txn(txn, keys)?)
 }
@@ -243,7 +243,8 @@ pub(crate) struct ResourceRecord {
 }
 
 impl ResourceRecord {
-    /// Encodes a resource; a secret is sealed.
+    /// Converts a resource into its stored form. The spec and status are encrypted if the resource kind can contain
+    /// secrets.
     pub(crate) fn from_resource(resource: &Resource, keys: &Keyring) -> Result<Self, CodecError> {
         Ok(Self {
             key: KeyRecord::from_key(&resource.key),
@@ -280,7 +281,7 @@ impl ResourceRecord {
 /// The command in a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum CommandRecord {
-    /// Transactions that were proposed together. Each is a record of its own.
+    /// Transactions that were proposed together. Each transaction is encoded as a separate record.
     Commit { at: Time, txns: Vec<Bytes> },
 }
 

@@ -1,8 +1,8 @@
 //! Encryption of secrets with AES-256-GCM-SIV, so that a stolen disk or backup does not reveal them.
 //!
-//! The keyring holds every key that stored data may need; new data is sealed with the active one. The name
-//! of the resource is authenticated too, so a sealed spec cannot be moved to another resource. Nonces are
-//! random; this cipher tolerates a repeated one (RFC 8452).
+//! The keyring contains every key that may be needed to decrypt stored data. New data is sealed (encrypted) with the
+//! active key. The resource name is authenticated as associated data, so an encrypted spec cannot be moved to another
+//! resource. Nonces are random; this cipher tolerates a repeated nonce (RFC 8452).
 
 use std::collections::BTreeMap;
 
@@ -20,18 +20,18 @@ const NONCE_BYTES: usize = 12;
 /// Encrypted data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sealed {
-    /// The ID of the key.
+    /// The ID of the key that encrypted the data.
     pub(crate) key_id: u32,
     pub(crate) nonce: [u8; NONCE_BYTES],
     /// Ciphertext and authentication tag.
     pub(crate) text: serde_bytes::ByteBuf,
 }
 
-/// The sealing keys of a replica, by ID.
+/// The keys with which a replica seals (encrypts) secrets, indexed by key ID.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Keyring {
     keys: BTreeMap<u32, [u8; KEY_BYTES]>,
-    /// The key for new data.
+    /// The ID of the key that encrypts new data.
     active: u32,
 }
 
@@ -49,10 +49,10 @@ impl Keyring {
         ring
     }
 
-    /// Adds a random key and returns its ID. It is not active yet.
+    /// Adds a random key and returns its ID. The new key is not activated.
     pub(crate) fn add(&mut self) -> u32 {
-        // Use the lowest free ID, not the highest plus one: an attacker may have added a key with the highest possible
-        // ID.
+        // Use the lowest free ID. The highest ID plus one could overflow, because an attacker may have added a key with
+        // the ID `u32::MAX`.
         let mut id = 1;
         while self.keys.contains_key(&id) {
             id += 1;
@@ -66,7 +66,7 @@ impl Keyring {
         self.keys.insert(id, key);
     }
 
-    /// Makes this key the active one.
+    /// Selects the key `id` for encrypting new data.
     pub(crate) fn activate(&mut self, id: u32) {
         self.active = id;
     }
@@ -76,7 +76,7 @@ impl Keyring {
         self.active
     }
 
-    /// Whether the active key exists.
+    /// Whether the keyring contains the key that is marked as active.
     pub(crate) fn is_usable(&self) -> bool {
         self.keys.contains_key(&self.active)
     }
@@ -85,7 +85,8 @@ impl Keyring {
         self.keys.iter().map(|(id, key)| (*id, key))
     }
 
-    /// Encrypts a text and binds it to the resource `bound_to`.
+    /// Encrypts `text`. The resource name `bound_to` is authenticated as associated data, so decryption requires the
+    /// same name.
     pub(crate) fn seal(&self, text: &[u8], bound_to: &str) -> Result<Sealed, CodecError> {
         let key_id = self.active;
         let nonce: [u8; NONCE_BYTES] = rand::random();
@@ -110,7 +111,8 @@ impl Keyring {
     }
 }
 
-/// Whether resources of this kind are sealed: secrets, and the kinds that can have a private key inline.
+/// Whether resources of this kind are stored encrypted. True for secrets, and for the kinds that can contain an inline
+/// private key.
 pub(crate) fn is_sealed(kind: Kind) -> bool {
     is_secret(kind) || kind == registry::MESH_IDENTITY || kind == registry::MESH_EXTERNAL_SERVICE
 }

@@ -1,4 +1,4 @@
-//! An open snapshot file. openraft passes it between the state machine and the network.
+//! The handle to a snapshot file, which openraft passes between the state machine and the network layer.
 
 use std::fs::File;
 use std::io;
@@ -17,7 +17,7 @@ pub(crate) struct Contents {
     pub(crate) state: State,
 }
 
-/// An open snapshot file. It stays readable after a newer snapshot has replaced it.
+/// An open snapshot file. The handle stays readable even after a newer snapshot has replaced the file on disk.
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotFile {
     path: PathBuf,
@@ -42,7 +42,8 @@ impl SnapshotFile {
         Ok(Self { path, file: self.file, decoded: None })
     }
 
-    /// Keeps the content of a received file until it is renamed, so that it is decoded only once.
+    /// Caches the decoded contents of a received snapshot, so that the file is decoded only once. [`Self::rename`]
+    /// drops the cache.
     pub(crate) fn with_decoded(self, contents: Contents) -> Self {
         Self { decoded: Some(contents), ..self }
     }
@@ -63,7 +64,7 @@ impl SnapshotFile {
         Ok(self.file.metadata()?.len())
     }
 
-    /// Reads at most `bytes_max` bytes from `offset` on; empty at the end.
+    /// Reads at most `bytes_max` bytes, starting at `offset`. Returns an empty chunk at the end of the file.
     pub(crate) fn read_chunk(&self, offset: u64, bytes_max: usize) -> io::Result<Vec<u8>> {
         let left = usize::try_from(self.len()?.saturating_sub(offset)).unwrap_or(usize::MAX);
         let mut chunk = vec![0; left.min(bytes_max)];

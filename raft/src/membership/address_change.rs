@@ -1,7 +1,7 @@
 //! Handles replicas that restart with a different address.
 //!
-//! The addresses of the members are stored in the log, so only a leader can change them. Until the replicas have
-//! elected a leader, they call each other at the addresses that they send in their reports.
+//! The addresses of the members are stored in the log, so only a leader can change an address. Until a leader is
+//! elected, each replica is called at the address that it announces in its status reports.
 
 use std::time::Duration;
 
@@ -11,12 +11,13 @@ use crate::RaftStore;
 use crate::rpc::gossip::{self, ReplicaReport};
 use crate::rpc::message::{Change, Reply, Request};
 
-/// How long one replica may take to accept a new address, and the pause between rounds.
+/// The timeout for announcing this replica's new address to one member, and the pause between rounds of announcements.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(2);
 const ANNOUNCE_PAUSE: Duration = Duration::from_millis(200);
 
 impl RaftStore {
-    /// Exchanges reports with any replica at the `seeds` addresses, whenever this replica has no leader. Never returns.
+    /// While this replica knows no leader, periodically exchanges reports with whichever replicas answer at the `seeds`
+    /// addresses. Never returns.
     pub(crate) async fn discover_members(self, seeds: Vec<String>) {
         loop {
             tokio::time::sleep(gossip::INTERVAL).await;
@@ -27,8 +28,8 @@ impl RaftStore {
         }
     }
 
-    /// Redirects calls to the address in a replica's report, if there is no leader that could store the address. Also
-    /// undoes a redirect when the replica is back at its stored address.
+    /// Redirects calls for the sender of `report` to the address in the report, if there is no leader that could store
+    /// the new address in the log. Also undoes the redirect when the sender is back at its stored address.
     pub(crate) fn follow_address(&self, report: &ReplicaReport) {
         let (Some(stored), Ok(peers)) = (self.members().remove(&report.id), self.peers()) else { return };
         if !report.address.is_empty() && (self.leader().is_none() || report.address == stored) {
@@ -36,8 +37,9 @@ impl RaftStore {
         }
     }
 
-    /// Asks the leader to store the address of this replica, if it has changed. The request goes to every member,
-    /// because the leader cannot reach this replica at the previous address, and so may be unknown here.
+    /// Asks the leader to store this replica's address, if the address has changed. The request goes to every member,
+    /// because this replica may not know who the leader is: the leader still sends its heartbeats to the previous
+    /// address.
     pub(crate) async fn announce_address(self, address: String) {
         let id = self.id();
         loop {
@@ -56,7 +58,8 @@ impl RaftStore {
                     return;
                 }
             }
-            // Try this replica last: after a restart, it may wrongly believe that it is the leader.
+            // Try to make the change locally only after asking the other members: after a restart, this replica may
+            // wrongly believe that it is still the leader.
             if is_known && self.change_as_leader(change).await == Reply::Done {
                 return;
             }

@@ -1,8 +1,9 @@
-//! How replicas with the same list of peers create exactly one group, in whatever order they start.
+//! Ensures that replicas with the same list of peers create exactly one group, regardless of the order in which they
+//! start.
 //!
-//! A replica with an empty directory asks the others. If one of them is in a group, it joins that group. If
-//! all of them are waiting too, the first replica of the list creates the group. While a peer does not
-//! answer, no group is created: that peer might be in one.
+//! A replica with an empty data directory asks its peers for their state. If a peer is already in a group, the replica
+//! joins that group. If all peers are waiting too, the first replica in the list creates the group. No group is created
+//! while any peer is unreachable, because that peer might already be in a group.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -35,7 +36,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// How often to log which peers are still unreachable.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The placeholder in the certificate of a replica that has no ID yet.
+/// The placeholder ID in the certificate of a replica that has no ID yet.
 const NO_ID: u64 = 0;
 
 /// The next step for a replica with an empty data directory.
@@ -49,7 +50,8 @@ pub(crate) enum Decision {
     Join,
 }
 
-/// Decides from the states of the other peers. `None` stands for a peer that did not respond.
+/// Decides whether to wait, create a group or join one, based on the states of the other peers. `None` stands for a
+/// peer that did not respond.
 fn decide(is_first: bool, others: &[Option<Presence>]) -> Decision {
     if others.contains(&Some(Presence::Member)) {
         Decision::Join
@@ -60,7 +62,7 @@ fn decide(is_first: bool, others: &[Option<Presence>]) -> Decision {
     }
 }
 
-/// Checks the list and returns the addresses of the other peers.
+/// Validates the peer settings, and returns the addresses of all peers except this replica.
 pub(crate) fn others(peers: &Peers) -> Result<Vec<String>, OpenError> {
     let Peers { addresses, own, secret } = peers;
     if !addresses.contains(own) {
@@ -74,12 +76,13 @@ pub(crate) fn others(peers: &Peers) -> Result<Vec<String>, OpenError> {
     Ok(addresses.iter().filter(|address| *address != own).cloned().collect())
 }
 
-/// The minimum length of the shared secret. A shorter one could be guessed from a recorded handshake.
+/// The minimum length of the peers' shared secret. A shorter secret could be brute-forced from a recorded TLS
+/// handshake.
 const SECRET_LEN_MIN: usize = 16;
 
-/// Waits until it is clear whether to create a group or to join one. In the meantime, a temporary server tells the
-/// peers that this replica is waiting. A peer whose CA differs from that of `pki` counts as a member of a group if it
-/// accepts the join token `other_token`.
+/// Waits until this replica can decide whether to create a group or to join one. In the meantime, a temporary server
+/// tells the peers that this replica is waiting. A peer that uses a CA other than the one in `pki` counts as a member
+/// of an existing group if that peer accepts the join token `other_token`.
 pub(crate) async fn wait_for_peers(
     settings: &RaftSettings,
     peers: &Peers,
@@ -131,8 +134,8 @@ enum ProbeError {
     OtherCa,
 }
 
-/// Asks a peer whether it is in a group. If its group has rotated the CA, the peer is asked with the join token
-/// instead.
+/// Asks a peer whether it is in a group. If the peer's CA is unknown, for example after a CA rotation, presents the
+/// join token instead: a peer that accepts the token is a member of a group.
 async fn probe_peer(connections: &client::Peers, client: &JoinClient, address: &str) -> Result<Presence, ProbeError> {
     let error = match connections.call(None, address, &Request::Presence, ANSWER_MAX).await {
         Ok(Reply::Presence(Presence::Waiting)) => return confirm_waiting(connections, address).await,
@@ -147,9 +150,9 @@ async fn probe_peer(connections: &client::Peers, client: &JoinClient, address: &
     client.join(address).await.map(|_| Presence::Member).map_err(|_| ProbeError::OtherCa)
 }
 
-/// Repeats the request with a target ID, so that only the peer with this address answers. An attacker on the network
-/// could otherwise redirect the request to another waiting replica, or back to this one, which would then create a
-/// second group.
+/// Repeats the presence request with a target ID, so that only the peer that is configured with `address` answers.
+/// Otherwise a network attacker could redirect the request to another waiting replica, or back to this replica. This
+/// replica would then wrongly conclude that all peers are waiting, and create a second group.
 async fn confirm_waiting(connections: &client::Peers, address: &str) -> Result<Presence, ProbeError> {
     match connections.call(Some(waiting_id(address)), address, &Request::Presence, ANSWER_MAX).await {
         Ok(Reply::Presence(presence)) => Ok(presence),
@@ -157,12 +160,13 @@ async fn confirm_waiting(connections: &client::Peers, address: &str) -> Result<P
     }
 }
 
-/// The target ID for calls to a waiting peer, which has no replica ID yet: a hash of its address.
+/// Returns the target ID for calls to a waiting peer. Such a peer has no replica ID yet, so a hash of its address is
+/// used.
 fn waiting_id(address: &str) -> ReplicaId {
     Sha256::digest(address).into_iter().take(8).fold(0, |id, byte| id << 8 | ReplicaId::from(byte))
 }
 
-/// Answers peers while this replica waits.
+/// A temporary server that answers the peers' presence requests while this replica waits to create or join a group.
 struct WaitingServer {
     close: oneshot::Sender<()>,
     task: tokio::task::JoinHandle<()>,
@@ -194,7 +198,7 @@ impl WaitingServer {
     /// Stops the server and releases the port.
     async fn close(mut self) {
         drop(self.close);
-        // A graceful shutdown also waits for idle anonymous clients.
+        // Limit the wait, because a graceful shutdown also waits for idle anonymous clients to disconnect.
         if tokio::time::timeout(ANSWER_MAX, &mut self.task).await.is_err() {
             self.task.abort();
             drop(self.task.await);
@@ -202,7 +206,7 @@ impl WaitingServer {
     }
 }
 
-/// The service of a waiting peer with this [`waiting_id`].
+/// The gRPC service of a replica that is waiting for its peers. Contains the replica's [`waiting_id`].
 #[derive(Clone, Copy)]
 struct Waiting(ReplicaId);
 
@@ -244,7 +248,8 @@ impl UnaryService<Frame> for Waiting {
                     let body = codec::encode(&reply).map_err(|e| Status::internal(e.to_string()))?;
                     Ok(Response::new(Frame { body: body.into() }))
                 }
-                // This status tells the caller that the request was not executed, so it may try another replica.
+                // `permission_denied` tells the caller that the request was not executed, so the caller may try another
+                // replica.
                 Ok(_) => Err(Status::permission_denied("this replica is in no group yet")),
                 Err(error) => Err(Status::invalid_argument(error.to_string())),
             }

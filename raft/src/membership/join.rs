@@ -1,4 +1,5 @@
-//! Joins a group: the join token gives access, then the leader adds the replica.
+//! Joins a group in two steps: the new replica presents the join token to obtain the group's credentials, and then asks
+//! the leader to add it as a member.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// Asks replicas of a group for access with a join token.
+/// A client that presents a join token to the replicas of a group, to obtain the group's credentials.
 pub(crate) struct JoinClient {
     peers: Peers,
     request: Request,
@@ -61,7 +62,8 @@ pub(crate) async fn present_token(join: &Join) -> Result<JoinAccepted, OpenError
                 }
             }
         }
-        // Give up only if no replica has the token's CA: during a rotation, some use the old CA and some the new one.
+        // Give up only if no replica uses the token's CA: during a CA rotation, some replicas use the old CA and some
+        // the new one.
         if all_have_unknown_ca {
             return Err(unknown_ca_error(&why));
         }
@@ -105,7 +107,7 @@ pub(crate) async fn request_admission(
     Err(OpenError::Start(format!("the group did not add this replica: {why}")))
 }
 
-/// The error for a join token whose CA has signed the certificate of none of the replicas.
+/// Builds the error for the case that no replica's certificate is signed by the CA in the join token.
 fn unknown_ca_error(why: &str) -> OpenError {
     let reason =
         "the join token belongs to another group, or is older than the last rotation of its certificate authority";

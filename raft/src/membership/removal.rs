@@ -21,8 +21,8 @@ impl RaftStore {
         }
     }
 
-    /// Stops this replica when another replica rejects a call because this one was removed. That happens at the latest
-    /// with the next exchange of reports.
+    /// Stops this replica as soon as a peer rejects a call on the grounds that this replica was removed from the group.
+    /// A removed replica gets such a rejection at the latest in the next exchange of reports.
     pub(crate) async fn stop_when_removed(self) {
         let Some(mut removed) = self.removed_by_peer() else { return };
         if removed.wait_for(|removed| *removed).await.is_ok() {
@@ -30,8 +30,8 @@ impl RaftStore {
         }
     }
 
-    /// Records that this replica was removed. It then starts no more elections, and [`RaftStore::failed`] resolves, so
-    /// that the process exits.
+    /// Records that this replica was removed from the group. The replica then starts no more elections, and
+    /// [`RaftStore::failed`] resolves, so that the process exits.
     fn expel(&self) {
         let id = self.id();
         if let Err(error) = self.dir().set_expelled(true) {

@@ -11,13 +11,14 @@ use crate::rpc::message::{Reply, Request};
 use crate::settings::StartCheck;
 
 impl RaftStore {
-    /// Checks the newest copy of the resource that any reachable replica has, because it may have changed while this
-    /// replica was down. This needs no leader. For a new replica, `joined` holds the addresses of the group that it
-    /// joins.
+    /// Runs `check` on the newest copy of its `Config` resource that any reachable replica has, because the resource
+    /// may have changed while this replica was down. No leader is needed. For a new replica, `joined` contains the
+    /// addresses of the members of the group being joined.
     pub(crate) async fn check_start(&self, check: &StartCheck, joined: Option<Vec<String>>) -> Result<(), OpenError> {
         let (addresses, timeout) = match joined {
             Some(addresses) => (addresses, self.timeout()),
-            // Use a short timeout: a member has its own copy, and all other replicas may be down.
+            // Use a short timeout: an existing member can fall back on its own copy, and all other replicas may be
+            // down.
             None => (self.stored_addresses().await?, ANSWER_MAX),
         };
         let request = Request::Config(check.config.to_owned());
@@ -25,7 +26,7 @@ impl RaftStore {
         let replies = futures::future::join_all(others.map(|address| self.call(address, &request, timeout))).await;
         let copies = replies.into_iter().filter_map(|reply| match reply {
             Ok(Reply::Config(copy)) => copy,
-            // The replica is unreachable, or its version does not support the request.
+            // The other replica is unreachable, or runs a version that does not support the request.
             _ => None,
         });
         match copies.chain(self.stored_config(check.config)).max() {
@@ -34,14 +35,16 @@ impl RaftStore {
         }
     }
 
-    /// The revision of this replica, and the content of a `Config` at that revision.
+    /// Returns the current revision of this replica's state, and the content of the `Config` resource `name` at that
+    /// revision.
     pub(crate) fn stored_config(&self, name: &str) -> Option<(u64, String)> {
         let state = self.snapshot();
         let config = state.get(&Key::global(registry::CONFIG, name))?.spec::<Config>()?;
         Some((state.revision().0, config.config.clone()))
     }
 
-    /// The addresses of the other members. They come from openraft's core task, because its metrics may be out of date.
+    /// Returns the addresses of the other members. Queries openraft's core task, because openraft's metrics may be out
+    /// of date.
     async fn stored_addresses(&self) -> Result<Vec<String>, OpenError> {
         let own = self.id();
         let addresses = self.raft().with_raft_state(move |state| {

@@ -1,4 +1,5 @@
-//! Messages between the control planes of a group. This crate forwards them without reading them.
+//! Application messages between the control plane processes of a group. This crate delivers the messages without
+//! interpreting them.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,7 +17,8 @@ use crate::rpc::client::CallError;
 use crate::rpc::message::{Reply, Request};
 use crate::rpc::server::STREAMS_MAX;
 
-/// The control plane's handler for a message from another replica. It takes the request and returns the response.
+/// The control plane's handler for a message from another replica. The handler takes the request and returns the
+/// response.
 pub type AppHandler = Arc<dyn Fn(Value) -> BoxFuture<'static, Value> + Send + Sync>;
 
 /// The answer of one replica.
@@ -24,25 +26,25 @@ pub type AppHandler = Arc<dyn Fn(Value) -> BoxFuture<'static, Value> + Send + Sy
 pub struct AppReply {
     /// The replica that was asked.
     pub id: ReplicaId,
-    /// `host:port` of its replica listener.
+    /// The `host:port` on which that replica serves other replicas.
     pub address: String,
-    /// The answer, or why there is none.
+    /// The replica's answer, or the reason why the replica gave no answer.
     pub answer: Result<Value, AppMessageError>,
 }
 
 /// Why a replica gave no answer to a message.
 #[derive(Debug, thiserror::Error)]
 pub enum AppMessageError {
-    /// The message was not sent, because too many others are waiting for their responses.
+    /// The message was not sent, because too many earlier messages are still waiting for their responses.
     #[error("too many questions to other replicas are waiting for an answer")]
     TooManyOpen,
     /// The replica was unreachable, or did not answer in time.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// The replica refused the message with this text.
+    /// The replica refused the message. Contains the reason.
     #[error("{0}")]
     Refused(String),
-    /// The replica answered with a reply of another type.
+    /// The replica answered with an unexpected type of reply.
     #[error("{address}: unexpected answer {reply}")]
     UnexpectedReply { address: String, reply: String },
     /// The message or the answer is not valid JSON.
@@ -53,11 +55,11 @@ pub enum AppMessageError {
     Task(#[from] tokio::task::JoinError),
 }
 
-/// Maximum number of messages in flight. A message can wait long for its response, and it shares the connection with
-/// Raft, which must always find a free HTTP/2 stream.
+/// Maximum number of application messages in flight. Each message occupies an HTTP/2 stream until its response arrives,
+/// which can take a long time. Raft uses the same connections, so the limit keeps half of the streams free for Raft.
 const IN_FLIGHT_MAX: usize = STREAMS_MAX as usize / 2;
 
-/// The handler for messages on this replica, and the limit for those that it sends.
+/// The handler for incoming application messages, and the concurrency limit for outgoing messages.
 pub(crate) struct AppMessages {
     respond: Mutex<Option<AppHandler>>,
     open: Semaphore,
@@ -86,8 +88,8 @@ impl fmt::Debug for AppMessages {
 }
 
 impl RaftStore {
-    /// Sets the handler for messages from other replicas. The handler is dropped at shutdown. It runs on the caller's
-    /// runtime, so that its work does not delay heartbeats.
+    /// Sets the handler for messages from other replicas. The handler is dropped at shutdown. The handler runs on the
+    /// Tokio runtime from which this method is called, so that its work does not delay heartbeats on Raft's runtime.
     pub fn respond(&self, respond: AppHandler) {
         let runtime = Handle::current();
         self.app_exchange().app_messages.set(Some(Arc::new(move |question| {
@@ -144,8 +146,8 @@ impl RaftStore {
     }
 }
 
-/// Encodes or decodes a response on a blocking thread. A response can have many megabytes, and must not delay
-/// heartbeats.
+/// Encodes or decodes a response on a blocking thread. A response can be many megabytes long, and processing it on an
+/// async thread could delay Raft's heartbeats.
 async fn off_thread<T: Send + 'static>(
     work: impl FnOnce() -> serde_json::Result<T> + Send + 'static,
 ) -> Result<T, AppMessageError> {

@@ -11,7 +11,7 @@ use crate::security::tls::TlsError;
 use crate::security::trust::{CaStatus, Pki};
 use crate::security::trust_state::{CaRotationStep, CaStepError};
 
-/// The TLS settings of connections in both directions. Clones share them.
+/// The TLS configuration of this replica's incoming and outgoing connections. Clones share the configuration.
 #[derive(Clone, Debug)]
 pub(crate) struct Certificates {
     pki: Pki,
@@ -19,13 +19,13 @@ pub(crate) struct Certificates {
     renewal: Duration,
     peers: Peers,
     server: ReloadingServer,
-    /// The newest term in which a leader requested a rotation step. The lock is held while certificates change, so that
-    /// an older certificate never replaces a newer one.
+    /// The newest term in which a leader requested a CA rotation step. This mutex is also held while the certificates
+    /// are replaced, so that an older certificate never overwrites a newer one.
     term: Arc<Mutex<u64>>,
 }
 
 impl Certificates {
-    /// Creates the client side. The server starts with [`Self::present`].
+    /// Sets up TLS for outgoing calls. The server for incoming calls is started later, by [`Self::present`].
     pub(crate) fn new(pki: Pki, id: ReplicaId, renewal: Duration) -> Result<Self, rcgen::Error> {
         let peers = Peers::new(pki.client_tls(id, renewal)?);
         Ok(Self { pki, id, renewal, peers, server: ReloadingServer::new(), term: Arc::default() })
@@ -46,7 +46,7 @@ impl Certificates {
     /// Issues new client and server certificates, and uses them from now on, together with the currently trusted CAs.
     ///
     /// # Errors
-    /// If no certificate can be issued; the previous one stays in use.
+    /// Fails if no certificate can be issued. The previous certificates then stay in use.
     pub(crate) fn present(&self, store: &RaftStore) -> Result<(), TlsError> {
         let _guard = self.term.lock().unwrap_or_else(PoisonError::into_inner);
         self.present_locked(store)
@@ -54,8 +54,8 @@ impl Certificates {
 
     /// Does the work of [`Self::present`]. The caller holds the lock on `term`.
     fn present_locked(&self, store: &RaftStore) -> Result<(), TlsError> {
-        // Read the trusted CAs first. If a rotation step changes them in the meantime, that step issues new
-        // certificates again.
+        // Read the trusted CAs before issuing the certificates. If a rotation step changes the trusted CAs in the
+        // meantime, that step issues new certificates again.
         let trusted = self.pki.trusted();
         let client = self.pki.client_tls(self.id, self.renewal)?;
         let server = self.pki.server_tls(self.id, self.renewal)?;

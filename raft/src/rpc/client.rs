@@ -40,22 +40,24 @@ pub enum CallError {
     Lost(String),
 }
 
-/// Response metadata: the caller was removed from the group.
+/// The response metadata key that tells the caller that it was removed from the group.
 pub(crate) const REMOVED: &str = "kuma-removed";
 
-/// Response metadata: the join token is wrong.
+/// The response metadata key that tells the caller that its join token is wrong.
 pub(crate) const INVALID_TOKEN: &str = "kuma-invalid-token";
 
-/// Request metadata: the ID of the intended replica. Another one may have its address now.
+/// The request metadata key for the ID of the intended recipient. The ID is sent because a different replica may have
+/// taken over the recipient's address.
 const TARGET: &str = "kuma-target";
 
 /// Calls other replicas. Clones share the connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Peers {
     connections: Connections,
-    /// Maps a replica's ID and its address in the log to the address at which it can be reached now.
+    /// Maps the pair of a replica's ID and its address stored in the log to the address at which the replica is now
+    /// reachable.
     redirects: Arc<Mutex<BTreeMap<(ReplicaId, String), String>>>,
-    /// Becomes true when a replica reports that this one was removed.
+    /// Becomes true when a peer reports that this replica was removed from the group.
     removed: Arc<watch::Sender<bool>>,
 }
 
@@ -73,7 +75,7 @@ impl Peers {
         self.connections.renew(tls);
     }
 
-    /// Becomes true when a replica reports that this one was removed.
+    /// Returns a watch that becomes true when a peer reports that this replica was removed from the group.
     pub(crate) fn removed(&self) -> watch::Receiver<bool> {
         self.removed.subscribe()
     }
@@ -90,8 +92,8 @@ impl Peers {
 
     /// Calls the replica at an address. If `target` is given, any other replica at that address rejects the call.
     ///
-    /// If the server rejects the connection because it predates a CA rotation, the call is repeated on a new
-    /// connection.
+    /// If the server rejects the call because the connection was opened before a CA rotation, the call is retried once
+    /// on a new connection.
     pub(crate) async fn call(
         &self,
         target: Option<ReplicaId>,
@@ -182,7 +184,7 @@ impl Peers {
     }
 }
 
-/// The replica that a request is meant for, if it names one.
+/// Returns the ID of the request's intended recipient, if the request headers specify one.
 pub(crate) fn target(headers: &tonic::codegen::http::HeaderMap) -> Option<ReplicaId> {
     headers.get(TARGET)?.to_str().ok()?.parse().ok()
 }

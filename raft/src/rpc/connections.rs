@@ -1,8 +1,8 @@
 //! Connections to other replicas, by address.
 //!
-//! Each connection is established in its own task, and all calls to the address share it. A call that times out does
-//! not cancel that task: a TLS handshake may take longer than an election timeout, and no vote would ever arrive if
-//! each attempt started over.
+//! Each connection is established in its own task, and is shared by all calls to the same address. A call that times
+//! out does not cancel the connecting task. A TLS handshake may take longer than an election timeout, so no vote
+//! request would ever get through if each call restarted the handshake.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -19,10 +19,10 @@ use tonic::transport::{Channel, Endpoint};
 use crate::rpc::client::CallError;
 use crate::security::tls::{ClientTls, TlsError};
 
-/// How long TCP may take to connect. Short, so that a replica is found soon after its network is back.
+/// The TCP connect timeout. The timeout is short, so that a replica is reached again soon after its network recovers.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long TCP and TLS together may take.
+/// The timeout for the TCP connect and the TLS handshake combined.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
@@ -30,8 +30,8 @@ const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// A connection attempt, in progress or finished.
 type Attempt = Shared<BoxFuture<'static, Result<Channel, CallError>>>;
 
-/// Tells successive connections to an address apart, so that a failed call on an old connection does not discard the
-/// new one.
+/// Distinguishes successive connections to the same address, so that a failed call on an old connection does not
+/// discard the new connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ConnectionId(u64);
 
@@ -45,17 +45,19 @@ struct State {
     by_address: BTreeMap<String, (ConnectionId, Attempt)>,
     /// The number of connection attempts so far, which is also the ID of the latest one.
     attempts: u64,
-    /// Raft's runtime. Connections carry heartbeats, so they run here even if a task of the API opened them.
+    /// Raft's Tokio runtime. Connections carry heartbeats, so every connection runs on this runtime, even if it was
+    /// opened by a task of the REST API.
     runtime: Handle,
 }
 
 impl Connections {
-    /// The connections run on the runtime of the caller.
+    /// Creates an empty connection pool. The connections will run on the caller's Tokio runtime.
     pub(crate) fn new(tls: ClientTls) -> Self {
         Self(Arc::new(Mutex::new(State { tls, by_address: BTreeMap::new(), attempts: 0, runtime: Handle::current() })))
     }
 
-    /// Uses a new certificate from now on. Discards all connections, so that the next calls reconnect with it.
+    /// Switches to a new client certificate. Discards all connections, so that the next calls reconnect with the new
+    /// certificate.
     pub(crate) fn renew(&self, tls: ClientTls) {
         let mut state = self.lock();
         state.tls = tls;
@@ -124,12 +126,12 @@ fn endpoint(address: &str, tls: ClientTls) -> Result<Endpoint, TlsError> {
 fn is_unknown_ca(error: &(dyn Error + 'static)) -> bool {
     let mut cause = Some(error);
     while let Some(error) = cause {
-        // `source` skips the error that an `io::Error` wraps.
+        // `Error::source` skips the error that an `io::Error` wraps, so extract the wrapped error explicitly.
         let wrapped = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         let tls = wrapped.and_then(|wrapped| wrapped.downcast_ref()).or_else(|| error.downcast_ref());
         if let Some(rustls::Error::InvalidCertificate(fault)) = tls {
-            // Any error but the validity period counts: if two CAs have the same name, rustls reports a bad signature
-            // or algorithm instead of an unknown issuer.
+            // Treat every certificate error as an unknown CA, except for errors about the validity period. If two CAs
+            // have the same name, rustls reports a bad signature or algorithm instead of an unknown issuer.
             return !matches!(
                 fault,
                 CertificateError::Expired

@@ -1,7 +1,9 @@
-//! Replicas exchange reports about themselves: health, record format, removed replicas.
+//! The periodic exchange of status reports between replicas. A report includes the sender's health, the record format
+//! that it supports, and the IDs of removed replicas.
 //!
-//! Every few seconds each replica calls all others, sends its report and receives theirs. Reports are JSON,
-//! so that versions may differ. The control plane adds a payload, which this crate does not read.
+//! Every few seconds, each replica calls all other replicas, sends its own report and receives their reports. Reports
+//! are JSON, so that replicas of different versions can read each other's reports. The control plane adds a payload,
+//! which this crate does not interpret.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -30,7 +32,7 @@ pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(2);
 #[serde(default, rename_all = "camelCase")]
 pub struct ReplicaReport {
     pub id: ReplicaId,
-    /// The `host:port` that the replica advertises. Release 0.1.0 leaves it empty.
+    /// The `host:port` that the replica advertises. Empty in reports from release 0.1.0.
     pub address: String,
     /// The newest record format that the replica can read.
     pub reads_format: u8,
@@ -38,7 +40,7 @@ pub struct ReplicaReport {
     pub term: u64,
     /// The leader, as far as the replica knows.
     pub leader: Option<ReplicaId>,
-    /// Whether the replica was elected in this term, but no majority responds to it.
+    /// Whether the replica was elected leader in this term, but gets no responses from a majority of the voters.
     #[serde(rename = "isCutOff")]
     pub lost_quorum: bool,
     /// The text of the replica's [`RaftStore::problem`].
@@ -47,11 +49,11 @@ pub struct ReplicaReport {
     pub revision: u64,
     /// Index of the last applied log entry.
     pub applied_index: u64,
-    /// How long entries take from proposal to application. Only the leader measures it.
+    /// The latency from proposing a log entry to applying it. Only the leader measures this latency.
     pub commit: Percentiles,
     /// How long the replica's disk takes to sync the log.
     pub fsync: Percentiles,
-    /// The generation of the replica's join secret.
+    /// The generation of the replica's join secret. The generation increases each time the secret is rotated.
     pub join_secret: u64,
     /// The CAs that the replica uses and trusts; empty if it has no CA.
     pub trust: CaStatus,
@@ -66,13 +68,14 @@ pub struct ReplicaReport {
 pub struct MemberReport {
     /// The ID of the member.
     pub id: ReplicaId,
-    /// `host:port` of its replica listener.
+    /// The `host:port` on which the member serves other replicas.
     pub address: String,
-    /// The report, or why there is none.
+    /// The member's report, or the error of the call that requested the report.
     pub report: Result<ReplicaReport, CallError>,
 }
 
-/// The data that the control plane exchanges with other replicas: its payload in reports, and its messages.
+/// The application data that the control plane exchanges with other replicas: the payload that is attached to reports,
+/// and application messages.
 #[derive(Debug, Default)]
 pub(crate) struct AppExchange {
     note: Mutex<serde_json::Value>,
@@ -107,7 +110,7 @@ impl RaftStore {
         }
     }
 
-    /// Calls every replica and returns their reports. A replica may take two seconds to answer.
+    /// Returns the reports of all members, including this replica. Waits at most two seconds for each member's answer.
     pub async fn member_reports(&self) -> Vec<MemberReport> {
         futures::future::join_all(self.members().into_iter().map(|(id, address)| self.member_report(id, address))).await
     }
@@ -117,7 +120,7 @@ impl RaftStore {
         MemberReport { id, address, report }
     }
 
-    /// Processes the report of another replica, and replies with the report of this one.
+    /// Processes another replica's report, and replies with this replica's own report.
     pub(crate) fn answer_report(&self, json: &[u8]) -> Reply {
         if self.status().role == Role::Stopped {
             return Reply::Refused(self.stop_reason());
@@ -169,7 +172,7 @@ impl RaftStore {
         }
     }
 
-    /// Exchanges reports with all other replicas until this one stops.
+    /// Periodically exchanges reports with all other replicas, until this replica stops.
     pub(crate) async fn gossip(self) {
         let mut ticks = tokio::time::interval(INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -217,7 +220,7 @@ impl RaftStore {
         }
     }
 
-    /// Sends the join secret to a replica that missed its rotation.
+    /// Sends the current join secret to a replica whose report shows that it missed a rotation of the secret.
     async fn share_secret(&self, id: ReplicaId, address: &str, report: &ReplicaReport) {
         let Some(pki) = self.pki() else { return };
         if report.join_secret < pki.generation() {

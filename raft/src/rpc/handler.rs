@@ -18,7 +18,8 @@ fn stopped(error: &dyn std::fmt::Display) -> Status {
 }
 
 impl RaftStore {
-    /// Answers one request. The caller has a certificate of the group, unless it wants to join.
+    /// Answers one request. The server has already verified that the client has a certificate from the group's CA,
+    /// except for a join request, which needs no certificate.
     pub(crate) async fn answer(&self, request: Request) -> Result<Reply, Status> {
         match request {
             Request::Append { vote, previous, entries, committed } => {

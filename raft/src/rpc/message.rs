@@ -18,7 +18,7 @@ use crate::format::record::{EntryRecord, KeyRecord, LogIdRecord, MembershipRecor
 use crate::security::trust::Pki;
 use crate::security::trust_state::CaRotationStep;
 
-/// The protobuf message of the service. It holds one record.
+/// The protobuf message of the replicas' gRPC service. The body contains one encoded record.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Frame {
     #[prost(bytes = "bytes", tag = "1")]
@@ -43,17 +43,18 @@ pub(crate) enum Request {
     ReadIndex,
     /// Start an election now.
     Elect,
-    /// Change the group. Only the leader accepts this.
+    /// Change the group's membership, leader or credentials. Only the leader accepts this.
     Change(Change),
     /// Store these sealing keys, and use `active` for new data.
     Keys { keys: Vec<(u32, [u8; 32])>, active: u32 },
-    /// Accept a new replica. The only request without a client certificate; it needs the join secret.
+    /// Send the group's credentials to a new replica. This is the only request that needs no client certificate; the
+    /// join secret authenticates the caller instead.
     Join { secret: ByteBuf },
-    /// The report of the caller, a [`crate::ReplicaReport`] as JSON. The answer is the other report.
+    /// The caller's [`crate::ReplicaReport`] as JSON. The receiver replies with its own report.
     Report(ByteBuf),
     /// Ask whether the replica is in a group.
     Presence,
-    /// Store the join secret of this generation.
+    /// Store a rotated join secret. `generation` increases with each rotation.
     Secret { generation: u64, secret: [u8; 32] },
     /// A message between control planes, as JSON.
     AppMessage(ByteBuf),
@@ -65,7 +66,7 @@ pub(crate) enum Request {
     Config(String),
 }
 
-/// A change of the group, which the leader carries out.
+/// A change to the group's membership, leader or credentials, which the leader carries out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Change {
     /// Adds a learner, or changes the address of a member.
@@ -80,7 +81,7 @@ pub(crate) enum Change {
     RotateKey,
     /// Creates a new join token.
     RotateSecret,
-    /// Adds a learner and removes the member that had its address.
+    /// Adds a learner, and removes the existing member that has the same address.
     Replace { id: ReplicaId, address: String },
     /// Replaces the certificate authority.
     RotateCa,
@@ -95,7 +96,7 @@ pub(crate) enum Reply {
         granted: bool,
         last: Option<LogIdRecord>,
     },
-    /// The snapshot was received. Holds the current vote of the receiver.
+    /// The snapshot was received. Contains the receiver's current vote.
     Installed {
         vote: VoteRecord,
     },
@@ -105,11 +106,11 @@ pub(crate) enum Reply {
     Guard(GuardFailureRecord),
     ReadIndex(Option<u64>),
     Done,
-    /// The replica is not the leader. Holds the leader, if it is known.
+    /// The replica is not the leader. Contains the leader's ID, if known.
     NotLeader(Option<ReplicaId>),
     /// The leader does not know whether the transaction or change was committed.
     Unknown,
-    /// The request was rejected or failed, for this reason.
+    /// The request was rejected or failed. Contains the reason.
     Refused(String),
     Joined(JoinAccepted),
     /// A [`crate::ReplicaReport`] as JSON.
@@ -117,7 +118,8 @@ pub(crate) enum Reply {
     Presence(Presence),
     /// The answer to a message between control planes, as JSON.
     AppMessage(ByteBuf),
-    /// The revision of the replica and the content of the requested `Config`; `None` if the replica does not have it.
+    /// The revision of the replica's state and the content of the requested `Config`; `None` if the replica has no such
+    /// `Config`.
     Config(Option<(u64, String)>),
 }
 
@@ -195,7 +197,7 @@ impl GuardFailureRecord {
     }
 }
 
-/// Whether `body` is a request between replicas. For fuzz tests.
+/// Whether `body` can be decoded as a request from another replica. Used by fuzz tests.
 pub fn is_request(body: &[u8]) -> bool {
     codec::decode::<Request>(&codec::frame(body)).is_ok()
 }
@@ -267,13 +269,14 @@ impl Reply {
     pub(crate) fn propose_error(error: ProposeError) -> Self {
         match error {
             ProposeError::NotLeader(leader) => Self::NotLeader(leader),
-            // A replica that stops may have sent the entry to others already.
+            // A stopping replica may already have sent the entry to other replicas, so the entry may still be
+            // committed.
             ProposeError::Unknown | ProposeError::Stopped(_) => Self::Unknown,
             ProposeError::TooLarge(why) => Self::Refused(why),
         }
     }
 
-    /// Converts the leader's reply to a forwarded write that did not succeed into the error for the client.
+    /// Converts the leader's reply to an unsuccessful forwarded write into the error that the client receives.
     pub(crate) fn commit_error(self) -> CommitError {
         match self {
             Self::Guard(failure) => match failure.failure() {

@@ -1,4 +1,5 @@
-//! Adapts a connection of the replica listener to the gRPC server, so that each request can look up its client.
+//! Adapts the connections that the replica listener accepts for use by the gRPC server, so that a request handler can
+//! look up which client sent the request.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -19,15 +20,15 @@ use tonic::transport::server::{Connected, TlsConnectInfo};
 #[derive(Debug)]
 pub(crate) struct ReplicaStream(pub(crate) LimitedStream<TcpStream>);
 
-/// Performs the TLS handshake of each accepted connection in its own task, and yields the connections that complete it
-/// in time.
+/// Performs the TLS handshake of each accepted connection in a separate task, and yields the connections that complete
+/// the handshake within `timeout`.
 pub(crate) fn handshakes(
     accepted: impl Stream<Item = ReplicaStream>,
     acceptor: TlsAcceptor,
     timeout: Duration,
 ) -> impl Stream<Item = io::Result<TlsStream<ReplicaStream>>> {
     let begin = move |stream| tokio::spawn(tokio::time::timeout(timeout, acceptor.accept(stream)));
-    // The gate limits the number of connections.
+    // No concurrency limit is needed here, because the listener's `Gate` already limits the number of connections.
     accepted.map(begin).buffer_unordered(usize::MAX).filter_map(async |ended| {
         let stream = ended.ok()?.ok()?;
         stream.inspect_err(|error| tracing::debug!(%error, "TLS handshake with a replica failed")).ok().map(Ok)

@@ -1,7 +1,7 @@
 //! The replica listener: one gRPC service with mutual TLS.
 //!
-//! `Call` takes one [`Request`] and returns one [`Reply`]; `Install` receives a snapshot in chunks. Without
-//! a certificate of the group a caller can only join.
+//! `Call` takes one [`Request`] and returns one [`Reply`]; `Install` receives a snapshot in chunks. A caller without a
+//! certificate from the group's CA can only send a join request.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -38,8 +38,8 @@ use crate::storage::fs::run_blocking;
 /// How long a replaced server keeps running, so that handshakes with the previous certificate can finish.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
 
-/// Maximum size of the headers of a call, as HTTP/2 counts it. Replicas send few headers, and a header takes far more
-/// memory than it takes bytes on the wire.
+/// Maximum size of the headers of a call (HTTP/2's `SETTINGS_MAX_HEADER_LIST_SIZE`). The limit is low, because replicas
+/// send few headers, and a decoded header takes far more space in memory than on the wire.
 const HEADER_LIST_BYTES: u32 = 2048;
 
 /// A bound listener that does not serve yet.
@@ -50,14 +50,15 @@ pub(crate) struct Listener(LimitedListener);
 #[derive(Clone, Debug)]
 pub(crate) struct ReloadingServer {
     servers: Arc<Mutex<Servers>>,
-    /// Raft's runtime, on which the servers run. A task of the API may install a new certificate, but anonymous clients
-    /// can keep the API's threads busy.
+    /// Raft's Tokio runtime, on which the servers run. A new certificate, and thus a new server, may be installed by a
+    /// task of the REST API. The server must not run on that task's runtime, because anonymous clients can keep the
+    /// API's threads busy.
     runtime: Handle,
 }
 
 #[derive(Debug, Default)]
 struct Servers {
-    /// The running servers, newest last. All others shut down soon.
+    /// The running servers, newest last. All servers except the newest will shut down soon.
     running: VecDeque<Server>,
     stopped: bool,
 }
@@ -75,8 +76,8 @@ impl Listener {
         LimitedListener::new(server::http::listen(address)?, gate, ReceiveBuffers::Large).map(Self)
     }
 
-    /// The address at which other replicas can reach this listener. If it is bound to all interfaces, this is the first
-    /// address of the host, preferring non-loopback and IPv4.
+    /// The address at which other replicas can reach this listener. If the listener is bound to all interfaces, returns
+    /// the host's first address, preferring non-loopback and IPv4 addresses.
     pub(crate) fn address(&self) -> std::io::Result<SocketAddr> {
         let bound = self.0.local_addr()?;
         let first = host_addresses().into_iter().min_by_key(|ip| (ip.is_loopback(), ip.is_ipv6()));
@@ -100,13 +101,14 @@ impl Listener {
     }
 }
 
-/// A server with the limits of the port for replicas.
+/// Returns a gRPC server builder with the HTTP/2 stream and header limits of the replica listener.
 pub(crate) fn grpc_server() -> transport::Server {
     transport::Server::builder().max_concurrent_streams(STREAMS_MAX).http2_max_header_list_size(HEADER_LIST_BYTES)
 }
 
 impl ReloadingServer {
-    /// Creates an instance without a server. The servers will run on the caller's runtime.
+    /// Creates a `ReloadingServer` that runs no server until [`Self::open`] is called. Servers will run on the caller's
+    /// runtime.
     pub(crate) fn new() -> Self {
         Self { servers: Arc::default(), runtime: Handle::current() }
     }
@@ -114,12 +116,12 @@ impl ReloadingServer {
     /// Starts a server for new connections, with the certificate in `acceptor`. The previous server shuts down
     /// gracefully. A server accepts calls only while every CA in its `trusted` list is still trusted.
     pub(crate) fn open(&self, store: &RaftStore, acceptor: TlsAcceptor, trusted: Vec<Fingerprint>) {
-        // By default, HTTP/2 closes a connection when 20 calls are cancelled at once, which would interrupt Raft's
-        // heartbeats.
+        // By default, the HTTP/2 library closes a connection when 20 calls are cancelled at once. Raise that limit,
+        // because closing the connection would interrupt Raft's heartbeats.
         let server = grpc_server().http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize));
         let timeout = store.inner().tls_timeout;
-        // The service has no router, so that every request of an anonymous client counts against its limit, whatever
-        // its path.
+        // Serve without a router, so that every request reaches this service. An anonymous client's requests then count
+        // against the client's request limit even if their path is unknown.
         let service = ReplicaService { store: store.clone(), trusted: trusted.into() };
         let (connections, accepted) = mpsc::unbounded_channel();
         let (open, closed) = oneshot::channel();
@@ -141,7 +143,7 @@ impl ReloadingServer {
         if has_previous {
             let server = self.clone();
             tokio::spawn(async move {
-                // Handshakes that have started may finish.
+                // Give TLS handshakes in progress time to finish before shutting down the previous server.
                 tokio::time::sleep(HANDSHAKE_MAX).await;
                 server.lock().running.pop_front();
             });
@@ -149,12 +151,13 @@ impl ReloadingServer {
     }
 
     fn admit(&self, stream: ReplicaStream) {
-        // Without this, the second of two small answers waits up to 40 ms for a TCP acknowledgement.
+        // Without `TCP_NODELAY`, the second of two small responses waits up to 40 ms for a TCP acknowledgement.
         if let Err(error) = stream.0.tcp().set_nodelay(true) {
             return tracing::debug!(%error, "could not accept a connection from a replica");
         }
         if let Some(server) = self.lock().running.back() {
-            // Sending fails only if the server has stopped, and it has then logged the cause.
+            // Ignore the error: sending fails only if the server has stopped, in which case the server has already
+            // logged the cause.
             drop(server.connections.send(stream));
         }
     }
@@ -209,10 +212,11 @@ impl Service<http::Request<tonic::body::Body>> for ReplicaService {
     }
 }
 
-/// Maximum size of a request to join, in bytes. Longer messages of anonymous clients are not decoded.
+/// Maximum size of a join request, in bytes. Longer messages from anonymous clients are rejected without being decoded.
 const JOIN_BYTES_MAX: usize = 4096;
 
-/// Maximum number of concurrent calls on one connection. A follower needs one for each write that it forwards.
+/// Maximum number of concurrent calls on one connection. A follower makes one call for each write that it forwards to
+/// the leader.
 pub(super) const STREAMS_MAX: u32 = 1024;
 /// Maximum total number of calls on a connection without a client certificate. A joining replica needs only one.
 pub(crate) const ANONYMOUS_CALLS_MAX: usize = 32;
@@ -237,7 +241,8 @@ impl ReplicaService {
         }
     }
 
-    /// Rejects a call if its connection was accepted under a CA that is no longer trusted.
+    /// Rejects a call if the server that accepted its connection trusts a CA that this replica has since stopped
+    /// trusting.
     fn check_trust(&self) -> Result<(), Status> {
         let is_dropped = self.store.pki().is_none_or(|pki| {
             let trusted = pki.trusted();
@@ -250,7 +255,7 @@ impl ReplicaService {
     }
 }
 
-/// A caller with a certificate of the group.
+/// A caller that presented a certificate signed by the group's CA.
 struct Caller {
     chain: Arc<Vec<CertificateDer<'static>>>,
 }
@@ -364,8 +369,8 @@ async fn receive_snapshot(
     Ok(vote_record(&response.vote))
 }
 
-/// Receives the chunks and checks the complete file. A damaged snapshot must not reach the state machine,
-/// because it would stop this replica.
+/// Receives the chunks of a snapshot and validates the complete file. A corrupted snapshot must not reach the state
+/// machine, because an error in the state machine would stop this replica.
 async fn receive_chunks(
     file: &SnapshotFile,
     frames: &mut Streaming<Frame>,

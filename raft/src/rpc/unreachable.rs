@@ -6,8 +6,8 @@ use tokio::time::Instant;
 
 use crate::format::raft_types::ReplicaId;
 
-/// How many consecutive calls must fail before a replica is logged as unreachable. A restart may cause a single
-/// failure.
+/// How many consecutive calls must fail before a replica is logged as unreachable. A single failure is not logged,
+/// because a mere restart of the replica can cause one.
 const UNANSWERED_MIN: u32 = 2;
 
 /// A change in the reachability of a replica, which is logged.
@@ -31,7 +31,7 @@ pub(crate) struct UnreachableReplicas {
 }
 
 impl UnreachableReplicas {
-    /// Records that a replica answered, or why it did not.
+    /// Records the result of a call to a replica, and logs if the replica has become unreachable or reachable again.
     pub(crate) fn record(&mut self, id: ReplicaId, address: &str, answer: Result<(), &dyn std::fmt::Display>) {
         match (self.change(id, answer.is_ok()), answer) {
             (Some(Change::Lost), Err(why)) => tracing::warn!(replica = id, address, %why, "replica does not answer"),

@@ -12,11 +12,12 @@ use sha2::{Digest, Sha256};
 
 use crate::format::raft_types::ReplicaId;
 
-/// The server name in every certificate. Connections use addresses but verify this name.
+/// The server name in every replica certificate. Clients connect to a replica by its address, but verify its
+/// certificate against this name.
 pub(super) const SERVER_NAME: &str = "replica.kuma-cp";
 
-/// The common name of a CA. A CA that replaces another one gets a unique suffix, so that TLS reports an
-/// unknown issuer and not a bad signature.
+/// The common name of a CA. A CA created by a rotation gets a unique suffix, so that a replica that does not trust the
+/// new CA reports an unknown issuer instead of a bad signature.
 const NAME: &str = "kuma-cp replicas";
 
 /// A certificate is valid for this many renewal intervals.
@@ -89,7 +90,7 @@ impl CertificateAuthority {
         Self::with(&KeyPair::generate()?, NAME.to_owned())
     }
 
-    /// Creates a CA that replaces another one.
+    /// Creates the new CA for a CA rotation, with a unique common name.
     pub(crate) fn successor() -> Result<Self, rcgen::Error> {
         let key = KeyPair::generate()?;
         let name = format!("{NAME} {}", URL_SAFE_NO_PAD.encode(&Sha256::digest(key.public_key_raw())[..12]));
@@ -132,8 +133,8 @@ impl CertificateAuthority {
         self.root.fingerprint
     }
 
-    /// Signs a new certificate for a replica, valid as server and client. Returns certificate and key as
-    /// PEM.
+    /// Issues a certificate for a replica, valid for both server and client authentication. Returns the certificate and
+    /// its key as PEM.
     pub(crate) fn leaf(&self, id: ReplicaId, renewal: Duration) -> Result<(String, String), rcgen::Error> {
         let issuer = Issuer::from_ca_cert_pem(&self.root.pem, KeyPair::from_pem(&self.key)?)?;
         let key = KeyPair::generate()?;
@@ -142,7 +143,8 @@ impl CertificateAuthority {
         params.distinguished_name.push(DnType::CommonName, id.to_string());
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let epoch = rcgen::date_time_ymd(1970, 1, 1);
-        // The validity starts in 1970: the clocks of replicas may differ, and this one may be set back.
+        // The validity period starts in 1970, so that the certificate is never rejected as not yet valid: the replicas'
+        // clocks may differ, and this replica's clock may be set back.
         params.not_before = epoch;
         params.not_after = epoch + now + renewal * RENEWALS_PER_LIFETIME;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];

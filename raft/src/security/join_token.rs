@@ -1,4 +1,5 @@
-//! The join token, with which a new replica enters the group. It consists of the group's CA certificate and a secret.
+//! The join token, with which a new replica joins the group. The token consists of the group's CA certificate and a
+//! secret.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -33,7 +34,7 @@ impl JoinToken {
         Some(Self { authority: CaCertificate::from_token(authority)?, secret: BASE64.decode(secret).ok()? })
     }
 
-    /// TLS for the first call of a new replica. It trusts only the CA in the token.
+    /// Returns the TLS configuration for a new replica's join request. Only the CA in the token is trusted.
     pub(crate) fn client_tls(&self) -> ClientTls {
         ClientTls::trusting(&[&self.authority])
     }

@@ -1,4 +1,5 @@
-//! The file with the sealing keys, in the data directory or where the operator keeps it.
+//! The file with the sealing keys, which encrypt stored secrets. The file is in the data directory, unless the operator
+//! configures another path.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,7 +13,7 @@ use crate::format::codec::CodecError;
 use crate::format::secret_encryption::Keyring;
 use crate::storage::fs::{invalid, write_private};
 
-/// The keyring in use. Clones share it.
+/// The current keyring, backed by the key file. Clones share the keyring.
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterKeys {
     ring: Arc<ArcSwap<Keyring>>,

@@ -1,5 +1,5 @@
-//! The TLS configuration between replicas. It uses our own certificate verifiers, because those of tonic accept chains
-//! of any length.
+//! The TLS configuration for connections between replicas. We use our own certificate verifiers, because tonic's
+//! verifiers accept certificate chains of any length.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ pub(crate) enum TlsError {
     ServerCa(#[from] ClientTlsError),
 }
 
-/// TLS for calls to replicas.
+/// The client-side TLS configuration for calls to other replicas.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientTls {
     trust: Trust,
@@ -54,9 +54,9 @@ impl ClientTls {
     }
 }
 
-/// Builds the TLS acceptor of the listener from the CAs that it trusts for clients, and its own certificate and key in
-/// PEM. A client certificate is optional, because a new replica has none; without one, the service accepts only a join
-/// request.
+/// Builds the TLS acceptor of the replica listener. `roots` are the CAs that are trusted for client certificates;
+/// `certificate` and `key` are the server's own, in PEM. A client certificate is optional, because a new replica has
+/// none yet. From a client without a certificate, the service accepts only a join request.
 pub(crate) fn acceptor(
     roots: &[&CaCertificate],
     (certificate, key): (String, String),

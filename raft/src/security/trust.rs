@@ -1,12 +1,12 @@
 //! The credentials by which replicas trust each other: the certificate authority (CA) of the group, and the join token.
 //!
-//! Every replica has the key of the CA and signs its own certificate. A certificate proves membership and
-//! contains the ID of the replica. The join token consists of the CA certificate, so that the new replica
-//! can verify the group, and a secret. If replicas have different secrets, the one with the higher
-//! generation is valid.
+//! Every replica has the CA's private key and signs its own certificate. A certificate proves membership and contains
+//! the replica's ID. The join token consists of a secret and the CA certificate, with which a new replica verifies the
+//! group. Each rotation of the join secret increases its generation number. If replicas have different secrets, the
+//! secret with the higher generation wins.
 //!
-//! The CA is replaced in three steps. Each is completed on all replicas before the next one starts: trust
-//! the new CA too, use certificates of the new CA, stop trusting the old one.
+//! A CA rotation has three steps: trust the new CA in addition to the old CA, switch to certificates from the new CA,
+//! and stop trusting the old CA. Each step is completed on all replicas before the next step starts.
 
 use std::io;
 use std::num::NonZeroU32;
@@ -27,8 +27,8 @@ use crate::security::tls::{ClientTls, TlsError, acceptor};
 use crate::security::trust_state::{CaRotationStep, CaStepError, JoinSecret, OtherCa, PkiState, SECRET_BYTES};
 use crate::storage::fs::{invalid, write_private};
 
-/// The PBKDF2 iterations for the shared secret of the peers. All replicas of a group must use the same number: never
-/// change it.
+/// The number of PBKDF2 iterations for deriving the CA and the join secret from the peers' shared secret. Never change
+/// this number, because all replicas of a group must derive the same values.
 const SECRET_ROUNDS: NonZeroU32 = NonZeroU32::new(600_000).unwrap();
 const SECRET_SALT: &[u8] = b"kuma-cp replicas 2";
 
@@ -36,15 +36,16 @@ const SECRET_SALT: &[u8] = b"kuma-cp replicas 2";
 #[derive(Clone)]
 pub(crate) struct Pki {
     state: Arc<ArcSwap<PkiState>>,
-    /// Locked while the file is written, so that an older state never replaces a newer one.
+    /// Held while the state is updated and written to disk, so that an older state never overwrites a newer one.
     changing: Arc<Mutex<()>>,
 }
 
-/// The progress of a CA rotation on one replica. Part of [`crate::ReplicaReport`] as JSON.
+/// The progress of a CA rotation on one replica. Sent as JSON in the replica's [`crate::ReplicaReport`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct CaStatus {
-    /// Fingerprint of the CA in use; empty without a replica listener.
+    /// Fingerprint of the CA that signs this replica's certificates. Empty if the replica has no CA because it has no
+    /// listener.
     pub shown: String,
     /// Fingerprint of the new CA, if it is trusted but not used yet.
     pub next: Option<String>,
@@ -79,10 +80,11 @@ impl Pki {
         Ok(Self::first(CertificateAuthority::generate()?, rand::random()))
     }
 
-    /// Derives CA and join secret from a text, so that all replicas with the same text agree.
+    /// Derives the CA and the join secret from the shared secret `text`, so that all replicas with the same shared
+    /// secret get the same credentials.
     ///
-    /// Anyone who sees the CA certificate can try to guess the text offline. A slow hash makes each guess expensive.
-    /// This call is just as slow, so it must not run on an async thread.
+    /// Anyone who sees the CA certificate can try to brute-force the shared secret offline, so a slow hash (PBKDF2)
+    /// makes each guess expensive. The hash also makes this function slow: do not call it on an async worker thread.
     pub(crate) fn from_shared_secret(text: &str) -> Result<Self, rcgen::Error> {
         let mut key = [0; 32];
         pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, SECRET_ROUNDS, SECRET_SALT, text.as_bytes(), &mut key);
@@ -105,8 +107,8 @@ impl Pki {
         CaStatus { shown: state.current.fingerprint().to_string(), next, former }
     }
 
-    /// Builds the first step of a rotation, and returns it with the fingerprint of the new CA. The step reuses the new
-    /// CA of an interrupted rotation, or else creates one.
+    /// Builds the first step of a CA rotation, and returns the step with the new CA's fingerprint. If an earlier
+    /// rotation was interrupted, its new CA is reused; otherwise a new CA is created.
     pub(crate) fn trust_step(&self) -> Result<(Fingerprint, CaRotationStep), rcgen::Error> {
         let state = self.state.load();
         let authority = match &state.other {
@@ -121,15 +123,16 @@ impl Pki {
         Ok((authority.fingerprint(), step))
     }
 
-    /// The last step: trust only the CA in use.
+    /// Builds the last step of a CA rotation, which makes a replica trust only the CA that is currently in use.
     pub(crate) fn drop_old_step(&self) -> CaRotationStep {
         CaRotationStep::DropOld { authority: self.state.load().current.fingerprint() }
     }
 
-    /// Applies a rotation step and writes the file.
+    /// Applies a CA rotation step, and saves the new state to `file`.
     ///
     /// # Errors
-    /// If the step does not fit the current state, or the file cannot be written. Nothing is changed then.
+    /// Fails if the step is not valid in the current state, or if the file cannot be written. The state is then
+    /// unchanged.
     pub(crate) fn take_step(&self, step: &CaRotationStep, file: &Path) -> Result<(), CaStepError> {
         self.change(file, |state| state.after(step))?.map_err(CaStepError::WriteTrust)
     }
@@ -143,7 +146,8 @@ impl Pki {
         self.state.load().secret.generation
     }
 
-    /// Stores a join secret if its generation is higher than the current one. Returns whether it was stored.
+    /// Stores a join secret if its generation is higher than the current secret's generation. Returns whether the
+    /// secret was stored.
     pub(crate) fn take_secret(&self, generation: u64, bytes: [u8; SECRET_BYTES], file: &Path) -> io::Result<bool> {
         let newer = |state: &PkiState| {
             if generation > state.secret.generation {
@@ -158,8 +162,8 @@ impl Pki {
         }
     }
 
-    /// Replaces the state with that of another replica, in the format of [`Self::to_text`]. Returns `false` if the text
-    /// cannot be parsed.
+    /// Replaces the CAs and the join secret with another replica's, given as `text` in the format of [`Self::to_text`].
+    /// Returns `false` if the text cannot be parsed.
     pub(crate) fn adopt(&self, text: &str, file: &Path) -> io::Result<bool> {
         match self.change(file, |_| PkiState::parse(text).ok_or(())) {
             Ok(written) => written.map(|()| true),
@@ -167,8 +171,8 @@ impl Pki {
         }
     }
 
-    /// Applies `change` to the state. The file is written before the new state is used. The outer error is that of
-    /// `change`, the inner one that of the disk.
+    /// Applies `change` to the state. The new state is written to `file` before it takes effect. The outer `Result`
+    /// contains the error of `change`, and the inner `Result` the error of writing the file.
     fn change<E>(
         &self,
         file: &Path,
@@ -190,7 +194,7 @@ impl Pki {
         (generation, bytes)
     }
 
-    /// Reads the file; `None` if it does not exist.
+    /// Loads the CAs and the join secret from `path`. Returns `None` if the file does not exist.
     pub(crate) fn load(path: &Path) -> io::Result<Option<Self>> {
         match std::fs::read_to_string(path) {
             Ok(text) => Self::parse(&text)
@@ -205,7 +209,7 @@ impl Pki {
         write_private(path, self.to_text().as_bytes())
     }
 
-    /// The content of the file.
+    /// Serializes the CAs and the join secret in the text format that is stored on disk.
     pub(crate) fn to_text(&self) -> String {
         self.state.load().to_text()
     }
@@ -226,21 +230,21 @@ impl Pki {
         Sha256::digest(secret) == Sha256::digest(self.state.load().secret.bytes)
     }
 
-    /// TLS for the listener.
+    /// Builds the TLS acceptor for the replica listener, with a newly issued certificate.
     pub(crate) fn server_tls(&self, id: ReplicaId, renewal: Duration) -> Result<tokio_rustls::TlsAcceptor, TlsError> {
         let state = self.state.load();
         acceptor(&state.roots(), state.current.leaf(id, renewal)?)
     }
 
-    /// TLS for calls to other replicas.
+    /// Builds the TLS configuration for calls to other replicas, with a newly issued client certificate.
     pub(crate) fn client_tls(&self, id: ReplicaId, renewal: Duration) -> Result<ClientTls, rcgen::Error> {
         let state = self.state.load();
         Ok(ClientTls::trusting(&state.roots()).with_certificate(state.current.leaf(id, renewal)?))
     }
 }
 
-/// The join secret already has the highest possible generation. Only an attacker would set that, to prevent the secret
-/// from being replaced.
+/// The join secret cannot be rotated, because its generation is already `u64::MAX`. Only an attacker would set that
+/// value, to prevent the secret from being replaced.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the join token cannot be replaced: somebody with the keys of a replica has tampered with this group. \

@@ -1,5 +1,5 @@
-//! The trusted CAs and the join secret as a plain value: how each step of a CA rotation changes them, and their file
-//! format.
+//! The state of a replica's PKI: the trusted CAs and the join secret. Defines how each step of a CA rotation changes
+//! this state, and the format of the file that stores it.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -19,7 +19,7 @@ const PREVIOUS: &str = "former\n";
 
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct PkiState {
-    /// The CA in use. It signs the certificate of this replica, and its certificate is part of the join token.
+    /// The CA in use, which signs this replica's certificate. The join token identifies this CA's certificate.
     pub(super) current: CertificateAuthority,
     pub(super) other: OtherCa,
     pub(super) secret: JoinSecret,
@@ -42,8 +42,8 @@ pub(super) struct JoinSecret {
 }
 
 impl JoinSecret {
-    /// Derives the secret of a generation from the key of the CA. So all replicas get the same secret, even
-    /// if another leader continues the rotation.
+    /// Derives the join secret of a generation from the CA's private key. The derivation is deterministic, so all
+    /// replicas get the same secret, even if another leader continues the rotation.
     fn derive(authority: &CertificateAuthority, generation: u64) -> Self {
         let digest = Sha256::digest(format!("kuma-cp join secret {generation}\n{}", authority.key()));
         Self { generation, bytes: digest.into() }
@@ -53,9 +53,10 @@ impl JoinSecret {
 /// One step of a CA rotation.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum CaRotationStep {
-    /// Trust this CA too. Certificate and key are PEM.
+    /// Trust this CA in addition to the current one. The certificate and the key are PEM-encoded.
     TrustNew { certificate: String, key: String },
-    /// Use certificates of the new CA. The join token changes to that CA and to the secret of this generation.
+    /// Switch to certificates that the new CA signs. The join token then refers to the new CA and contains the join
+    /// secret of `generation`.
     UseNew { authority: Fingerprint, generation: u64 },
     /// Trust only this CA.
     DropOld { authority: Fingerprint },
@@ -108,7 +109,7 @@ impl PkiState {
         std::iter::once(self.current.root()).chain(other).collect()
     }
 
-    /// The state after a step. A repeated step changes nothing.
+    /// Returns the state after a rotation step. Repeating a step changes nothing.
     pub(super) fn after(&self, step: &CaRotationStep) -> Result<Self, CaStepError> {
         let in_use = self.current.fingerprint();
         match step {
@@ -175,7 +176,8 @@ impl PkiState {
 fn parse_ca(text: &str) -> Option<CertificateAuthority> {
     let second = text.match_indices("-----BEGIN ").nth(1)?.0;
     let (certificate, key) = text.split_at(second);
-    // The line break before [`NEXT`] or [`PREVIOUS`] was split off with that line.
+    // If a [`NEXT`] or [`PREVIOUS`] line followed the key, splitting the file there removed the key's final line break.
+    // Restore it.
     let key = if key.ends_with('\n') { key.to_owned() } else { format!("{key}\n") };
     CertificateAuthority::parse(certificate, &key)
 }

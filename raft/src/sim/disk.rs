@@ -1,5 +1,5 @@
-//! A disk in memory with faults: after a power cut, unsynced data is lost or incomplete; it may be full,
-//! slow, or damage data.
+//! An in-memory disk with fault injection. A power cut loses or tears unsynced writes. The disk can also be full or
+//! slow, or corrupt its data.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -38,8 +38,8 @@ impl Image {
         }
     }
 
-    /// Applies the write during which the power was cut. Appends and named values are atomic, but entries
-    /// are removed one by one.
+    /// Partially applies the write that a power cut interrupted. Appends and writes of named values are atomic, so they
+    /// are lost completely. Truncations and purges remove entries one by one, so they may stop halfway.
     fn tear(&mut self, write: &Write, rng: &mut StdRng) {
         match write {
             Write::Append(_) | Write::Put(..) => {}
@@ -54,7 +54,7 @@ impl Image {
         }
     }
 
-    /// The last purged entry.
+    /// The index of the last purged log entry.
     fn purged(&self) -> Option<u64> {
         let record: LogIdRecord = codec::decode(self.named.get("purged")?).ok()?;
         Some(record.index)
@@ -63,25 +63,25 @@ impl Image {
 
 #[derive(Debug, Default)]
 struct Platter {
-    /// Survives a power cut.
+    /// The data that survives a power cut.
     durable: Image,
-    /// What reads return.
+    /// The data that reads return, including unsynced writes.
     current: Image,
     /// Writes that are in `current` but not in `durable`.
     unsynced: Vec<Write>,
-    /// The last hints; they are in `current` too.
+    /// The most recent hints (see [`LogBackend::hint`]), newest first. Hints are also written to `current`.
     hints: VecDeque<(String, Vec<u8>)>,
-    /// How far the log was durable.
+    /// The last log index and term that have been synced.
     reached: DurableMark,
-    /// The number of power cuts. Handles of a former epoch fail.
+    /// The number of power cuts so far. Operations on a handle from an earlier epoch fail.
     epoch: u64,
-    /// Whether a sync does nothing: an injected bug.
+    /// Whether the disk reports successful syncs without persisting anything. This is an injected bug.
     lies: bool,
     full: bool,
     slow: bool,
 }
 
-/// How many hints a power cut chooses from.
+/// How many recent hints are remembered. A power cut persists one of them, chosen at random.
 const HINTS_MAX: usize = 16;
 
 #[derive(Clone, Debug, Default)]
@@ -105,8 +105,8 @@ impl Disk {
         DiskHandle { epoch: self.lock().epoch, disk: self.clone() }
     }
 
-    /// Cuts the power. The first unsynced writes survive, the next one may be incomplete, the others are
-    /// lost.
+    /// Simulates a power cut. A random prefix of the unsynced writes survives, the next write may be partially applied,
+    /// and the remaining writes are lost.
     pub(crate) fn cut_power(&self, rng: &mut StdRng) {
         let mut platter = self.lock();
         let kept = rng.random_range(0..=platter.unsynced.len());
@@ -117,7 +117,7 @@ impl Disk {
         if let Some(torn) = writes.get(kept) {
             platter.durable.tear(torn, rng);
         }
-        // A hint may be older than the last sync, or newer than the lost writes.
+        // The hint that survives may be older than the last sync, or newer than the lost writes.
         let hints = std::mem::take(&mut platter.hints);
         if let Some((name, value)) = hints.into_iter().choose(rng) {
             platter.durable.named.insert(name, value);
@@ -138,8 +138,8 @@ impl Disk {
         self.lock().slow
     }
 
-    /// Damages a record that a restart needs, or removes log entries. Returns whether there was one. The
-    /// power must be off.
+    /// Corrupts a record that a restart needs, or removes log entries. Returns false if the disk has nothing to
+    /// corrupt. The machine must be powered off.
     pub(crate) fn corrupt(&self, rng: &mut StdRng) -> bool {
         let mut platter = self.lock();
         let purged = platter.durable.purged();

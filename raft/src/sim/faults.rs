@@ -1,4 +1,4 @@
-//! Random faults, and their repair.
+//! Injects random faults into the simulated group, and repairs them.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,7 +21,7 @@ pub(crate) async fn fail(group: &Group, rng: &mut StdRng) {
     match rng.random_range(0..26) {
         0..=2 => group.kill(at, rng).await,
         3 => group.start_all(rng).await,
-        // In one direction only.
+        // A one-way network partition.
         4 | 5 => group.network.cut(one, other),
         6 => {
             for peer in ids {
@@ -30,7 +30,7 @@ pub(crate) async fn fail(group: &Group, rng: &mut StdRng) {
             }
         }
         7 => group.network.lose(rng.random_range(0..40)),
-        // All machines at once.
+        // All machines lose power at the same time, and then restart.
         8 => {
             for at in group.places() {
                 group.kill(at, rng).await;
@@ -44,7 +44,7 @@ pub(crate) async fn fail(group: &Group, rng: &mut StdRng) {
         14 => corrupt(group, at, rng).await,
         15 => change(group, rng),
         16 => group.at(at).clock.store(rng.random_range(-100_000_000..100_000_000), Ordering::Relaxed),
-        // As if all processes had been paused.
+        // Jump forward in time, as if all processes had been paused.
         17 => tokio::time::advance(Duration::from_millis(rng.random_range(100..5000))).await,
         _ => {
             group.network.heal();
@@ -53,10 +53,11 @@ pub(crate) async fn fail(group: &Group, rng: &mut StdRng) {
     }
 }
 
-/// Damages the disk of a machine while it is off. The replica must refuse to start; then it is replaced.
+/// Powers a machine off and corrupts its disk. The replica must then refuse to start, and the machine is replaced.
 async fn corrupt(group: &Group, at: usize, rng: &mut StdRng) {
     let Ok(change) = Arc::clone(&group.change).try_lock_owned() else { return };
-    // Before the first write the data may exist on only one machine.
+    // Until the first write is acknowledged, the group's data may exist on only one machine, so no disk may be
+    // corrupted.
     if group.oracle().acknowledged() == 0 {
         return;
     }
@@ -64,7 +65,7 @@ async fn corrupt(group: &Group, at: usize, rng: &mut StdRng) {
     group.at(at).disk.fill(false);
     let is_damaged = {
         let machine = group.at(at);
-        // It is off, unless it was just starting when it was killed.
+        // The machine is now off, unless it was still starting: `kill` skips machines that are starting.
         machine.condition == Condition::Good
             && if rng.random() { machine.corrupt_snapshot(rng) } else { machine.disk.corrupt(rng) }
     };
@@ -87,7 +88,7 @@ fn change(group: &Group, rng: &mut StdRng) {
     }
 }
 
-/// Runs in the background, so that faults continue during the change.
+/// Carries out a membership change in a background task, so that faults continue during the change.
 fn order(group: &Group, order: Order, change: tokio::sync::OwnedMutexGuard<()>, rng: &mut StdRng) {
     let (group, mut rng) = (group.clone(), StdRng::seed_from_u64(rng.random()));
     tokio::spawn(async move {

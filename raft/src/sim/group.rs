@@ -1,4 +1,4 @@
-//! The machines of a group, and the operations of clients.
+//! The machines of a simulated Raft group, and the reads and writes that clients send to them.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,10 +23,10 @@ use crate::status::Contact;
 
 /// The number of machines at the start.
 pub(crate) const FOUNDERS: usize = 3;
-/// The most machines.
+/// The maximum number of machines, which is the number of machine slots.
 pub(crate) const PLACES: usize = 5;
 
-/// A group with its network and its oracle. Clones share it.
+/// A simulated Raft group with its network and its oracle. Clones share the same state.
 #[derive(Clone)]
 pub(crate) struct Group {
     machines: Arc<Vec<Mutex<Machine>>>,
@@ -83,7 +83,7 @@ impl Group {
         self.at(at).running.clone()
     }
 
-    /// The slots with a machine of the group.
+    /// The slots that currently contain a machine of the group.
     pub(crate) fn places(&self) -> Vec<usize> {
         (0..PLACES).filter(|at| self.at(*at).condition != Condition::Absent).collect()
     }
@@ -102,7 +102,7 @@ impl Group {
         leaders.max_by_key(|(term, ..)| *term).map(|(_, id, raft)| (id, raft))
     }
 
-    /// Starts a machine from its disk, unless it is running.
+    /// Starts a machine from the data on its disk, unless the machine is already running.
     pub(crate) async fn start(&self, at: usize, seed: u64) -> Result<(), String> {
         let (id, disk, dir, clock) = {
             let mut machine = self.at(at);
@@ -155,7 +155,7 @@ impl Group {
         }
     }
 
-    /// Creates the group.
+    /// Initializes the Raft group with all current machines as members.
     pub(crate) async fn found(&self) {
         let members: BTreeMap<_, _> = self.ids().into_iter().map(|id| (id, Replica::default())).collect();
         let first = self.running(0).expect("it was started");
@@ -176,11 +176,12 @@ impl Group {
         let Some(running) = running else { return };
         running.reader.abort();
         self.catch_up(id, &running);
-        // The disk fails after the power cut, so the shutdown may fail.
+        // Disk operations fail after the power cut, so an error during the shutdown is expected.
         drop(tokio::time::timeout(TIMEOUT, running.raft.shutdown()).await);
     }
 
-    /// Passes the batches to the oracle that a reader would have received before the power cut.
+    /// Reports to the oracle the change batches that the replica has published but its feed reader has not received
+    /// yet.
     fn catch_up(&self, id: ReplicaId, running: &Running) {
         let mut cursor = lock(&running.cursor);
         let state = running.feed.snapshot();
@@ -210,7 +211,7 @@ impl Group {
         }
     }
 
-    /// Writes as a client and reports the answer to the oracle.
+    /// Performs a client write and reports the response to the oracle. Returns whether the write was acknowledged.
     pub(crate) async fn write(
         &self,
         at: usize,
@@ -261,7 +262,7 @@ impl Group {
         *lock(&self.last_order) = failed;
     }
 
-    /// The state of all machines, for the message of a failure.
+    /// Describes the state of all machines, for a test failure message.
     pub(crate) fn described(&self) -> String {
         let machines = self.places().into_iter().map(|at| {
             let machine = self.at(at);
@@ -271,7 +272,7 @@ impl Group {
         format!("{}last order: {}", machines.collect::<String>(), lock(&self.last_order))
     }
 
-    /// Id, revision and content of each running machine.
+    /// Returns the replica ID, the revision and the store contents of each running machine.
     pub(crate) fn states(&self) -> Vec<(u64, Revision, String)> {
         let running = self.places().into_iter().filter_map(|at| {
             let machine = self.at(at);

@@ -1,4 +1,4 @@
-//! A machine of the group: it starts from its disk, loses power, and may be replaced.
+//! A simulated machine that runs one replica. The machine starts from its disk, can lose power, and can be replaced.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -35,7 +35,7 @@ use crate::storage::snapshot::SnapshotDir;
 /// How long a client waits for an answer.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The last revision that a reader has received.
+/// The last revision that the reader of a replica's change feed has received.
 pub(crate) type Cursor = Arc<Mutex<Revision>>;
 
 /// A running replica.
@@ -44,7 +44,7 @@ pub(crate) struct Running {
     pub(crate) raft: Raft,
     pub(crate) feed: Arc<Feed>,
     pub(crate) queue: mpsc::Sender<Proposal>,
-    /// Kept, so that the channels stay open.
+    /// Stored here so that the watch channels stay open.
     pub(crate) watches: Arc<Watches>,
     pub(crate) cursor: Cursor,
     pub(crate) reader: Arc<JoinHandle<()>>,
@@ -53,12 +53,12 @@ pub(crate) struct Running {
 /// The state of a machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Condition {
-    /// It is not part of the group.
+    /// The machine is not part of the group.
     Absent,
-    /// Its disk is fine.
+    /// The machine's disk is intact.
     Good,
     Starting,
-    /// Its disk is damaged: it stays off until it is replaced.
+    /// The machine's disk is corrupted, or the machine is leaving the group. The machine is never started again.
     Broken,
 }
 
@@ -69,19 +69,20 @@ pub(crate) struct Machine {
     pub(crate) dir: TempDir,
     pub(crate) condition: Condition,
     pub(crate) running: Option<Running>,
-    /// The error of its clock in seconds.
+    /// The skew of the machine's clock, in seconds.
     pub(crate) clock: Arc<AtomicI64>,
 }
 
 impl Machine {
     pub(crate) fn new(id: ReplicaId, disk_lies: bool) -> Self {
-        // Snapshots and keys are real files that are synced often, so they are kept in memory where possible.
+        // Snapshots and keys are real files that are synced often, so use an in-memory file system for speed, if there
+        // is one.
         let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a directory");
         let disk = Disk::new(disk_lies);
         Self { id, disk, dir, condition: Condition::Absent, running: None, clock: Arc::default() }
     }
 
-    /// Damages one byte of the snapshot. Returns whether there was one. The power must be off.
+    /// Corrupts one byte of the snapshot file. Returns false if there is no snapshot. The machine must be powered off.
     pub(crate) fn corrupt_snapshot(&self, rng: &mut StdRng) -> bool {
         let Ok(files) = std::fs::read_dir(self.dir.path().join("snapshots")) else { return false };
         let mut whole = files.flatten().map(|file| file.path());
@@ -93,7 +94,7 @@ impl Machine {
         true
     }
 
-    /// Leaves an incomplete snapshot, as a power cut does.
+    /// Creates a partially written snapshot file, such as a power cut would leave behind.
     pub(crate) fn tear_snapshot(&self) {
         let half = self.dir.path().join("snapshots").join("0123456789abcdef.tmp");
         std::fs::write(half, b"kumasnap").ok();
@@ -102,7 +103,7 @@ impl Machine {
 
 pub(crate) const ELECTION_TIMEOUT_MIN: Duration = Duration::from_millis(250);
 
-/// Starts a replica from a disk. Also returns the feed that it publishes to.
+/// Starts a replica from a disk. Also returns the feed to which the replica publishes its changes.
 pub(crate) async fn open(
     id: ReplicaId,
     dir: &Path,
@@ -119,7 +120,8 @@ pub(crate) async fn open(
     let snapshots = SnapshotDir::open(dir.join("snapshots")).map_err(|e| e.to_string())?;
     let (machine, feed) = StateMachine::open(snapshots, keys).map_err(|e| e.to_string())?;
     let log = log.with_purge_gate(machine.purge_gate());
-    // With equal limits, the election timer has no random choice: the seed decides.
+    // The seed chooses the election timeout. The minimum and maximum are almost equal, so the election timer adds no
+    // randomness of its own.
     let timeout = StdRng::seed_from_u64(seed).random_range(ELECTION_TIMEOUT_MIN..ELECTION_TIMEOUT_MIN * 8 / 5);
     let settings = RaftSettings {
         snapshot_after_entries: 40,
@@ -133,7 +135,7 @@ pub(crate) async fn open(
     let port = Port { network: network.clone(), id, notifier: notifier.clone() };
     let raft = Raft::new(id, config, port, log, machine).await.map_err(|e| e.to_string())?;
     let timeouts = ElectionTimeouts::from_settings(&settings);
-    // Gossip, which measures this, is not simulated.
+    // A real replica measures the round-trip time through gossip, which is not simulated, so set the value directly.
     timeouts.record_round_trip(id, network.round_trip(), &[id].into());
     let (granted, lease) = (network.granted(id), timeouts.lease());
     let ask = move |other, last| {
@@ -161,7 +163,7 @@ pub(crate) fn proposer(
     proposer::start(Proposer { raft, timeout: TIMEOUT, latency: Latency::new("sim"), clock, contact })
 }
 
-/// A flusher that takes some virtual time for a sync, so that a power cut can happen in between.
+/// Creates a flusher whose syncs take some virtual time, so that a power cut can happen between a write and its sync.
 fn slow_flusher(disk: DiskHandle, seed: u64) -> Flusher {
     let (jobs, mut queue) = mpsc::unbounded_channel::<Job>();
     tokio::spawn(async move {

@@ -26,7 +26,7 @@ pub(crate) enum Order {
 }
 
 impl Order {
-    /// Chooses a change after which the group can still lose a voter.
+    /// Chooses a random membership change after which the group can still tolerate the failure of one voter.
     pub(crate) fn draw(group: &Group, rng: &mut StdRng) -> Option<Self> {
         let places = group.places();
         if rng.random::<bool>() && places.len() > FOUNDERS {
@@ -38,7 +38,7 @@ impl Order {
 }
 
 impl Group {
-    /// Makes a change. The caller must hold [`Group::change`].
+    /// Carries out a membership change. The caller must hold the lock [`Group::change`].
     pub(crate) async fn carry_out(&self, order: Order, rng: &mut StdRng) {
         match order {
             Order::Join(at) => self.join(at, rng).await,
@@ -68,7 +68,7 @@ impl Group {
         self.at(at).condition = Condition::Absent;
     }
 
-    /// Switches a machine off for good.
+    /// Powers a machine off permanently.
     async fn switch_off(&self, at: usize, rng: &mut StdRng) {
         while self.at(at).condition == Condition::Starting {
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -77,8 +77,9 @@ impl Group {
         self.at(at).condition = Condition::Broken;
     }
 
-    /// Retries a change on the current leader until it succeeds. A leader cannot be removed, so it is
-    /// switched off instead.
+    /// Retries a membership change on the current leader until the change succeeds. `goes` is the slot and ID of the
+    /// machine that is being removed, if any. A leader cannot be removed, so if that machine is the leader, it is
+    /// powered off first.
     async fn order(&self, change: ChangeMembers<ReplicaId, Replica>, goes: Option<(usize, ReplicaId)>) {
         loop {
             match (self.leader(), goes) {

@@ -1,5 +1,5 @@
-//! A network in memory. Messages are delayed or lost, partitions may be one-way, and messages wait for
-//! paused machines.
+//! An in-memory network with fault injection. Messages are delayed or lost, partitions may be one-way, and messages to
+//! or from a paused machine are held until the machine resumes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -31,17 +31,17 @@ struct Wires {
     /// Blocked connections, as (from, to).
     cut: BTreeSet<(ReplicaId, ReplicaId)>,
     lost_percent: u32,
-    /// Added to each call, with a jitter of up to a quarter.
+    /// The round-trip time that is added to each call, plus a jitter of up to 25%.
     round_trip: Duration,
     snapshots_sent: usize,
-    /// The last term in which each replica voted for another one.
+    /// For each replica, the last term in which it voted for another replica.
     granted: BTreeMap<ReplicaId, LastGrantedVote>,
 }
 
 #[derive(Clone)]
 pub(crate) struct SimNetwork {
     wires: Arc<Mutex<Wires>>,
-    /// Paused machines. Messages to and from them wait.
+    /// The paused machines. Messages to or from a paused machine are held until it resumes.
     paused: watch::Sender<BTreeSet<ReplicaId>>,
 }
 
@@ -91,7 +91,7 @@ impl SimNetwork {
 
     pub(crate) async fn awake(&self, id: ReplicaId) {
         let mut paused = self.paused.subscribe();
-        // The sender lives as long as the network.
+        // Waiting cannot fail, because the channel's sender lives as long as the network.
         drop(paused.wait_for(|paused| !paused.contains(&id)).await);
     }
 
@@ -108,7 +108,7 @@ impl SimNetwork {
         self.lock().lost_percent = percent;
     }
 
-    /// Sets the distance between all machines. Call it before they start.
+    /// Sets the round-trip time between all machines. Must be called before the machines start.
     pub(crate) fn set_round_trip(&self, round_trip: Duration) {
         self.lock().round_trip = round_trip;
     }
@@ -148,8 +148,8 @@ impl SimNetwork {
         Some(())
     }
 
-    /// Calls another replica: the request is delivered, then the answer. The request is delivered even if
-    /// the caller stops waiting.
+    /// Simulates an RPC to another replica: delivers the request, and then the response. The request is delivered even
+    /// if the caller stops waiting.
     pub(crate) async fn ask<T, F>(
         &self,
         from: ReplicaId,
@@ -189,7 +189,7 @@ struct Way {
     to: ReplicaId,
 }
 
-/// openraft's network on one replica.
+/// The network factory through which openraft connects one replica to the others.
 pub(crate) struct Port {
     pub(crate) network: SimNetwork,
     pub(crate) id: ReplicaId,

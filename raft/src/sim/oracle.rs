@@ -1,4 +1,4 @@
-//! Checks what must always be true, whatever fails.
+//! The simulation's oracle, which checks the invariants that must hold under all faults.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,19 +11,19 @@ use crate::format::codec;
 use crate::format::record::ResourceRecord;
 use crate::format::secret_encryption::Keyring;
 
-/// The answer to a write.
+/// The response that a client received for a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Told {
     Acknowledged(Revision),
-    /// It was not written.
+    /// The write was definitely not applied.
     Refused,
     Unknown,
 }
 
-/// A write as the client knows it.
+/// A write, as observed by the client that sent it.
 #[derive(Clone, Copy, Debug)]
 struct Write {
-    /// The required version of the resource.
+    /// The version that the resource must have for the write to apply, if the write is conditional.
     guard: Option<u64>,
     told: Told,
 }
@@ -33,9 +33,9 @@ struct Write {
 pub(crate) struct Oracle {
     /// The first batch that was received for each revision.
     history: BTreeMap<Revision, Arc<ChangeBatch>>,
-    /// For each revision the hash of the state, and the replica that had it first.
+    /// For each revision, the first replica that reported a state at that revision, and the hash of that state.
     states: BTreeMap<Revision, (u64, u64)>,
-    /// Writes by the unique value that they wrote.
+    /// All writes, keyed by the unique value that each one wrote.
     writes: BTreeMap<u64, Write>,
     newest: Revision,
     pub(crate) violations: Vec<String>,
@@ -46,7 +46,8 @@ impl Oracle {
         self.violations.push(what);
     }
 
-    /// A reader received the batch after `cursor`.
+    /// Records that a feed reader at revision `cursor` received `batch`. Checks that no revision was skipped, and that
+    /// all readers get the same batch for this revision.
     pub(crate) fn saw(&mut self, replica: u64, cursor: Revision, batch: &Arc<ChangeBatch>) {
         if batch.revision.0 != cursor.0 + 1 {
             self.violated(format!("replica {replica}: feed goes from {cursor} to {}", batch.revision));
@@ -57,7 +58,8 @@ impl Oracle {
         }
     }
 
-    /// A reader received a whole state instead of a batch.
+    /// Records that a feed reader at revision `cursor` received a full state instead of a batch. The revision must not
+    /// go back.
     pub(crate) fn restarted(&mut self, replica: u64, cursor: Revision, state: &State) {
         if state.revision() < cursor {
             self.violated(format!("replica {replica}: goes back from {cursor} to {}", state.revision()));
@@ -65,7 +67,7 @@ impl Oracle {
         self.has(replica, state);
     }
 
-    /// A replica has a state. States with equal revisions must be equal.
+    /// Records the current state of a replica. States with equal revisions must be equal.
     pub(crate) fn has(&mut self, replica: u64, state: &State) {
         let hash = digest(state);
         let (first, known) = *self.states.entry(state.revision()).or_insert((replica, hash));
@@ -74,12 +76,13 @@ impl Oracle {
         }
     }
 
-    /// Operations that start now must see at least this revision.
+    /// The newest acknowledged revision. Operations that start now must see at least this revision.
     pub(crate) fn newest(&self) -> Revision {
         self.newest
     }
 
-    /// A client got the answer to a write. `before` was acknowledged before the write started.
+    /// Records the response that a client received for a write. `before` is the newest revision that had been
+    /// acknowledged when the write started.
     pub(crate) fn told(&mut self, value: u64, guard: Option<u64>, before: Revision, told: Told) {
         if let Told::Acknowledged(revision) = told {
             if revision <= before {
@@ -100,12 +103,13 @@ impl Oracle {
         self.writes.values().filter(|write| matches!(write.told, Told::Acknowledged(_))).count()
     }
 
-    /// A hash of all answers and states.
+    /// A hash of all responses to writes and all recorded replica states.
     pub(crate) fn digest(&self) -> u64 {
         xxh3_64(format!("{:?}{:?}", self.writes, self.states).as_bytes())
     }
 
-    /// Checks the end of a run: all replicas must be equal and contain exactly the acknowledged writes.
+    /// Checks the final state of a run. All replicas must be equal, every acknowledged write must have been applied
+    /// exactly once, and no refused write may have been applied.
     pub(crate) fn converged(&mut self, states: &[(u64, Revision, String)]) {
         for pair in states.windows(2) {
             if (pair[0].1, &pair[0].2) != (pair[1].1, &pair[1].2) {
@@ -144,7 +148,7 @@ impl Oracle {
     }
 }
 
-/// The unique value in a resource.
+/// Extracts the unique value that a client wrote into a resource.
 fn value_of(resource: &Resource) -> Option<u64> {
     let digits: String = resource.spec.json().chars().filter(char::is_ascii_digit).collect();
     digits.parse().ok()

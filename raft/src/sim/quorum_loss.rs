@@ -1,4 +1,4 @@
-//! A leader without a quorum steps down, and another one is elected.
+//! Tests that a leader without a quorum steps down and that another leader is elected.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ async fn founded_apart(seed: u64, round_trip: Duration) -> Group {
     group
 }
 
-/// Waits for a leader. Also returns the ids of the others.
+/// Waits until the group has a leader. Returns the leader and the IDs of the other replicas.
 async fn led(group: &Group) -> (Running, Vec<ReplicaId>) {
     loop {
         for at in group.places() {
@@ -78,7 +78,7 @@ fn a_leader_without_quorum_rejects_writes() {
             group.network.cut(id(&leader), *other);
             group.network.cut(*other, id(&leader));
         }
-        // The entry was appended, and the next leader may still commit it.
+        // The outcome is unknown: the entry was appended to the log, and the next leader may still commit it.
         assert_eq!(write(&leader).await.unwrap_err(), ProposeError::Unknown);
         let contact = *leader.watches.contact.borrow();
         assert!(contact.lost_quorum && contact.leader.is_none());
@@ -102,8 +102,8 @@ fn a_leader_that_only_sends_is_replaced() {
         contact.wait_for(|now| now.lost_quorum).await.expect("it runs");
         let cut_off = Instant::now();
         let (next, _) = led_by_another(&group, id(&leader)).await;
-        // In virtual time. Without the report of the leader, followers that still hear it would wait this
-        // long.
+        // The old leader reports its quorum loss to the followers. Without that report, followers that still receive
+        // its heartbeats would wait for at least an election timeout. The duration is measured in virtual time.
         assert!(cut_off.elapsed() < ELECTION_TIMEOUT_MIN, "it took {:?}", cut_off.elapsed());
         assert!(write(&next).await.expect("it leads").is_ok());
     });
@@ -115,8 +115,8 @@ fn a_lost_election_does_not_delay_the_next_one() {
         let group = founded(3).await;
         let (leader, others) = led(&group).await;
         let (refused, behind) = (others[0], others[1]);
-        // It hears nothing and starts an election. The other one still hears the leader and has a longer
-        // log.
+        // The follower `refused` receives nothing from the leader and starts an election. It loses, because the other
+        // follower still receives heartbeats and has a longer log.
         group.network.cut(id(&leader), refused);
         assert!(write(&leader).await.expect("it leads").is_ok());
         running(&group, refused).raft.trigger().elect().await.expect("it runs");
@@ -125,7 +125,7 @@ fn a_lost_election_does_not_delay_the_next_one() {
         let (leader, _) = led(&group).await;
         assert!(![refused, behind].contains(&id(&leader)));
         assert!(write(&leader).await.expect("it leads").is_ok());
-        // The last write of the leader reaches only this one.
+        // The leader's last write reaches only the follower `refused`, so only that follower can win the next election.
         group.network.cut(id(&leader), behind);
         assert!(write(&leader).await.expect("it leads").is_ok());
         for other in group.ids() {
@@ -150,7 +150,7 @@ fn a_returning_follower_does_not_cause_an_election_timeout() {
             group.network.cut(away, other);
         }
         assert!(write(&leader).await.expect("it leads").is_ok());
-        // As a version without pre-vote does.
+        // Force an election on the isolated follower, as a release without pre-vote would start one.
         running(&group, away).raft.trigger().elect().await.expect("it runs");
         tokio::time::sleep(ELECTION_TIMEOUT_MIN * 8).await;
         group.network.heal();
@@ -165,7 +165,8 @@ fn a_returning_follower_does_not_cause_an_election_timeout() {
 
 #[test]
 fn a_follower_that_does_not_hear_the_leader_does_not_depose_it() {
-    // The connections that are cut: 0 is the leader, 1 that follower, 2 the other one.
+    // Each pair is a connection to cut, as (from, to): 0 is the leader, 1 is the follower that stops receiving
+    // heartbeats, and 2 is the other follower.
     let (deaf, apart): (&[_], &[_]) = (&[(0, 1)], &[(0, 1), (1, 0)]);
     for cuts in [deaf, apart, &[(1, 0), (0, 1), (1, 2), (2, 1)]] {
         for writes in [0, 1] {

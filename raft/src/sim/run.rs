@@ -1,5 +1,5 @@
-//! One run: clients read and write during faults. Then all faults are repaired, and the replicas must
-//! become equal.
+//! One simulation run: clients read and write while faults are injected. Then all faults are repaired, and the replicas
+//! must converge to the same state.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -29,7 +29,7 @@ pub(crate) enum Bug {
 pub(crate) struct Outcome {
     pub(crate) acknowledged: usize,
     pub(crate) snapshots_sent: usize,
-    /// A hash of all answers and states.
+    /// A hash of all responses to writes and all recorded replica states.
     #[cfg_attr(not(tokio_unstable), expect(dead_code, reason = "equal only where all dice are seeded"))]
     pub(crate) digest: u64,
     pub(crate) violations: Vec<String>,
@@ -38,10 +38,10 @@ pub(crate) struct Outcome {
 const ROUNDS: usize = 40;
 const CLIENTS: u64 = 4;
 
-/// How long, in virtual time, the replicas may take to become equal after the repair.
+/// How long, in virtual time, the replicas may take to converge after all faults are repaired.
 const CONVERGENCE: Duration = Duration::from_secs(60);
 
-/// Runs one seed. A panic counts as a violation.
+/// Runs the simulation with one seed. A panic counts as a violation.
 pub(crate) fn run(seed: u64, bug: Option<Bug>) -> Outcome {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     #[cfg(tokio_unstable)]
@@ -123,7 +123,7 @@ async fn write(group: &Group, at: usize, name: u8, guarded: bool, values: &Atomi
     group.write(at, value, txn).await
 }
 
-/// Repairs everything and waits until the membership change has finished and a write succeeds.
+/// Repairs all faults, and waits until a write succeeds and no membership change is in progress.
 async fn heal(group: &Group, values: &AtomicU64, rng: &mut StdRng) {
     group.network.heal();
     loop {

@@ -30,11 +30,12 @@ use crate::storage::fs::{invalid, sync_dir, write_private};
 /// The number of random bits in a replica ID. IDs stay below 2^53, so that every JSON parser can represent them.
 const ID_BITS: u32 = 48;
 
-/// This bit is set in the ID of a replica that has joined as non-voting, so that every leader can tell from the
-/// membership alone.
+/// This bit is set in the ID of a replica that has joined as non-voting, so that any leader can recognize such a
+/// replica from the Raft membership alone.
 pub(crate) const NON_VOTING: ReplicaId = 1 << ID_BITS;
 
-/// How long to wait for the lock, which a process that is shutting down may still hold.
+/// How long to wait for the lock on the data directory. A previous process that is shutting down may still hold the
+/// lock.
 const LOCK_WAIT: Duration = Duration::from_secs(2);
 
 /// The content of the file `replica`.
@@ -43,7 +44,8 @@ struct Identity {
     id: ReplicaId,
     /// Whether the replica joined an existing group. Such a replica never creates a group.
     joined: bool,
-    /// Whether the replica is a member of its group. A joining replica becomes one when it has caught up.
+    /// Whether the replica is a member of its group. A joining replica becomes a member when it has caught up with the
+    /// log.
     admitted: bool,
 }
 
@@ -51,7 +53,7 @@ struct Identity {
 #[derive(Debug)]
 pub(crate) struct DataDir {
     path: PathBuf,
-    /// The lock is released when this is dropped or the process ends.
+    /// The lock file. The lock is released when the file is dropped or the process ends.
     _lock: File,
     identity: Option<Identity>,
     /// Whether the replica became a member after the directory was opened.
@@ -74,14 +76,15 @@ impl DataDir {
         Ok(dir)
     }
 
-    /// Opens a new directory, or clears the directory of an earlier import. No replica can start in it until
-    /// [`Self::initialise`] is called.
+    /// Opens the directory as the target of an import: either a new directory, or one from an earlier import, whose
+    /// data is deleted. No replica can start in the directory until [`Self::initialise`] is called.
     pub(crate) fn open_for_import(path: &Path) -> Result<Self, OpenError> {
         let dir = Self::lock(path)?;
         Self::check_unserved(path)?;
         let clear = || {
             write_private(&dir.imported(), b"")?;
-            // Ignore a failed sync of the parent: if the parent is unreadable, it was not created just now.
+            // Sync the parent in case the data directory was just created. A failure is ignored: a parent that is
+            // unreadable was not created just now.
             path.parent().map(sync_dir);
             [path.join("replica"), dir.pki(), dir.log(), dir.snapshots()].iter().try_for_each(|entry| dir.remove(entry))
         };
@@ -227,8 +230,8 @@ pub(crate) fn random_id() -> ReplicaId {
     (rand::random::<u64>() >> (u64::BITS - ID_BITS)).max(1)
 }
 
-/// Removes the permissions of other users from an existing directory, such as a mounted volume or one that an operator
-/// created.
+/// Removes all group and world permissions from the directory. An existing directory, such as a mounted volume or a
+/// directory that an operator created, may have such permissions.
 fn make_private(path: &Path) -> io::Result<()> {
     let mode = std::fs::metadata(path)?.permissions().mode();
     if mode & 0o077 == 0 {

@@ -1,5 +1,5 @@
-//! The thread that syncs the log. One sync covers all writes that are waiting for it. While there are no writes, the
-//! thread probes the disk.
+//! The thread that syncs the log to disk. One sync covers all pending writes (group commit). While there are no writes,
+//! the thread periodically probes the disk to check that it still works.
 
 use std::io;
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use crate::health::HealthTracker;
 use crate::latency::Latency;
 use crate::storage::log::LogBackend;
 
-/// How long after the last write the hints (see [`LogBackend::hint`]) are synced. One hint records which entries are
-/// committed. Without it, a replica that restarts alone would serve an older state than before, in which a revoked
-/// token may be valid.
+/// The delay between the last write and the sync of the hints (see [`LogBackend::hint`]). One of the hints records
+/// which entries are committed. If that hint were lost, a replica that restarts without its peers would serve an older
+/// state than before the restart, in which a revoked token may still be valid.
 const HINT_SYNC_DELAY: Duration = Duration::from_millis(500);
 
 /// How often an idle disk is probed.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A request for a sync, with the means to report its result.
+/// A request to sync the log, with the callback or channel that receives the result.
 pub(crate) enum Job {
     /// openraft waits for appended entries to become durable.
     Log(LogFlushed<TypeConfig>),
@@ -39,14 +39,14 @@ impl Job {
         };
         match self {
             Self::Log(callback) => callback.log_io_completed(result),
-            // The receiver may be gone.
+            // Ignore the error if the caller is no longer waiting.
             Self::Wait(done) => drop(done.send(result)),
         }
     }
 }
 
-/// The queue of the thread that syncs. After one failed sync all later jobs fail too: data that the disk
-/// lost cannot be synced later.
+/// The job queue of the thread that syncs the log. After one failed sync, all later jobs fail too, because a later sync
+/// cannot recover data that the disk has lost.
 #[derive(Clone)]
 pub(crate) struct Flusher {
     queue: Arc<dyn Fn(Job) -> io::Result<()> + Send + Sync>,
@@ -82,7 +82,8 @@ fn flush(backend: &dyn LogBackend, queue: &Receiver<Job>, latency: &Latency, hea
     let mut synced = Ok(());
     let probe_until_next_job = || loop {
         match queue.recv_timeout(PROBE_INTERVAL) {
-            // A failed probe has lost no data, so the replica only reports it.
+            // A failed probe loses no log data, so it is only reported to the health tracker and does not stop the
+            // replica.
             Err(RecvTimeoutError::Timeout) => drop(health.track_sync(|| backend.probe())),
             job => return job.ok(),
         }

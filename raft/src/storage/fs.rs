@@ -1,4 +1,5 @@
-//! Disk access that all files of a replica need: private and atomic writes, and work off the async threads.
+//! File system helpers for a replica's files: atomic writes of owner-only files, and running blocking I/O outside the
+//! async worker threads.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -14,7 +15,7 @@ use crate::format::codec::CodecError;
 /// interleaving of two threads.
 ///
 /// # Errors
-/// The error of `work`, or an error if it panics or the runtime shuts down first.
+/// Returns the error of `work`. Also fails if `work` panics, or if the runtime shuts down before `work` runs.
 pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {

@@ -1,9 +1,9 @@
-//! openraft's log storage: the log entries, the vote, and two marks, which name the last committed and the last purged
-//! entry.
+//! Implements openraft's log storage. It stores the log entries, the vote, and two marks: the log IDs of the last
+//! committed entry and of the last purged entry.
 //!
-//! [`LogBackend`] is the interface to the disk; the simulation has another one. [`LogStore`] implements
-//! openraft's traits on it. New entries can be read at once; they are durable when the flusher has synced
-//! them.
+//! [`LogBackend`] is the interface to the disk, which the simulation replaces with an in-memory implementation.
+//! [`LogStore`] implements openraft's traits on top of a backend. New entries are readable immediately, and become
+//! durable when the flusher has synced them.
 
 mod backend;
 mod cache;
@@ -37,7 +37,7 @@ pub(crate) const VOTE: &str = "vote";
 const COMMITTED: &str = "committed";
 const PURGED: &str = "purged";
 
-/// openraft's log storage on a [`LogBackend`]. Clones share everything.
+/// Implements openraft's log storage on top of a [`LogBackend`]. Clones share all state.
 #[derive(Clone, Debug)]
 pub(crate) struct LogStore {
     backend: Arc<dyn LogBackend>,
@@ -56,11 +56,11 @@ pub(crate) struct LogStore {
 }
 
 impl LogStore {
-    /// Opens the log and reads all of it: every entry must be there and readable.
+    /// Opens the log and reads it completely, to verify that every entry is present and readable.
     ///
     /// # Errors
-    /// Errors of the [`LogBackend`], and the first damaged record as [`io::ErrorKind::InvalidData`] with a
-    /// [`CodecError`] inside.
+    /// Returns the errors of the [`LogBackend`]. The first damaged record is reported as
+    /// [`io::ErrorKind::InvalidData`], which wraps a [`CodecError`].
     pub(crate) fn open(backend: Arc<dyn LogBackend>, flusher: Flusher) -> io::Result<Self> {
         let log = Self {
             backend,
@@ -136,7 +136,7 @@ impl LogStore {
         self.backend.sync()
     }
 
-    /// Reads a named value: the vote or a mark.
+    /// Reads a named value: the vote, the commit mark or the purge mark.
     fn read_value<T: serde::de::DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
         match self.backend.get(name)? {
             None => Ok(None),
@@ -148,7 +148,7 @@ impl LogStore {
         self.backend.put(name, &codec::encode(value).map_err(invalid)?)
     }
 
-    /// Reads entries from `from` on; empty if that entry is missing.
+    /// Reads the entries in `from..to`, limited by `bytes_max`. Returns no entries if the entry at `from` is missing.
     fn read(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
         if let Some(found) = self.cache.lock().unwrap_or_else(PoisonError::into_inner).range(from, to, bytes_max) {
             return Ok(found);
@@ -210,8 +210,9 @@ impl LogStore {
         Ok(())
     }
 
-    /// If there is a gap between the log and the new entry, waits for the pending purge first. A crash
-    /// would otherwise leave the gap in the log.
+    /// If the new entry `first` would leave a gap after the end of the log, completes the pending purge before the
+    /// entry is appended. Otherwise a crash could leave the gap on disk, and the next start would report the log as
+    /// corrupted.
     async fn close_gap_before(&self, first: &Entry) -> io::Result<()> {
         match self.pending_purge() {
             Some(pending_purge) if first.log_id.index > self.end.load(Ordering::Acquire) => {
@@ -315,23 +316,23 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
         let record = self.read_value(VOTE).map_err(|e| storage_error(ErrorVerb::Read, ErrorSubject::Vote, &e))?;
-        // openraft reads the vote once, at startup, and would let a leader continue to lead after a restart. But that
-        // leader may have acknowledged more entries than it remembers as committed, and its disk may have lost entries
-        // that followers have. So `committed` is cleared, which forces a new election.
+        // openraft reads the vote once, at startup, and a committed vote would let a leader continue to lead after a
+        // restart. But that leader may have acknowledged entries beyond its stored commit mark, and its disk may have
+        // lost entries that followers have. Clearing `committed` forces a new election.
         Ok(record.map(|record| vote(VoteRecord { committed: false, ..record })))
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
         self.notifier.committed(committed);
-        // The mark is only a hint, and is synced later. If a crash loses it, the replica learns it again from the
-        // leader.
+        // The commit mark is only a hint, and is synced later. If the mark is lost in a crash, the replica learns the
+        // commit index again from the leader.
         let record = codec::encode(&committed.as_ref().map(log_id_record)).map_err(|e| write_error(&invalid(e)))?;
         self.backend.hint(COMMITTED, &record).map_err(|e| write_error(&e))
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
         let record: Option<Option<LogIdRecord>> = self.read_value(COMMITTED).map_err(|e| read_error(&e))?;
-        // The mark may be newer than the last entry that survived a crash.
+        // The commit mark may point beyond the last entry that survived a crash, so clamp it to the end of the log.
         let last = self.get_log_state().await?.last_log_id;
         Ok(record.flatten().map(log_id).min(last))
     }
@@ -360,7 +361,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         self.first.fetch_max(log_id.index + 1, Ordering::AcqRel);
         *self.pending_purge.lock().unwrap_or_else(PoisonError::into_inner) = Some(log_id);
-        // Writers do not wait for the purge.
+        // Purge in a background task, so that writes do not have to wait for the purge.
         let log = self.clone();
         tokio::spawn(async move {
             let cut = async {

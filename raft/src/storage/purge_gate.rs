@@ -1,7 +1,8 @@
-//! Purges log entries only after they are in a durable snapshot.
+//! Delays the purge of log entries until a durable snapshot covers them.
 //!
-//! openraft lets a follower purge its log as soon as it starts to receive a snapshot. After a crash the
-//! follower would have neither the entries nor the snapshot. So the log waits here before it purges.
+//! openraft lets a follower purge its log as soon as the follower starts to receive a snapshot. After a crash at that
+//! point, the follower would have neither the entries nor the snapshot. The log therefore waits at a [`PurgeGate`]
+//! before it purges.
 
 use std::io;
 
@@ -9,25 +10,25 @@ use tokio::sync::watch;
 
 use crate::format::raft_types::LogId;
 
-/// Entries before this index are in a durable snapshot; `None` after a snapshot could not be stored.
+/// The index of the first log entry that no durable snapshot covers. `None` once storing a snapshot has failed.
 type Next = Option<u64>;
 
 fn next_of(last: Option<LogId>) -> u64 {
     last.map_or(0, |id| id.index + 1)
 }
 
-/// The state machine's end of the gate: it reports how far snapshots cover the log. When it is dropped, waiting purges
-/// fail.
+/// The sending side of the purge gate, through which the state machine reports how much of the log its snapshots cover.
+/// Dropping this value fails all waiting purges.
 #[derive(Debug)]
 pub(crate) struct PurgeLimit(watch::Sender<Next>);
 
 impl PurgeLimit {
-    /// Starts with a snapshot that ends with this entry.
+    /// Creates a limit for an existing snapshot whose last log entry is `last`.
     pub(crate) fn upto(last: Option<LogId>) -> Self {
         Self(watch::Sender::new(Some(next_of(last))))
     }
 
-    /// Reports that a snapshot that ends with this entry is durable.
+    /// Reports that a snapshot whose last log entry is `last` has become durable.
     pub(crate) fn advance(&self, last: Option<LogId>) {
         self.0.send_modify(|next| *next = next.map(|next| next.max(next_of(last))));
     }
@@ -42,7 +43,7 @@ impl PurgeLimit {
     }
 }
 
-/// The log's end of the gate, at which purges wait.
+/// The receiving side of the purge gate, on which the log waits before it purges entries.
 #[derive(Clone, Debug)]
 pub(crate) struct PurgeGate(watch::Receiver<Next>);
 

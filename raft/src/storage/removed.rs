@@ -1,8 +1,8 @@
 //! The IDs of replicas that were removed from the group.
 //!
-//! IDs are never reused, so the set only grows and needs no consensus. Each replica adds the members that leave when it
-//! applies a membership change, and replicas exchange their sets in their reports. The server rejects a removed replica
-//! by the ID in its certificate.
+//! IDs are never reused, so the set only grows and needs no consensus. When a replica applies a membership change, it
+//! adds the departing members to its set. Replicas also exchange their sets in their gossip reports. The RPC server
+//! recognizes a removed replica by the ID in its client certificate, and rejects it.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -51,13 +51,13 @@ impl Removed {
         }
     }
 
-    /// Adds the replicas that left with a membership change.
+    /// Adds the replicas that a membership change has removed.
     pub(crate) fn changed(&self, before: &Membership, after: &Membership) {
         let stays: BTreeSet<_> = after.nodes().map(|(id, _)| *id).collect();
         self.add(before.nodes().map(|(id, _)| *id).filter(|id| !stays.contains(id)));
     }
 
-    /// Adds the IDs in a file, if it exists.
+    /// Adds the IDs that are stored in the file at `path`. A missing file is not an error.
     pub(crate) fn load(&self, path: &Path) -> io::Result<()> {
         match std::fs::read_to_string(path) {
             // Invalid lines are ignored, because the other replicas report the IDs again.
@@ -74,7 +74,7 @@ impl Removed {
         write_private(path, text.as_bytes())
     }
 
-    /// A channel that changes when an ID is added.
+    /// Returns a receiver that is notified when an ID is added.
     pub(crate) fn watch(&self) -> watch::Receiver<BTreeSet<ReplicaId>> {
         self.ids.subscribe()
     }

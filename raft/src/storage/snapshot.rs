@@ -1,8 +1,9 @@
 //! Writes and reads snapshot files. A backup has the same format.
 //!
-//! A file is `magic | frames | xxh3-64 of all preceding bytes`, and a frame is `length (4 bytes, little endian) |
-//! record`. The first record is the header; each other one is a resource, ordered by key. A file is written
-//! under a temporary name, synced, renamed, and its directory is synced. Only then may the log be purged.
+//! A file is `magic | frames | xxh3-64 of all preceding bytes`, and a frame is
+//! `length (4 bytes, little endian) | record`. The first record is the header. The remaining records are the resources,
+//! ordered by key. A file is written under a temporary name, synced and renamed, and then its directory is synced. Only
+//! then may the log be purged.
 
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -24,7 +25,8 @@ const MAGIC: &[u8; 8] = b"kumasnap";
 const SUFFIX: &str = "snapshot";
 const TEMPORARY: &str = "tmp";
 
-/// Minimum number of resources per decoding thread. For fewer, another thread does not pay off.
+/// The minimum number of resources per decoding thread. With fewer resources, an extra thread is not worth its
+/// overhead.
 const RESOURCES_PER_THREAD_MIN: usize = 1000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +62,8 @@ impl SnapshotDir {
         SnapshotFile::open(&path).map(Some)
     }
 
-    /// Complete files, oldest first. Names start with the log index, padded with zeros.
+    /// Lists the complete snapshot files, oldest first. File names start with the zero-padded log index, so they sort
+    /// by age.
     fn files(&self) -> io::Result<Vec<PathBuf>> {
         let mut files = Vec::new();
         for entry in std::fs::read_dir(&self.dir)? {
@@ -78,8 +81,8 @@ impl SnapshotDir {
         SnapshotFile::create(self.dir.join(format!("{:016x}.{TEMPORARY}", rand::random::<u64>())))
     }
 
-    /// Writes a snapshot slowly, because the log needs the same disk. When it returns, the file is durable
-    /// and older ones are deleted.
+    /// Writes a snapshot at a throttled rate, because the log shares the same disk. When this function returns, the new
+    /// file is durable and older snapshots have been deleted.
     pub(crate) fn write(&self, meta: &SnapshotMeta, state: &State, keys: &Keyring) -> io::Result<SnapshotFile> {
         let temporary = self.receive()?;
         write_throttled(temporary.file(), meta, state, keys)?;
@@ -175,10 +178,10 @@ fn write_frame<T: Serialize>(out: &mut impl Write, value: &T) -> io::Result<()> 
     out.write_all(&record)
 }
 
-/// Reads and checks a snapshot file with this many threads.
+/// Reads and verifies a snapshot file, using up to `threads` threads to decode the resources.
 ///
 /// # Errors
-/// A [`CodecError`] as [`io::ErrorKind::InvalidData`], or errors of the disk.
+/// Returns disk I/O errors, or [`io::ErrorKind::InvalidData`] wrapping a [`CodecError`] if the file cannot be decoded.
 pub(crate) fn read_on(file: &SnapshotFile, keys: &Keyring, threads: usize) -> io::Result<Contents> {
     let length = usize::try_from(file.len()?).map_err(|_| invalid(CodecError::TooLarge))?;
     let bytes = file.read_chunk(0, length)?;
@@ -231,7 +234,7 @@ fn parse(bytes: &[u8], keys: &Keyring, threads: usize) -> Result<Contents, Codec
     })
 }
 
-/// Reads a snapshot with one thread, while the replica serves.
+/// Reads a snapshot on a single thread, for use while the replica is serving requests.
 ///
 /// # Errors
 /// See [`read_on`].

@@ -1,22 +1,23 @@
-//! Writes a large file with pauses, so that the log gets the disk in between.
+//! Writes a large file with pauses, so that the Raft log can use the disk during the pauses.
 
 use std::fs::File;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
-/// The number of bytes between two syncs. A sync of the log may have to wait until that many are written.
+/// The number of bytes written between two syncs of the file. A concurrent sync of the Raft log may have to wait until
+/// this many bytes have reached the disk.
 const CHUNK_BYTES: usize = 512 * 1024;
 
 /// The longest pause between two chunks.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// A file with a clock; the tests replace it.
+/// The file and the clock that a [`ThrottledWriter`] uses. Tests provide a fake implementation.
 pub(crate) trait ThrottledDisk: Write {
     fn sync(&mut self) -> io::Result<()>;
 
     fn now(&self) -> Instant;
 
-    /// Waits, so that others can use the disk.
+    /// Sleeps for `pause`, so that other writers can use the disk.
     fn rest(&mut self, pause: Duration);
 }
 
@@ -34,7 +35,8 @@ impl ThrottledDisk for &File {
     }
 }
 
-/// Syncs the file in chunks, and after each chunk pauses for as long as it took.
+/// A writer that syncs the file after each chunk, and then pauses for as long as writing and syncing the chunk took, up
+/// to [`PAUSE_MAX`].
 pub(crate) struct ThrottledWriter<D> {
     disk: D,
     /// The number of bytes written since the last sync.
@@ -73,7 +75,7 @@ impl<D: ThrottledDisk> Write for ThrottledWriter<D> {
 pub(crate) mod tests {
     use super::*;
 
-    /// A disk with its own clock: only a sync takes time.
+    /// A fake disk with a simulated clock. Writes take no time, and each sync takes `sync_takes`.
     pub(crate) struct SlowDisk {
         now: Instant,
         sync_takes: Duration,

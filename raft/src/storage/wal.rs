@@ -7,9 +7,10 @@
 //! probe                              one byte that is rewritten to test the disk
 //! ```
 //!
-//! An append takes one write and one sync, whatever the size of the log. A file is deleted when a snapshot covers
-//! all its entries. A damaged record ends its file at that point. The next file and the watermark then show
-//! whether this is the normal end after a crash, or whether entries are lost.
+//! An append takes one write and one sync, regardless of the size of the log. A file is deleted when a snapshot covers
+//! all its entries. Reading a file stops at the first damaged record. The next file and the watermark (the file
+//! `reached`) then show whether that record is just an incomplete write from a crash, or whether durable entries have
+//! been lost.
 
 mod hard_state;
 mod segment;
@@ -29,7 +30,7 @@ use crate::storage::watermark::{DurableMark, Watermark};
 use hard_state::HardState;
 use segment::Segment;
 
-/// When a file has this many bytes, a new one is started.
+/// A new log file is started when the current file reaches this size in bytes.
 const SEGMENT_BYTES: u64 = 16 * 1024 * 1024;
 
 /// A [`LogBackend`] in a directory of its own.
@@ -41,25 +42,26 @@ pub(crate) struct Wal {
     unsynced: Mutex<Unsynced>,
     probe: File,
     watermark: Watermark,
-    /// The watermark when the log was opened.
+    /// The value that the watermark had when the log was opened.
     reached: DurableMark,
     segment_bytes: u64,
 }
 
-/// The log files in order, without gaps.
+/// The log's segment files, ordered by index.
 #[derive(Debug, Default)]
 struct Entries {
     segments: VecDeque<Segment>,
     /// Entries before this index are purged, although they may still be in a file.
     first: u64,
-    /// Whether the last file is known to hold no stale data after its last record. A crash may have left later records
-    /// there, which would become valid again once a new record fills the gap.
+    /// Whether the last file is known to contain no stale data after its last valid record. A crash may have left a
+    /// torn record there, followed by intact records. Those stale records would become valid again once a new record
+    /// overwrites the torn one.
     is_trimmed: bool,
     buffer: Vec<u8>,
 }
 
 impl Entries {
-    /// Index after the last entry; `None` without a file.
+    /// The index after the last entry, or `None` if there is no log file.
     fn next(&self) -> Option<u64> {
         self.segments.back().map(Segment::next)
     }
@@ -70,13 +72,13 @@ impl Entries {
         self.first.max(front)..self.next().unwrap_or_default()
     }
 
-    /// The file with this entry, or with the next existing one.
+    /// The file that contains the entry at `index` or, if that entry is missing, the next existing entry.
     fn segment_of(&self, index: u64) -> Option<&Segment> {
         self.segments.get(self.segments.partition_point(|segment| segment.next() <= index))
     }
 }
 
-/// The files that the next sync must include, and whether it must include their directory.
+/// The files that the next sync must include, and whether their directory must be synced too.
 #[derive(Debug, Default)]
 struct Unsynced {
     files: Vec<Arc<File>>,
@@ -87,7 +89,7 @@ impl Wal {
     /// Opens or creates the log in `dir`.
     ///
     /// # Errors
-    /// Errors of the disk; damaged files as [`io::ErrorKind::InvalidData`].
+    /// Returns disk I/O errors, or [`io::ErrorKind::InvalidData`] if a file is damaged.
     pub(crate) fn open(dir: &Path) -> io::Result<Self> {
         Self::with_segments(dir, SEGMENT_BYTES)
     }
@@ -147,8 +149,8 @@ impl Wal {
         }
     }
 
-    /// Returns the file to which entries from index `first` on are appended, and a reusable buffer. Starts a new file
-    /// if the last one is full or does not end right before `first`.
+    /// Returns the file to which the entries starting at index `first` must be appended, and a reusable buffer. Starts
+    /// a new file if the last file is full or does not end right before `first`.
     fn segment_for_append<'a>(
         &self,
         entries: &'a mut Entries,
@@ -214,7 +216,7 @@ impl LogBackend for Wal {
         self.watermark.lower(from.saturating_sub(1))?;
         let mut entries = self.write();
         let mut has_deleted_files = false;
-        // Deletes from the end and syncs each step, so that a crash leaves no gap.
+        // Delete the newest file first and sync after each deletion, so that a crash cannot leave a gap in the log.
         while let Some(last) = entries.segments.pop_back_if(|last| last.first() >= from) {
             last.delete()?;
             sync_dir(&self.dir)?;
@@ -231,13 +233,15 @@ impl LogBackend for Wal {
     }
 
     fn purge(&self, upto: u64) -> io::Result<()> {
-        // The purge mark must be durable first.
+        // The purge mark must be durable before files are deleted. Otherwise, after a crash, the purged entries would
+        // look lost.
         self.hard.sync()?;
         let mut entries = self.write();
         let next = upto.saturating_add(1);
         entries.first = entries.first.max(next);
         if entries.next().is_some_and(|end| end < next) {
-            // The log continues after a gap: the old files must be deleted before a new one is created.
+            // The purge extends beyond the end of the log, so the next append follows a gap. All old files must be
+            // deleted before that append creates a new file.
             for segment in entries.segments.drain(..) {
                 segment.delete()?;
             }

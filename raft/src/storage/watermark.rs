@@ -1,9 +1,10 @@
-//! Remembers in a separate file how far the log was durable.
+//! Records the last durable log index and term in a separate file, to detect data loss.
 //!
-//! A damaged record looks like the incomplete end that a crash leaves, so the log would silently end there, and sled
-//! treats a damaged file as a new one. In both cases the replica would lose acknowledged writes. To detect that, a
-//! small file next to the log stores the last index and term. The file is written after each sync of the log, but is
-//! not synced itself: after a power failure it may be behind the log, but never ahead of it.
+//! A damaged log record is indistinguishable from an incomplete write left by a crash, so the log would silently end at
+//! that record. Similarly, sled treats a damaged database file as a new, empty one. In both cases the replica would
+//! lose acknowledged writes. To detect such a loss, a small file next to the log stores the last index and term. This
+//! file is written after each sync of the log, but is not synced itself: after a power failure it may be behind the
+//! log, but never ahead of the log.
 
 use std::fs::File;
 use std::io;
@@ -16,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::format::codec;
 use crate::storage::fs::invalid;
 
-/// How far the log was durable.
+/// The position up to which the log is known to have been durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DurableMark {
     /// Index of the last entry.
@@ -33,7 +34,7 @@ pub(crate) struct Watermark {
 }
 
 impl Watermark {
-    /// Opens or creates the file. A damaged one counts as empty.
+    /// Opens or creates the watermark file. A damaged file is treated as empty.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         let known = match std::fs::read(path) {
             Ok(record) => codec::decode(&record).ok(),
@@ -70,7 +71,8 @@ impl Watermark {
         noted.term = noted.term.max(term);
     }
 
-    /// Lowers the mark before the log is truncated, so that a crash in between is not reported as a loss.
+    /// Durably lowers the watermark to the index `last`. Called before the log is truncated, so that after a crash the
+    /// truncated entries are not reported as lost.
     pub(crate) fn lower(&self, last: u64) -> io::Result<()> {
         let lowered = {
             let mut noted = self.lock();

@@ -1,6 +1,7 @@
-//! Names of copies. A copy must not collide with a resource of the same name from another control plane, so it is stored under
-//! its display name plus a hash of its origin. The hash is Kuma's, and it is weak: an attacker can craft a name that collides.
-//! The global control plane therefore checks the names of the copies that zones send.
+//! Computes and checks the names of copies, which are resources synced from another control plane. A copy must not collide with
+//! a resource of the same name from a different control plane, so the copy is stored under its display name plus a hash of its
+//! origin. The hash function is the one that Kuma uses, and it is weak: an attacker can craft a name that collides. The global
+//! control plane therefore checks the names of the copies that zones send.
 
 use std::borrow::Cow;
 
@@ -10,7 +11,8 @@ use model::registry::MESH;
 use model::{Key, Labels};
 use store::State;
 
-/// The part of a signing key's name that is replaced in zones, and its replacement. Zones get only the public key.
+/// The substring of a signing key's name that is replaced when the key is sent to zones, and its replacement. The name changes
+/// because zones get only the public key.
 pub(super) const PUBLIC_KEY_RENAME: (&str, &str) = ("-signing-key", "-signing-public-key");
 
 /// Why a zone may not use a name.
@@ -25,13 +27,13 @@ pub enum BadCopyName {
     /// The display name is too long. Once truncated, it could equal the name of another resource.
     #[error("a name of more than {DISPLAY_NAME_LEN_MAX} bytes cannot be used in other zones")]
     Long,
-    /// In other zones, the name would collide with that of a resource of the global control plane.
+    /// In other zones, the copy would have the same name as a resource from the global control plane.
     #[error("in other zones, its name would collide with a resource of the global control plane: rename it")]
     Reserved,
-    /// In other zones, the name could collide with that of a resource of the given zone.
+    /// In other zones, the copy could have the same name as a resource from the given zone.
     #[error("in other zones, its name could collide with a resource of zone {0:?}: use another namespace")]
     OfZone(String),
-    /// In zones on Kubernetes, the name would collide with that of a resource of the given mesh.
+    /// In zones on Kubernetes, the copy would have the same name as a resource in the given mesh.
     #[error("in other zones, its name would collide with a resource of mesh {0:?}: rename it")]
     OfMesh(String),
 }
@@ -44,8 +46,8 @@ pub(super) fn copy_name(mesh: &str, name: &str, labels: &mut Labels) -> String {
     synced_name(mesh, &display_name, &origin)
 }
 
-/// Lists the names that the original may have on the global control plane, given the name of its copy in a zone. An original
-/// whose name was so long that it was truncated is not found this way.
+/// Given the name of a copy in a zone, lists the names that the original resource may have on the global control plane. If the
+/// original's name was truncated to form the copy's name, the list does not include it.
 pub fn names_before_copy(copy: &str) -> impl Iterator<Item = Cow<'_, str>> {
     let without_hash = copy.rsplit_once('-').map(|(display_name, _)| display_name.into());
     let private =
@@ -53,7 +55,7 @@ pub fn names_before_copy(copy: &str) -> impl Iterator<Item = Cow<'_, str>> {
     [Some(copy.into()), without_hash, private].into_iter().flatten()
 }
 
-/// Checks the name of a copy from a zone. Its labels already name the zone.
+/// Checks the name of a copy that a zone has sent. `labels` must already contain the label of that zone.
 pub(super) fn check_copy_name(key: &Key, labels: &Labels) -> Result<(), BadCopyName> {
     let mut labels = labels.clone();
     let expected = copy_name(&key.mesh, &key.name, &mut labels);

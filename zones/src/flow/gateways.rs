@@ -1,11 +1,11 @@
-//! Recognizes the resources that only control planes with gateway support can read. Kuma and release 0.1 would reject them, or
-//! apply them to other proxies.
+//! Recognizes the resources that only control planes with gateway support can read. Kuma and release 0.1 of this project would
+//! reject these resources, or apply them to proxies that are not the targeted gateways.
 
 use model::Resource;
 use model::registry::{MESH_GATEWAY, MESH_ROLLOUT};
 use serde_json::Value;
 
-/// Whether the resource is a MeshGateway, a policy that targets one, or a rollout of such a policy.
+/// Whether the resource is a MeshGateway, a policy that targets a MeshGateway, or a MeshRollout of such a policy.
 pub(super) fn is_for_gateway(resource: &Resource) -> bool {
     let kind = resource.key.kind;
     if !(kind.is_policy || kind == MESH_ROLLOUT) || !resource.spec.json().contains(MESH_GATEWAY.name) {

@@ -1,18 +1,20 @@
 //! Validates the identities that a zone lists for its services. Clients in other zones connect to the addresses that the zone
-//! publishes, and accept these identities there. A zone that listed an identity of another zone could redirect their calls to
-//! workloads of that other zone.
+//! publishes, and accept any server that presents one of the listed identities. If a zone could list an identity of another
+//! zone, it could redirect the clients' calls to that other zone's workloads.
 
 use model::kinds::mesh_service::MeshService;
 use model::registry::{MESH, ZONE};
 use model::spiffe::SpiffeId;
 use model::{Kind, Spec, Violations};
 
-/// The maximum size of a service's identities in bytes. They count once for each port, because clients get them that often.
+/// The maximum total size of a service's identities, in bytes. The size is multiplied by the number of ports, because clients
+/// receive the identities once for each port.
 const LEN_MAX: usize = 1 << 20;
-/// The bytes that are counted for each identity in addition to its text.
+/// The fixed overhead in bytes that is counted for each identity, in addition to the length of its text.
 const IDENTITY_LEN: usize = 64;
 
-/// The default name of a zone. Identities that were issued under it keep it after the zone has joined under another name.
+/// The default name of a zone. Identities that were issued under the default name still contain it after the zone has joined
+/// the global control plane under another name.
 const UNNAMED_ZONE: &str = "default";
 
 /// Checks that a service of `zone` has no identity in the default trust domain of another zone, even of a zone that has not

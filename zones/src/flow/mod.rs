@@ -1,7 +1,7 @@
 //! Decides which resources a global control plane and its zones send to each other, and how they are rewritten on the way.
 //!
-//! These are pure functions, which both protocols use: our own link and Kuma's KDS. The rules follow the filters, mappers and
-//! prefilters in both sides of Kuma's synchronization.
+//! The functions in this module are pure, and both sync protocols use them: this project's own zone link and Kuma's KDS. The
+//! rules mirror the filters, mappers and prefilters that Kuma applies on the global side and on the zone side.
 
 mod copy_name;
 mod direction;

@@ -1,9 +1,9 @@
-//! Reads from the labels of a resource where it was created, and whether it may be sent to other control planes.
+//! Uses a resource's labels to determine where the resource was created, and whether it may be sent to other control planes.
 
 use model::Resource;
 use model::labels::{KDS_SYNC, ORIGIN, ORIGIN_GLOBAL, ZONE};
 
-/// The value of the label [`KDS_SYNC`] that keeps a resource in its own control plane.
+/// The value of the [`KDS_SYNC`] label that prevents a resource from being sent to other control planes.
 const DISABLED: &str = "disabled";
 
 /// Whether a resource was written on the global control plane.
@@ -11,8 +11,8 @@ pub(crate) fn is_of_global(resource: &Resource) -> bool {
     matches!(resource.label(ORIGIN), None | Some(ORIGIN_GLOBAL))
 }
 
-/// The zone in which a resource was created: the value of its zone label, or else the prefix that older releases put before
-/// its name.
+/// The zone in which a resource was created. This is the value of the resource's zone label or, without that label, the
+/// `<zone>.` prefix that older releases added to the resource's name.
 pub fn zone_of(resource: &Resource) -> &str {
     let of_name = || resource.key.name.split('.').next().unwrap_or_default();
     resource.label(ZONE).unwrap_or_else(of_name)

@@ -4,9 +4,10 @@ use model::kinds::config::CA_UPDATE_FOR_ZONES;
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, is_internal};
 use model::{Key, registry};
 
-/// The GlobalSecrets of which each control plane has its own.
+/// The GlobalSecrets that are never synced, because each control plane has its own version.
 const OWN_SECRETS: [&str; 3] = [ENVOY_ADMIN_CA, ADMIN_USER_TOKEN, INTER_CP_CA];
-/// The name prefix of the secrets that decide which user tokens are valid. Each control plane has its own.
+/// The name prefix of the secrets that determine which user tokens are valid. These secrets are separate for each control
+/// plane.
 const USER_TOKENS: &str = "user-token-";
 /// The Configs that zones get from the global control plane.
 const SHARED_CONFIGS: [&str; 2] = ["kuma-cluster-id", CA_UPDATE_FOR_ZONES];

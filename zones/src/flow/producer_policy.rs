@@ -1,4 +1,4 @@
-//! Producer policies: those that the owner of a service writes for its clients in all zones.
+//! Handles producer policies: policies that the owner of a service writes for the service's clients in all zones.
 //!
 //! Such a policy selects proxies in zones where its author has no rights. The copy for other zones is therefore reduced to the
 //! parts that concern the services of the author's zone.
@@ -7,18 +7,18 @@ use model::labels::{DISPLAY_NAME, NAMESPACE, POLICY_ROLE, ZONE};
 use model::{Resource, Spec, producer};
 use serde_json::{Map, Value};
 
-/// The role of a policy that the owner of a service wrote for all its clients.
+/// The value of the policy role label that marks a producer policy.
 const PRODUCER: &str = "producer";
 /// The fields of a producer policy that describe calls to the service. The other fields configure the calling proxies.
 const FIELDS: [&str; 2] = ["targetRef", "to"];
 /// The kinds that the `to` items of a producer policy may refer to.
 const TARGETS: [&str; 2] = ["MeshService", "MeshHTTPRoute"];
-/// The labels by which those items may select their target.
+/// The labels by which the `to` items of a producer policy may select their target.
 const TARGET_LABELS: [&str; 3] = [DISPLAY_NAME, NAMESPACE, ZONE];
 
-/// Computes the spec that other zones get for a policy of `zone`. Returns `None` if the policy must stay in its zone: it is
-/// not a producer policy, or it would make proxies of other zones send requests to anything but the services of `zone`, or
-/// disclose more than these requests.
+/// Computes the spec that other zones get for a policy that was created in `zone`. Returns `None` if the policy must stay in
+/// `zone`. That is the case if it is not a producer policy, if it would make proxies in other zones send requests to anything
+/// but the services of `zone`, or if it would make those proxies disclose more data than the requests themselves.
 pub(super) fn for_other_zones(policy: &Resource, zone: &str) -> Option<Spec> {
     // The role label alone is not trusted, so the content of the policy is checked as well.
     let namespace = policy.label(NAMESPACE).filter(|_| policy.label(POLICY_ROLE) == Some(PRODUCER))?;
@@ -39,7 +39,7 @@ pub(super) fn for_other_zones(policy: &Resource, zone: &str) -> Option<Spec> {
             return None;
         }
     }
-    // Some limits are only in the schema, which the zone may not have checked.
+    // Validate the spec again: some limits are enforced only by the schema, and the zone may not have checked the schema.
     policy.key.kind.codec.admit(Value::Object(spec)).ok()
 }
 
@@ -47,13 +47,14 @@ fn is_kind(reference: &Value, kinds: &[&str]) -> bool {
     reference.get("kind").and_then(Value::as_str).is_some_and(|kind| kinds.contains(&kind))
 }
 
-/// Sets a label in a reference. Returns false if the reference already had a different value for it.
+/// Sets `label` to `value` in the labels of a target or backend reference. Returns false if the label already had a different,
+/// non-empty value.
 fn pin(labels: &mut Map<String, Value>, label: &str, value: &str) -> bool {
     let given = labels.insert(label.to_owned(), value.into());
     given.is_none_or(|given| given == value || given == "")
 }
 
-/// Restricts all backends of routes to the services of the zone. Returns false if a backend refers to anything else.
+/// Restricts all route backends in `value` to the MeshServices of `zone`. Returns false if a backend refers to anything else.
 fn pin_backends(value: &mut Value, zone: &str) -> bool {
     let pin_backend = |backend: &mut Value| {
         is_kind(backend, &["MeshService"])

@@ -1,4 +1,5 @@
-//! Decides which copies a control plane accepts from the other side.
+//! Decides which resource copies a zone accepts from the global control plane, and which the global control plane accepts from
+//! a zone.
 
 use model::crd::KEPT_AS_ANNOTATIONS;
 use model::labels::{self, NAMESPACE, ORIGIN, ORIGIN_ZONE, ZONE};
@@ -15,11 +16,11 @@ pub enum Refused {
     /// This kind, or this particular resource, is never sent in this direction.
     #[error("this {0} is not accepted from the other control plane")]
     Foreign(Kind),
-    /// The receiver has a resource with this name that the sender does not own.
+    /// The receiver already has a resource with this name, and the sender does not own that resource.
     #[error("resource already exists: it was created here; delete it to receive the one from the other control plane")]
     Exists,
-    /// Another zone has a resource with this name. The hash in the name is weak, so an attacker can choose a namespace that
-    /// makes it collide with the name of another resource.
+    /// Another zone has a resource with this name. The hash in a copy's name is weak, so an attacker can choose a namespace for
+    /// which the name collides with another resource's name.
     #[error(
         "zone {zone:?} already has a resource of that name, in namespace {namespace:?}: such a collision can only be \
          deliberate. Find out who created that resource, and delete it in that zone, or delete the zone"
@@ -30,7 +31,7 @@ pub enum Refused {
         /// The namespace of the other resource.
         namespace: String,
     },
-    /// The name of the copy could collide with that of another resource.
+    /// The copy's name could collide with another resource's name.
     #[error(transparent)]
     Name(#[from] BadCopyName),
     /// The copy fails the validation of its kind in this release.
@@ -45,11 +46,12 @@ pub fn is_governed_by_global(resource: &Resource) -> bool {
     if !flows(kind, Direction::ToZone) || is_private(&resource.key) {
         return false;
     }
-    // A zone cannot write these resources, at least not since it was federated.
+    // If a federated zone cannot write this kind, the global control plane owns all resources of the kind, even those from
+    // before the zone was federated. For other kinds, the origin label decides.
     !kind.kds.has(KdsFlags::PROVIDED_BY_ZONE) || resource.label(ORIGIN).is_some_and(|origin| origin != ORIGIN_ZONE)
 }
 
-/// Whether this zone owns a resource that is stored on the global control plane.
+/// Whether `zone` owns a resource that is stored on the global control plane.
 pub fn is_governed_by_zone(resource: &Resource, zone: &str) -> bool {
     let is_named = || resource.key.name.strip_prefix(zone).is_some_and(|rest| rest.starts_with('.'));
     flows(resource.key.kind, Direction::ToGlobal)
@@ -90,7 +92,8 @@ pub fn from_zone(mut copy: ResourceCopy, zone: &str, stored: Option<&Resource>) 
     copy.labels.insert(ZONE.to_owned(), zone.to_owned());
     check_copy_name(&copy.key, &copy.labels)?;
     check_names_and_labels(&copy).into_result().map_err(Refused::Invalid)?;
-    // Clear the stored status. It would otherwise remain, even if it was sent with a stolen zone token.
+    // If the copy has no status, replace the stored status with an empty one. The stored status would otherwise remain, even if
+    // an attacker had sent it with a stolen zone token.
     if copy.status.is_none() && stored.is_some_and(|stored| stored.status.is_some()) {
         copy.status = (kind.codec.decode_status)(serde_json::json!({})).ok();
     }
@@ -98,7 +101,7 @@ pub fn from_zone(mut copy: ResourceCopy, zone: &str, stored: Option<&Resource>) 
     Ok(copy)
 }
 
-/// The error for a zone that wants to overwrite `stored`, which it does not own.
+/// Builds the error for a zone that tries to overwrite `stored` without owning that resource.
 fn explain_name_conflict(stored: &Resource) -> Refused {
     let label = |label| stored.label(label).unwrap_or_default().to_owned();
     match stored.label(ORIGIN) {
@@ -107,8 +110,8 @@ fn explain_name_conflict(stored: &Resource) -> Refused {
     }
 }
 
-/// Finds names and labels that a user could not have written in the zone either. They must be checked, because they end up in
-/// all zones, in the configuration of proxies, and in paths of the Kubernetes API.
+/// Checks the copy's name, mesh and labels against the rules that also apply to a user's writes in the zone. The check is
+/// needed because these values end up in all zones, in proxy configuration, and in Kubernetes API paths.
 fn check_names_and_labels(copy: &ResourceCopy) -> Violations {
     let ResourceCopy { key, labels: given, .. } = copy;
     let mut violations = names::check_name(&key.name);
@@ -121,7 +124,8 @@ fn check_names_and_labels(copy: &ResourceCopy) -> Violations {
     for message in namespace.map(|namespace| names::dns_1123_label(namespace)).unwrap_or_default() {
         violations.add(format!("labels[{NAMESPACE:?}]"), message);
     }
-    // On Kubernetes these are annotations, which may be longer.
+    // Some keys are exempt from the label checks. The namespace was checked above, and Kubernetes stores the keys in
+    // `KEPT_AS_ANNOTATIONS` as annotations, whose values may be longer than label values.
     let is_label = |key: &String| key != NAMESPACE && !KEPT_AS_ANNOTATIONS.contains(&key.as_str());
     let own: Labels = given.iter().filter(|(key, _)| is_label(key)).map(|(k, v)| (k.clone(), v.clone())).collect();
     violations.append(labels::check_syntax(&own));
@@ -133,8 +137,9 @@ fn check_names_and_labels(copy: &ResourceCopy) -> Violations {
     violations
 }
 
-/// Finds another of the `zones` whose resources could get the same name as this copy. The hash concatenates the zone and the
-/// namespace without a separator, so different pairs can have the same hash.
+/// Finds a zone in `zones`, other than the sending `zone`, whose resources could get the same name as this copy. The hash in
+/// the name concatenates the zone and the namespace without a separator, so different pairs of zone and namespace can have the
+/// same hash.
 pub fn looks_like_zone<'a>(
     copy: &ResourceCopy,
     zone: &str,

@@ -10,7 +10,7 @@ use model::registry::features::FeatureSet;
 use model::registry::{MESH_TRAFFIC_PERMISSION, by_name};
 use model::{Kind, Resource, Spec};
 
-/// The proxies that a policy or rollout selects with rules that a zone with these features would drop.
+/// Lists the targets of a policy, or of a rollout's staged policies, whose rules a zone with `features` would drop.
 fn list_targets(resource: &Resource, features: &FeatureSet) -> Vec<TargetRef> {
     let policies = find_active(resource).into_iter().flat_map(|(rollout, _)| &rollout.policies);
     let staged = policies.filter_map(|policy| {
@@ -44,7 +44,8 @@ pub(crate) fn explain_unsupported(resource: &Resource, zone: &str, features: &Fe
     })
 }
 
-/// Reduces a MeshTrafficPermission to the form that applies to TCP ports. Returns `None` if no rule remains, and for other kinds.
+/// Removes the HTTP request conditions from a MeshTrafficPermission: conditional allow entries are dropped, and deny entries
+/// become unconditional. Returns `None` if no rule remains, or if the spec is of another kind.
 pub(super) fn remove_conditions(spec: &Spec) -> Option<Spec> {
     let mut permission = spec.get::<MeshTrafficPermission>()?.clone();
     for conf in permission.rules.iter_mut().map(|rule| &mut rule.default) {

@@ -2,7 +2,7 @@
 
 use model::{Key, Labels, Resource, Spec};
 
-/// A resource as the other control plane stores it.
+/// A resource in the form in which the receiving control plane stores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResourceCopy {
     /// The key of the copy in the receiver's store.

@@ -1,8 +1,8 @@
-//! Which Secrets a zone gets. Only users of the global control plane decide that.
+//! Decides which Secrets are sent to a zone. Only users of the global control plane can influence this decision.
 //!
-//! A zone gets the Secrets that resources of the global control plane refer to, and those that a label assigns to it. Signing
-//! keys and lists of revoked tokens are recognized by their names. References in a zone's own resources are ignored: otherwise
-//! the zone could use them to read Secrets that are meant for other zones.
+//! A zone gets the Secrets that resources of the global control plane refer to, and the Secrets that are labeled for the zone.
+//! Signing keys and token revocation lists are recognized by their names. References in a zone's own resources are ignored,
+//! because the zone could otherwise use such references to read Secrets that are meant for other zones.
 
 use imbl::OrdMap;
 use model::kinds::references::{is_for_tokens, is_revocation_list, secrets_read_for};
@@ -14,7 +14,7 @@ use super::origin::{is_of_global, is_sync_disabled};
 /// The prefix of the labels that restrict a Secret to certain zones, as in `zone.kuma.io/east: enabled`.
 const FOR_ZONE: &str = "zone.kuma.io/";
 
-/// How often the resources of the global control plane refer to each Secret. Clones share their data.
+/// Counts, for each Secret, the references from resources of the global control plane. Clones share their data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SecretReferences(OrdMap<Key, i64>);
 
@@ -51,8 +51,8 @@ impl SecretReferences {
         } else {
             secret.label(KDS_SYNC) == Some(ENABLED) || self.contains(&secret.key)
         };
-        // Only Secrets count as signing keys of dataplane tokens. A GlobalSecret with such a name would be sent with its
-        // private key.
+        // Only the kind Secret can be a signing key for dataplane tokens. A GlobalSecret with the name of a signing key must
+        // not match, because it would be sent without being reduced to its public key.
         secret.key.kind == registry::SECRET && is_for_tokens(name) || is_revocation_list(name) || is_for_zone
     }
 
@@ -71,7 +71,7 @@ impl SecretReferences {
     }
 }
 
-/// Whether the kind is Secret or GlobalSecret. Zones get only those that they need.
+/// Whether the kind is Secret or GlobalSecret. A zone gets only the secrets that it needs.
 pub(crate) fn is_secret(kind: Kind) -> bool {
     [registry::SECRET, registry::GLOBAL_SECRET].contains(&kind)
 }

@@ -1,4 +1,4 @@
-//! Tests of what flows, and how it is changed.
+//! Tests of which resources are synchronized between control planes, and how their copies differ from the originals.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ fn resource(kind: Kind, name: &str, labels: &[(&str, &str)], spec: Value) -> Res
     Resource { key: Key::new(kind, "default", name), meta, spec: (kind.codec.decode)(spec).unwrap(), status: None }
 }
 
-/// Has a Secret go to all zones.
+/// The label that causes a Secret to be sent to all zones.
 const TO_ALL: &[(&str, &str)] = &[(KDS_SYNC, ENABLED)];
 
 fn sent(resource: &Resource, zone: &str) -> bool {
@@ -64,7 +64,7 @@ fn zones_get_the_public_half_of_signing_keys() {
     assert_eq!(to_zone(&broken, &ZonePeer::new("east")), None, "what is no key may be a secret of another kind");
 }
 
-/// An external service whose authority is in a Secret.
+/// Builds a MeshExternalService that reads its CA certificate from the Secret `secret`.
 fn external(name: &str, labels: &[(&str, &str)], secret: &str) -> Resource {
     let source = json!({"type": "Secret", "secretRef": {"kind": "Secret", "name": secret}});
     let spec = json!({"match": {"port": 443}, "tls": {"verification": {"caCert": source}}});
@@ -115,7 +115,7 @@ fn services_of_a_zone_reach_the_other_zones() {
     assert!(!sent(&resource(registry::MESH_TRUST, "t", &[(KDS_SYNC, "disabled")], json!({})), "west"));
 }
 
-/// A policy of a producer in namespace `shop` of zone `east`, with a `to` item for its service `api`.
+/// Builds a producer policy in namespace `shop` of zone `east`, with a `to` item that targets the service `api`.
 fn producer(kind: Kind, to: Value) -> Resource {
     let labels = [(ORIGIN, "zone"), (ZONE, "east"), (NAMESPACE, "shop"), (POLICY_ROLE, "producer")];
     let mut item = json!({"targetRef": {"kind": "MeshService", "labels": {DISPLAY_NAME: "api"}}});
@@ -265,7 +265,8 @@ fn a_zone_cannot_choose_the_names_of_its_copies() {
     let expected = own.key.name.to_string();
     assert_eq!(from_zone(named, "west", None), Err(Refused::Name(BadCopyName::Other { expected })));
 
-    // The hash is short: this namespace was made so that the name is that of a global resource in other zones.
+    // The hash in a copy's name is short enough to force a collision. This namespace was crafted so that the copy gets the name
+    // that a resource of the global control plane has in the zones.
     let made = "lfwwxo\x18\x1d\r\x1f\x08\x19\x17\x0b\x06\x1f\x0b\r\x05\n?\x05";
     let collides = copy("mtls", &[(NAMESPACE, made)]);
     let of_global = to_zone(&resource(registry::MESH_TIMEOUT, "mtls", &[], json!({})), &ZonePeer::new("east")).unwrap();
@@ -292,7 +293,7 @@ fn a_zone_sends_names_and_labels_as_users_may_write_them() {
         (copy("../x", "a", &[]), Some("mesh")),
         (copy("default", "a", &[("app", &long)]), Some("labels[\"app\"]")),
         (copy("default", "a", &[("a b", "c")]), Some("labels[\"a b\"]")),
-        // Zone `us-east` has the same name for its service in namespace `shop`.
+        // This copy would get the same name as the copy of service `a` from namespace `shop` in zone `us-east`.
         (copy("default", "a", &[(NAMESPACE, "-eastshop")]), Some("labels[\"k8s.kuma.io/namespace\"]")),
     ] {
         let name = copy.key.clone();
@@ -367,7 +368,8 @@ fn any_external() -> impl Strategy<Value = Option<Resource>> {
 }
 
 proptest! {
-    /// Following changes gives what a look at everything gives, and undoing them gives what was before.
+    /// Applying changes incrementally gives the same reference counts as a full recount, and undoing the changes restores the
+    /// original counts.
     #[test]
     fn references_follow_changes(states in proptest::collection::vec([any_external(), any_external()], 2..9)) {
         let of = |state: &[Option<Resource>; 2]| SecretReferences::from_resources(state.iter().flatten());
@@ -383,7 +385,8 @@ proptest! {
         prop_assert_eq!(&references, &of(&states[0]));
     }
 
-    /// The two tables of Kuma's synchronisation, and the resources that stay.
+    /// A resource is sent only in the directions that the KDS flags of its kind allow. Resources with synchronization disabled
+    /// are never sent, and private resources are never sent to a zone.
     #[test]
     fn nothing_goes_where_it_must_not(resource in any_resource()) {
         let kind = resource.key.kind;

@@ -18,7 +18,7 @@ use super::resource_copy::ResourceCopy;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneIdentity {
     pub name: Arc<str>,
-    /// Labels that begin with one of these are left out (`multizone.zone.kds.labels.skipPrefixes`).
+    /// Labels with one of these prefixes are omitted from the copies (`multizone.zone.kds.labels.skipPrefixes`).
     pub skipped_labels: Arc<[String]>,
     /// Whether gateways and their policies are sent. False if the global control plane runs Kuma, which has no gateways.
     pub sends_gateways: bool,
@@ -31,7 +31,7 @@ impl ZoneIdentity {
     }
 }
 
-/// The copy of a resource that the global control plane gets; `None` when it gets none.
+/// Builds the copy of a resource for the global control plane. Returns `None` if the resource is not sent.
 pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCopy> {
     let key = &resource.key;
     let kind = resource.key.kind;
@@ -58,7 +58,7 @@ pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCop
     Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status })
 }
 
-/// The name that a resource of a zone has at its global control plane.
+/// Returns the name under which the global control plane stores a resource of the zone's store.
 pub fn name_at_global(resource: &Resource, zone: &str) -> String {
     let key = &resource.key;
     if key.kind.skip_kds_hash {
@@ -66,7 +66,7 @@ pub fn name_at_global(resource: &Resource, zone: &str) -> String {
     }
     match (resource.label(ORIGIN), resource.label(ZONE)) {
         (Some(ORIGIN_GLOBAL), None) => display_name(resource).to_owned(),
-        // A copy from another zone has the same name on all other control planes.
+        // A copy that originates in another zone has the same name here as on the global control plane.
         (Some(ORIGIN_GLOBAL), Some(_)) => key.name.to_string(),
         _ => {
             let mut labels = resource.meta.labels.clone();

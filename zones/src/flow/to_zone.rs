@@ -30,9 +30,10 @@ const DATAPLANE_SIGNING_KEY: &str = "dataplane-token-signing-key";
 /// Which part of the signing keys for dataplane tokens a zone gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SigningKeys {
-    /// Only the public keys. The zone verifies tokens of the global control plane with them, and signs with its own keys.
+    /// Only the public keys. The zone uses them to verify tokens that the global control plane issued, and signs new tokens
+    /// with its own keys.
     Public,
-    /// The private keys too. Zones that run Kuma have no other keys.
+    /// The private keys too. Zones that run Kuma have no signing keys of their own.
     Whole,
 }
 
@@ -43,7 +44,8 @@ pub struct ZonePeer {
     pub name: Arc<str>,
     /// The disabled zones. Their resources are not sent to any other zone.
     pub disabled: BTreeSet<Arc<str>>,
-    /// Whether the zone understands producer policies, which the owner of a service wrote in another zone.
+    /// Whether the zone supports producer policies: policies that a service's owner writes in one zone, and that also apply to
+    /// the service's clients in other zones.
     pub takes_producer_policies: bool,
     /// Whether the zone understands HostnameGenerators for MeshMultiZoneServices.
     pub takes_multi_zone_generators: bool,
@@ -55,10 +57,10 @@ pub struct ZonePeer {
     pub secrets: SecretReferences,
     /// Whether the zone also gets the Secrets that nothing refers to (`multizone.global.kds.sendAllSecrets`).
     pub gets_all_secrets: bool,
-    /// Labels that begin with one of these are left out (`multizone.global.kds.labels.skipPrefixes`).
+    /// Labels with one of these prefixes are omitted from the copies (`multizone.global.kds.labels.skipPrefixes`).
     pub skipped_labels: Arc<[String]>,
-    /// The names that [`Self::name_of_global`] reserves. A copy from another zone with one of these names is not sent, because
-    /// it would overwrite a resource of the global control plane.
+    /// The names reserved for copies of the global control plane's resources (see [`Self::name_of_global`]). A copy from
+    /// another zone with one of these names is not sent, because it would overwrite the global control plane's resource.
     pub names_of_global: OrdSet<(Kind, String)>,
 }
 
@@ -79,8 +81,9 @@ impl ZonePeer {
         }
     }
 
-    /// The name that a resource of the global control plane gets in the zone, if a resource of a zone could get the same name.
-    /// That can happen if the resource has a zone or namespace label, as exported policies do.
+    /// Returns the name that a resource of the global control plane gets in the zone, but only if that name could collide with
+    /// a copy from another zone. A collision is possible if the resource has a zone or namespace label, as exported policies
+    /// do.
     pub(crate) fn name_of_global(&self, resource: &Resource) -> Option<(Kind, String)> {
         let kind = resource.key.kind;
         let has_origin = || resource.label(ZONE).or(resource.label(NAMESPACE)).is_some();
@@ -116,8 +119,8 @@ impl ZonePeer {
     }
 }
 
-/// Computes the name and the labels of the copy that a zone would get. Returns `None` if the zone gets no copy, regardless of
-/// the spec.
+/// Computes the name and the labels of the copy that a zone would get. Returns `None` if the resource is not sent to the zone.
+/// [`to_zone`] applies further checks, and may still withhold the copy because of its spec.
 pub(crate) fn name_in_zone(resource: &Resource, zone: &ZonePeer) -> Option<(String, Labels)> {
     if !zone.admits(resource) {
         return None;
@@ -136,7 +139,7 @@ pub(crate) fn name_in_zone(resource: &Resource, zone: &ZonePeer) -> Option<(Stri
     (is_of_global(resource) || !zone.names_of_global.contains(&(kind, name.clone()))).then_some((name, labels))
 }
 
-/// The copy of a resource that a zone gets; `None` when it gets none.
+/// Builds the copy of a resource for a zone. Returns `None` if the resource is not sent to that zone.
 pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     let (name, mut labels) = name_in_zone(resource, zone)?;
     if !zone.features.knows_kind(registry::MESH_GATEWAY) && is_for_gateway(resource) {
@@ -163,8 +166,8 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status })
 }
 
-/// Builds the status of a rollout's copy. A zone gets a rollout only while its stages contain proxies of that zone, and never
-/// learns its progress.
+/// Builds the status of a rollout's copy. A zone gets a rollout only while the rollout's stages include proxies of that zone.
+/// The copy omits the rollout's progress.
 fn copy_stages(rollout: &Resource, zone: &ZonePeer) -> Option<Spec> {
     let (_, status) = find_active(rollout)?;
     let members = [(zone.name.to_string(), status.members.get(&*zone.name)?.clone())].into();
@@ -191,15 +194,15 @@ pub fn copy_staged_policies(mesh: &str, policies: &[StagedPolicy], zone: &ZonePe
     policies.iter().map(copy).collect()
 }
 
-/// Whether the zone gets only the public half of this secret.
+/// Whether `key` names a signing key for dataplane tokens that must be reduced to its public key before it is sent.
 fn is_signing_key(key: &Key, keys_of_dataplanes: SigningKeys) -> bool {
     key.kind == registry::SECRET
         && key.name.starts_with(DATAPLANE_SIGNING_KEY)
         && keys_of_dataplanes == SigningKeys::Public
 }
 
-/// Replaces the private key in a Secret by its public key. Returns `None` if the Secret holds no valid key, so that its
-/// content is never sent.
+/// Replaces the private key in a Secret with the matching public key. Returns `None` if the Secret contains no valid private
+/// key, so that unrecognized secret data is never sent.
 fn to_public_key(spec: &Spec) -> Option<Spec> {
     let public = RsaPublicKey::from_private(spec.get::<Secret>()?.bytes()).ok()?;
     Spec::from_typed(Secret::new(public.to_pem())).ok()

@@ -1,4 +1,4 @@
-//! The zones that are connected to this instance.
+//! The registry of the zones that are connected to this instance (replica) of the global control plane.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -19,7 +19,7 @@ use super::questions::{CountedAnswer, QuestionError};
 use crate::kds::AdminStream;
 use crate::link::{RefusedResource, SentRevisions, is_same_store};
 
-/// How many questions may wait for a zone.
+/// The capacity of the queue of questions that wait to be sent to a zone.
 const QUESTIONS_MAX: usize = 64;
 
 /// The status of a zone, as seen by the instance that holds its connection.
@@ -30,15 +30,15 @@ pub struct ZoneStatus {
     pub version: String,
     /// The number of replicas of the zone's control plane.
     pub replicas: u32,
-    /// The number of proxies that are connected to these replicas.
+    /// The number of proxies that are connected to the zone's replicas.
     pub proxies: u32,
     /// The latest revision of this control plane that had changes for the zone.
     pub sent: u64,
-    /// The latest of these revisions that the zone has stored.
+    /// The latest revision of the global control plane that the zone has stored.
     pub received: u64,
-    /// The latest of these revisions that all proxies of the zone run.
+    /// The latest revision of the global control plane that all proxies of the zone run.
     pub acknowledged: u64,
-    /// How many revisions with changes for the zone it has not stored yet.
+    /// The number of revisions that have changes for the zone and that the zone has not stored yet.
     pub behind: u64,
     /// The resources of this control plane that the zone has rejected.
     pub refused_by_zone: Vec<RefusedResource>,
@@ -47,8 +47,8 @@ pub struct ZoneStatus {
     /// See [`crate::flow::ZonePeer::features`].
     #[serde(skip)]
     pub features: FeatureSet,
-    /// When the token expires, for a zone that runs Kuma. Other zones report the expiry themselves, because they know whether
-    /// the token was renewed.
+    /// The expiry of the zone token. Set only for zones that run Kuma: all other zones report the expiry themselves, because
+    /// they know whether their token was renewed.
     #[serde(skip)]
     pub token: Option<Expiry>,
 }
@@ -64,8 +64,8 @@ pub(super) struct AskedQuestion {
 #[derive(Clone, Debug, Default)]
 pub struct ConnectedZones {
     zones: Arc<Mutex<BTreeMap<Arc<str>, ConnectedZone>>>,
-    /// Zones that run Kuma answer admin questions on separate streams, which may connect to other instances than their main
-    /// stream.
+    /// Zones that run Kuma answer requests for Envoy's admin API on separate streams. These streams are registered separately,
+    /// because they may connect to a different global instance than the zone's main stream does.
     admin_streams: Arc<Mutex<AdminStreams>>,
     pub(super) lockouts: Arc<Lockouts>,
 }
@@ -96,9 +96,10 @@ pub(super) struct ZoneSlot {
 }
 
 impl ConnectedZones {
-    /// Registers the connection of a zone. An earlier connection with the same store is closed, because the zone's leader has
-    /// changed. Returns `None` if a different zone with the same name is connected. Zones that run Kuma name no store and
-    /// cannot be told apart, so they are rejected until their earlier connection has ended.
+    /// Registers the connection of a zone. An earlier connection with the same store identifier is closed: it belongs to the
+    /// zone's previous leader. Returns `None` if a different zone with the same name is connected. Zones that run Kuma send no
+    /// store identifier, so a reconnect cannot be distinguished from a different zone, and is rejected until the earlier
+    /// connection has ended.
     pub(super) fn register(
         &self,
         zone: &str,
@@ -164,8 +165,8 @@ impl ConnectedZones {
         self.lock().iter().map(|(zone, entry)| (zone.to_string(), entry.status.borrow().clone())).collect()
     }
 
-    /// Subscribes to the revisions that had changes for a connected zone, and to its status. The revisions are `None` for a
-    /// zone that runs Kuma.
+    /// Returns two watch receivers for a connected zone: one for the revisions that had changes for the zone, and one for the
+    /// zone's status. The first is `None` for a zone that runs Kuma.
     pub(super) fn watch(
         &self,
         zone: &str,
@@ -222,7 +223,7 @@ mod tests {
     #[test]
     fn only_the_same_zone_takes_the_place_of_an_earlier_connection() {
         let zones = ConnectedZones::default();
-        // The second word differs between the replicas of a zone on Kubernetes.
+        // The suffix after the space in a store identifier differs between the replicas of a zone on Kubernetes.
         let earlier = zones.register("east", Some("its-store 1")).unwrap().0;
         assert!(zones.register("east", Some("another-store 1")).is_none() && zones.register("east", None).is_none());
         assert!(!earlier.closing.is_cancelled() && zones.is_linked("east"));

@@ -16,8 +16,8 @@ use super::insight::{GlobalInstances, Holder, is_held_elsewhere, record_disconne
 use super::settings::GlobalSettings;
 use super::subscription::Subscription;
 
-/// The maximum number of open calls per zone and token. A zone that runs Kuma has six, and those of its previous leader may
-/// still be open when the next leader connects.
+/// The maximum number of open gRPC calls per zone and token. A zone that runs Kuma uses six calls, and the calls of the zone's
+/// previous leader may still be open when the next leader connects.
 const CALLS_MAX: usize = 32;
 
 /// The store, settings and limits that the connections of all zones share.
@@ -34,7 +34,7 @@ pub(crate) struct GlobalContext {
     draining: CancellationToken,
     refusals: Refusals,
     calls: OpenCalls,
-    /// Counts the streams on which zones that run Kuma send their resources. Each zone may have one.
+    /// Counts the streams on which Kuma zones send their resources. Each zone may have only one such stream.
     senders: OpenCalls,
 }
 
@@ -85,8 +85,8 @@ impl GlobalContext {
         self.runtime.spawn(record_disconnect(Arc::clone(&self.store), Arc::clone(zone), subscription, kept));
     }
 
-    /// Reserves the one stream on which a zone that runs Kuma may send its resources. A second zone with the same name would
-    /// delete the resources of the first.
+    /// Reserves the stream on which a Kuma zone sends its resources. Only one such stream is allowed per zone name, because a
+    /// second zone with the same name would delete the first zone's resources.
     pub(super) fn reserve_send_stream(&self, zone: &str) -> Result<OpenCall, Status> {
         self.senders.open(zone).ok_or_else(|| self.refuse_name(zone))
     }
@@ -105,7 +105,7 @@ impl GlobalContext {
         self.refuse(ZoneRefused::NameTaken { zone: zone.to_owned() })
     }
 
-    /// Logs why rejected a connection from a zone, and returns the status for it.
+    /// Logs why a zone's connection was rejected, and returns the gRPC status to send to the zone.
     pub(super) fn refuse(&self, refused: ZoneRefused) -> Status {
         self.refusals.log(&refused);
         refused.into()

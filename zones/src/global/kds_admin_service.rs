@@ -1,4 +1,4 @@
-//! The KDS service through which zones that run Kuma answer requests for the admin API of their Envoys, and send health checks.
+//! The KDS service that Kuma zones use to answer requests for the admin API of their Envoys, and to send health checks.
 
 use std::sync::Arc;
 
@@ -42,8 +42,8 @@ struct AdminService {
 type Requests<Q> = BoxStream<'static, Result<Q, Status>>;
 
 impl AdminService {
-    /// Rejects a call if the zone has a link to any instance. Each call writes the ZoneInsight, which could keep the
-    /// heartbeats of that link from being written.
+    /// Rejects a KDS call if the zone is connected to any instance by the link protocol. Each KDS call writes the ZoneInsight,
+    /// and the resulting write conflicts could prevent the link's heartbeats from being stored.
     fn admit<T>(&self, request: &Request<T>) -> Result<ZoneCredential, Status> {
         let credential = admit_kuma_zone(&self.context, request)?;
         let state = self.context.store.snapshot();
@@ -87,7 +87,7 @@ async fn ask<Q: AdminRequest, R: AdminResponse>(
     loop {
         tokio::select! {
             asked = questions.recv() => {
-                // The registry keeps a sender for as long as this loop runs.
+                // The channel does not close while this loop runs, because `ConnectedZones` keeps a sender.
                 let Some(AskedQuestion { question, reply }) = asked else { return };
                 let request = open.ask(question, reply);
                 let id = request.id;
@@ -156,11 +156,11 @@ impl GlobalKdsService for AdminService {
         let change = |insight: &mut ZoneInsight| {
             insight.health_check = Some(HealthCheck { time });
         };
-        // A health check may arrive before the zone has opened its streams, so the Zone is created here too.
+        // A health check may arrive before the zone has opened its streams, so the Zone resource is created if missing.
         if let Err(error) = insight::edit(&*self.context.store, &zone, Missing::Create, change).await {
             tracing::warn!(zone, %error, "could not record the health check of a zone in its ZoneInsight");
         }
-        // HTTP/2 pings detect dead connections, so no interval is requested from the zone.
+        // The zone is not given a health check interval, because HTTP/2 pings already detect dead connections.
         Ok(Response::new(ZoneHealthCheckResponse { interval: None }))
     }
 }

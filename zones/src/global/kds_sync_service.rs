@@ -46,13 +46,14 @@ struct SyncService {
     context: Arc<GlobalContext>,
 }
 
-/// Returns the credential of the zone that makes a KDS call. Rejects zones that are too old or already connected by the link.
+/// Returns the credential of the zone that makes a KDS call. Rejects the call if the zone's Kuma release is too old, or if a
+/// zone with the same name is already connected by the link protocol.
 pub(super) fn admit_kuma_zone<T>(context: &GlobalContext, request: &Request<T>) -> Result<ZoneCredential, Status> {
     let credential = caller(request)?;
     if !has_feature(request.metadata(), HASH_SUFFIX) {
         return Err(context.refuse(ZoneRefused::TooOld { zone: credential.zone }));
     }
-    // A zone on the link uses that one stream for everything, so this call comes from a different zone.
+    // A zone that uses the link protocol makes no KDS calls, so this call comes from a different zone with the same name.
     if context.connected.is_linked(&credential.zone) {
         return Err(context.refuse_name(&credential.zone));
     }
@@ -99,7 +100,8 @@ impl KdsSyncService for SyncService {
         let about = NodeMetadata::read(first.node.as_ref());
         let peer = self.peer(&credential.zone, &about.features);
         let zone = KdsZone::connect(&self.context, &credential, about).await?;
-        // Take the snapshot after recording the connection: a replica that has applied this write is up to date.
+        // Take the snapshot after recording the connection. Once this replica has applied that write, it has also applied all
+        // earlier writes, so the snapshot is up to date.
         let state = self.context.store.snapshot();
         let len_max = self.context.settings.message_len_max;
         let publisher = Publisher::new(IDENTIFIER, Receiver::Zone(peer), state, len_max);
@@ -131,8 +133,8 @@ impl KdsSyncService for SyncService {
 }
 
 impl SyncService {
-    /// Decides which signing keys a zone gets. Kuma needs the private keys to validate dataplane tokens. But with them a zone
-    /// can sign tokens for all zones, and any zone can claim to run Kuma, so the operator has to opt in.
+    /// Decides which signing keys a Kuma zone gets. Kuma needs the private keys to validate dataplane tokens. However, the
+    /// private keys let a zone sign tokens for all zones, and any zone can claim to run Kuma, so the operator has to opt in.
     fn signing_keys(&self, zone: &str) -> SigningKeys {
         let settings = &self.context.settings;
         if settings.authentication == ZoneAuthentication::None || settings.sends_all_secrets {
@@ -172,7 +174,7 @@ pub(super) async fn record_stream(
     let own = place.clone();
     let open = move |insight: &mut ZoneInsight| field(insight.kds_streams.get_or_insert_default()).clone_from(&place);
     let close = move |insight: &mut ZoneInsight| {
-        // Another instance may have taken over.
+        // Clear the field only if it still contains this stream's entry, because another instance may have taken over.
         if let Some(stream) = insight.kds_streams.as_mut().map(field).filter(|stream| **stream == own) {
             *stream = None;
         }

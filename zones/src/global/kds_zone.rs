@@ -1,4 +1,4 @@
-//! Keeps the status and the ZoneInsight of a connected zone that runs Kuma. For KDS, this takes the place of the zone actor.
+//! Maintains the status and the ZoneInsight of a connected zone that runs Kuma. This is the KDS counterpart of `ZoneActor`.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -20,11 +20,11 @@ use crate::kds::{Answered, Exchanged, NodeMetadata};
 use crate::link::RefusedResource;
 use crate::token_expiry::token_expiry;
 
-/// A zone that runs Kuma, for as long as its stream from the global control plane is open.
+/// The state of a connected Kuma zone. Exists for as long as the zone's global-to-zone stream is open.
 pub(super) struct KdsZone {
     context: Arc<GlobalContext>,
     slot: ZoneSlot,
-    /// Questions that KDS cannot carry. They are answered with an error.
+    /// Receives the questions to the zone that KDS does not support. Each is answered with an error.
     questions: mpsc::Receiver<AskedQuestion>,
     subscription: Subscription,
 }
@@ -62,7 +62,7 @@ impl KdsZone {
     pub(super) async fn record_until_end(&mut self, mut exchanged: mpsc::UnboundedReceiver<Exchanged>) -> Status {
         let settings = &self.context.settings;
         let mut writes = tokio::time::interval(settings.insight_flush_interval);
-        // The heartbeat shows that this instance is alive. `GoneInstances` closes subscriptions that have none.
+        // The heartbeat shows that this instance is alive. `GoneInstances` closes subscriptions whose heartbeat has stopped.
         let mut heartbeats = tokio::time::interval(settings.idle_timeout / 2);
         let context = Arc::clone(&self.context);
         let zone = Arc::clone(&self.slot.zone);
@@ -131,7 +131,7 @@ impl KdsZone {
     }
 }
 
-/// Replaces the recorded rejections of one kind by `reason`, or clears them if it is `None`.
+/// Replaces the recorded rejections of one kind with `reason`, or clears them if `reason` is `None`.
 pub(super) fn replace_refused(refused: &mut Vec<RefusedResource>, kind: Kind, reason: Option<String>) {
     refused.retain(|refused| refused.kind != kind.name);
     refused.extend(reason.map(|reason| RefusedResource::for_kind(kind, &reason)));

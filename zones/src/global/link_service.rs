@@ -23,8 +23,8 @@ use super::zone_actor::{OpenedLink, ZoneActor};
 use crate::flow::ZonePeer;
 use crate::link::{Caller, Inbox, InboxError, Outbox, Position, PositionError, Receiver, store_id};
 
-/// The maximum size of a message in bytes. A message holds about 256 KiB or a single resource, and no store accepts a resource
-/// of this size.
+/// The maximum size of a message in bytes. A message contains either about 256 KiB of data or a single larger resource, and no
+/// store accepts a resource as large as this limit.
 const MESSAGE_LEN_MAX: usize = 16 * 1024 * 1024;
 
 pub(super) fn service(context: Arc<GlobalContext>) -> ZoneLinkServer<impl ZoneLink> {
@@ -55,7 +55,8 @@ impl ZoneLink for LinkService {
         };
         check_introduction(hello.encoded_len())?;
         credential.confirm(&*context.store).await?;
-        // Another replica of the zone may connect before the earlier connection has ended.
+        // Skip the check for a duplicate zone name if the zone's last connection came from the same store: another replica of
+        // the same zone may connect before the earlier connection has ended.
         if !Caller::was_last(&context.store.snapshot(), &zone, &hello.store) {
             context.refuse_if_held_elsewhere(&zone, insight::connection_holder).await?;
         }
@@ -138,7 +139,8 @@ impl LinkService {
     }
 }
 
-/// The features of a zone that this release knows too. Release 0.2.0 sends one flag instead of their names.
+/// Returns the features that both the zone and this release support. Zones of release 0.2.0 send only the flag
+/// `checks_requests` instead of a list of feature names.
 fn read_features(hello: &ZoneHello) -> FeatureSet {
     if hello.features.is_empty() && hello.checks_requests {
         return FeatureSet::for_release(Since::Release0_2);

@@ -1,8 +1,8 @@
 //! The server side, which runs on every instance of a global control plane.
 //!
 //! `services` assembles the gRPC services, and `admission` authenticates their calls. `link_service` starts a `zone_actor` for
-//! each zone on the link. The `kds_*` modules serve zones that run Kuma. Both kinds of zones are registered in
-//! `connected_zones`, and recorded in their ZoneInsight by `insight` and `subscription`.
+//! each zone that uses the link protocol. The `kds_*` modules serve zones that run Kuma. Both kinds of zones are registered in
+//! `connected_zones`. The modules `insight` and `subscription` record each connection in the zone's ZoneInsight.
 
 mod admission;
 mod connected_zones;

@@ -1,5 +1,6 @@
-//! The queues of messages to a zone. The actor never waits for them: while waiting it would not read the zone's messages, and
-//! the zone might be waiting for exactly that. The queues are bounded, even if the zone stops reading.
+//! The queues of messages to a zone. The zone actor never waits for space in a queue. A waiting actor would stop reading the
+//! zone's messages, which could deadlock if the zone is itself blocked on sending. The queues stay bounded even if the zone
+//! stops reading.
 
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
@@ -8,7 +9,8 @@ use tokio_stream::wrappers::{ReceiverStream, WatchStream};
 use tonic::Status;
 use wire::zone_link::{Changes, GlobalMessage, Received, Request, global_message};
 
-/// The capacity of the queue for changes. When it is full, further changes wait in the store's feed, at no extra cost.
+/// The capacity of the queue for changes. When the queue is full, further changes stay in the store's change feed, where they
+/// need no additional memory.
 const CHANGES_LEN_MAX: usize = 8;
 /// The capacity of the queue for questions. When it is full, further questions fail.
 const REQUESTS_LEN_MAX: usize = 64;
@@ -44,7 +46,7 @@ impl Outgoing {
         (Self { received, requests, end: Some(end) }, changes, messages)
     }
 
-    /// Acknowledges to the zone what was stored.
+    /// Queues an acknowledgment that the zone's changes have been stored.
     pub(super) fn answer(&self, received: Received) {
         self.received.send_replace(Some(received));
     }

@@ -10,7 +10,7 @@ use super::connected_zones::ConnectedZones;
 use super::questions::QuestionError;
 use crate::link::Concern;
 
-/// How long to wait for a new change to be sent, and again for the zone to acknowledge it.
+/// How long to wait for a new change to be sent to the zone. The same timeout applies to the zone's acknowledgment.
 const TRANSIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ConnectedZones {
@@ -45,7 +45,8 @@ impl ConnectedZones {
         let wait_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
         let question = PropagationQuestion { revision, wait_ms, newest, filter };
         let answer = self.ask(zone, Question::Propagation(question)).await?;
-        // The zone lists rejected resources in a separate acknowledgment. Wait briefly for it, and go on if it does not come.
+        // The zone reports rejected resources in its acknowledgment, which is a separate message from the answer. Wait briefly
+        // for the acknowledgment, and continue without it after the timeout.
         drop(timeout(TRANSIT_TIMEOUT, status.wait_for(|status| status.received >= revision)).await);
         Ok(Some(answer))
     }

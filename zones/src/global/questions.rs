@@ -6,8 +6,8 @@ use std::sync::{Arc, LazyLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use wire::zone_link::{Answer, Request, answer, request};
 
-/// The maximum bytes of the answers that are buffered for one connection until their callers take them. All connections
-/// together may use five times as much. Configuration dumps of large meshes have tens of megabytes.
+/// The maximum total size in bytes of the answers that one connection buffers until the callers collect them. All connections
+/// together may use five times as much. The limit is high because Envoy config dumps in large meshes reach tens of megabytes.
 const ANSWERS_LEN_MAX: usize = 40 << 20;
 static MEMORY_OF_ALL_ZONES: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(5 * ANSWERS_LEN_MAX)));
 /// At most this many characters of an error are kept.
@@ -27,7 +27,7 @@ pub enum QuestionError {
     Unsupported(String),
 }
 
-/// An answer, and the permits for its memory.
+/// An answer, with the semaphore permits that count its size against the per-connection and process-wide memory budgets.
 #[derive(Debug, Default)]
 pub(crate) struct CountedAnswer {
     pub(super) body: Vec<u8>,
@@ -70,7 +70,7 @@ struct OpenQuestion {
 }
 
 impl Questions {
-    /// Registers a question, and returns the message that asks it.
+    /// Registers a question, and returns the request message to send to the zone.
     pub(super) fn ask(
         &mut self,
         question: request::Question,

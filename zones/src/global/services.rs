@@ -15,7 +15,8 @@ use super::settings::GlobalSettings;
 use super::until_revoked::UntilRevoked;
 use super::{kds_admin_service, kds_sync_service, link_service};
 
-/// Builds the gRPC services for zones: the link for zones of this project, and KDS for zones that run Kuma.
+/// Builds the gRPC services for zones: the link protocol for zones that run this project's control plane, and KDS for zones
+/// that run Kuma.
 ///
 /// Connected zones are registered in `connected`, and `instances` finds the other instances that serve zones. The zone actors
 /// run on `arbiters` until `draining` is cancelled. Must be called on a tokio runtime.

@@ -30,7 +30,8 @@ pub(crate) struct ZoneIntroduction {
 }
 
 impl ZoneIntroduction {
-    /// Truncates long texts, and drops an oversized configuration. The ZoneInsight is written often, and no quota limits it.
+    /// Truncates long strings, and drops an oversized configuration. These values are stored in the ZoneInsight, which is
+    /// written often and is not limited by any quota.
     fn shortened(mut self) -> Self {
         const TEXT_LEN_MAX: usize = 300;
         const CONFIG_LEN_MAX: usize = 96 << 10;
@@ -57,7 +58,7 @@ pub(super) fn check_introduction(bytes: usize) -> Result<(), Status> {
 /// How a zone is connected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Protocol {
-    /// By the link: one stream for everything.
+    /// By the link protocol, which uses a single stream for all messages.
     #[default]
     Link,
     /// By KDS: several streams, which may connect to different global instances. The subscription describes the stream from
@@ -163,7 +164,8 @@ impl Subscription {
         &self.spec.id
     }
 
-    /// Adds or updates the subscription in a ZoneInsight. Adding it closes all earlier ones, and only the newest `kept` remain.
+    /// Adds or updates this subscription in a ZoneInsight. Adding it closes all earlier subscriptions. Only the newest `kept`
+    /// subscriptions are retained.
     pub(super) fn apply_to(&self, insight: &mut ZoneInsight, kept: usize) {
         match insight.subscriptions.iter_mut().find(|subscription| subscription.id == self.spec.id) {
             Some(own) => *own = self.spec.clone(),

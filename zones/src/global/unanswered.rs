@@ -6,7 +6,8 @@ use std::collections::{BTreeSet, VecDeque};
 /// acknowledges in order.
 const ENTRIES_MAX: usize = 1024;
 
-/// The changes up to one revision, which were sent to the zone. This is also a message to the zone actor.
+/// Describes the changes that were sent to the zone for one revision. The task that sends the changes reports them to the zone
+/// actor with this message.
 #[derive(Debug)]
 pub(super) struct Shipped {
     /// The revision that the zone reaches with these changes.

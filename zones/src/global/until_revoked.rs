@@ -1,4 +1,4 @@
-//! Cancels a call that has no response yet when the zone's token is revoked or expires.
+//! Cancels a zone's gRPC call if the zone's token is revoked or expires before the response has started.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};

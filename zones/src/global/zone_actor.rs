@@ -1,7 +1,7 @@
 //! The zone actor, which runs on the global control plane for each zone that is connected by the link. It owns the connection,
 //! the state of the exchange, and the open questions to the zone.
 //!
-//! The documentation of this crate describes its state, messages and supervision.
+//! The crate documentation in `lib.rs` describes the actor's state, messages and supervision.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,11 +27,12 @@ use super::subscription::Subscription;
 use super::unanswered::{Shipped, Unanswered};
 use crate::link::{Caller, Inbox, InboxError, Outbox, RefusedResource, ResyncRequests};
 
-/// How long a link stays open after the quota has room for rejected resources again. Without this delay, a user who keeps
-/// creating and deleting large resources could force constant reconnects, and keep all changes out of the zone.
+/// The delay before a link is closed so that the zone resends resources that were rejected earlier and now fit into its quota.
+/// Without this delay, a user who keeps creating and deleting large resources could force constant reconnects, and prevent any
+/// changes from reaching the zone.
 const RETRY_DELAY: std::time::Duration = std::time::Duration::from_secs(10);
 
-/// Everything that the actor needs of a link whose handshake is complete.
+/// The state of a link after the handshake, from which the zone actor is started.
 pub(super) struct OpenedLink {
     pub(super) slot: ZoneSlot,
     pub(super) credential: ZoneCredential,
@@ -39,7 +40,7 @@ pub(super) struct OpenedLink {
     pub(super) outbox: Outbox,
     pub(super) subscription: Subscription,
     pub(super) outgoing: Outgoing,
-    /// The queue for changes to the zone. Its sender waits while the zone is slow.
+    /// The queue for changes that are sent to the zone. The sending task waits while the queue is full.
     pub(super) changes: mpsc::Sender<Changes>,
     pub(super) questions: mpsc::Receiver<AskedQuestion>,
     pub(super) messages: Streaming<ZoneMessage>,
@@ -50,7 +51,7 @@ pub(super) struct ZoneActor {
     context: Arc<GlobalContext>,
     /// The zone's registration, through which the actor publishes its status.
     slot: ZoneSlot,
-    /// Keeps the call open, and its connection authenticated.
+    /// Keeps the gRPC call counted as open, and its connection counted as authenticated, for the actor's lifetime.
     _call: ZoneCredential,
     /// Commits the zone's changes. `None` while a commit is in progress.
     inbox: Option<Inbox>,
@@ -102,8 +103,8 @@ impl ZoneActor {
                 slot.closing.clone(),
                 subscription.id().to_owned(),
             );
-            // This runs in a separate task, because the actor handles nothing else during a commit, and a zone can make that
-            // slow.
+            // Sending changes and watching for a reason to close the link run in a separate task. The actor handles nothing
+            // else during a commit, and a zone can make commits slow.
             let run = ship_until_closed(end, ship(outbox, changes, actor.clone()), ended.clone()).instrument(span);
             actix_rt::spawn(async move { run.await.into_iter().for_each(|why| actor.do_send(EndLink(why))) });
             Self {
@@ -187,7 +188,8 @@ impl ZoneActor {
         }
         self.slot.status.send_modify(|status| {
             status.received = revision;
-            // A zone at revision 0 is behind, even before the last message of the full sync has been sent.
+            // A zone at revision 0 has not completed its full sync. Count the zone as behind even if `unanswered` is still
+            // empty, which is the case until the last message of the full sync has been sent.
             status.behind = self.unanswered.revisions().max(u64::from(revision == 0));
             status.refused_by_zone = RefusedResource::read_all(&refused, &self.slot.zone, &status.refused_by_zone);
         });
@@ -236,8 +238,8 @@ async fn wait_for_close_reason(
     }
 }
 
-/// Runs `ship` until `end` returns a status, and then cancels `ended`. Nothing is sent after that status is available. Returns
-/// `None` if `ended` was cancelled first, because the actor has stopped.
+/// Runs `ship` until `end` returns a status, and then cancels `ended`. No changes are sent once the status is available.
+/// Returns `None` if `ended` was cancelled first, which means that the actor has stopped.
 async fn ship_until_closed(
     end: impl Future<Output = Status>,
     ship: impl Future<Output = ()>,
@@ -274,7 +276,7 @@ impl Actor for ZoneActor {
         tracing::info!(zone = %self.slot.zone, "zone connected");
         let settings = &self.context.settings;
         ctx.run_interval(settings.insight_flush_interval, Self::write_insight);
-        // The heartbeat shows that this instance is alive. `GoneInstances` closes subscriptions that have none.
+        // The heartbeat shows that this instance is alive. `GoneInstances` closes subscriptions whose heartbeat has stopped.
         ctx.run_interval(settings.idle_timeout / 2, |actor, _| actor.subscription.heartbeat());
     }
 
@@ -315,8 +317,8 @@ impl StreamHandler<AskedQuestion> for ZoneActor {
         }
     }
 
-    /// Keeps the actor running when the stream of questions ends. That happens when a newer connection replaces this one, and
-    /// `EndLink` then closes the link with the right status.
+    /// Keeps the actor running when the stream of questions ends. The stream ends when a newer connection replaces this
+    /// connection, and `EndLink` then closes the link with the right status.
     fn finished(&mut self, _: &mut Self::Context) {}
 }
 

@@ -7,7 +7,7 @@ use wire::kds::{
 use wire::zone_link::admin_question::Page;
 use wire::zone_link::{AdminQuestion, Clusters, ConfigDump, Stats};
 
-/// The only resource type that has an Envoy.
+/// The resource type in admin requests. Only Dataplanes represent an Envoy.
 const DATAPLANE: &str = "Dataplane";
 
 /// The `result` field that the responses of all three streams share.
@@ -41,7 +41,7 @@ pub(crate) trait AdminRequest: Sized + Send + 'static {
     /// The stream that carries this message.
     const STREAM: AdminStream;
 
-    /// Builds the request; `None` if the question belongs on another stream. The response repeats `id`.
+    /// Builds the request. Returns `None` if the question belongs on another admin stream. The response will echo `id`.
     fn ask(id: String, question: AdminQuestion) -> Option<Self>;
 
     /// Returns the request ID and the question.

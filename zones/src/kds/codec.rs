@@ -19,7 +19,8 @@ use crate::link::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id, 
 const DOMAIN: &str = "type.googleapis.com/";
 const KUMA_RESOURCE: &str = "type.googleapis.com/kuma.mesh.v1alpha1.KumaResource";
 
-/// The limit for decoding a DataplaneInsight. It allows a few thousand metadata values; nested values are slow to convert.
+/// The maximum number of buffer reads when decoding a DataplaneInsight; each protobuf field takes two or three. This allows a
+/// few thousand metadata values. The limit is low because nested values are slow to convert.
 const INSIGHT_READS_MAX: usize = 1 << 14;
 
 /// Kinds with specs in protobuf, and the names of their messages.
@@ -39,7 +40,7 @@ static POOL: LazyLock<DescriptorPool> =
 /// Why a resource cannot be encoded or decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CodecError {
-    /// KDS does not carry this kind, because each control plane computes it itself.
+    /// KDS does not carry this kind, because each control plane computes such resources locally.
     #[error("{0} is not exchanged")]
     NotExchanged(Kind),
     /// An `Any` message has an unexpected type.
@@ -59,7 +60,7 @@ fn malformed(error: impl std::fmt::Display) -> CodecError {
     CodecError::Malformed(error.to_string())
 }
 
-/// Whether KDS can carry resources of this kind. Kuma must know the kind.
+/// Whether KDS can carry resources of this kind. Only kinds that also exist in Kuma qualify.
 pub(super) fn is_exchanged(kind: Kind) -> bool {
     kind.since == Since::Kuma && (kind.form == Form::Spec || message(kind).is_some())
 }
@@ -123,7 +124,8 @@ fn version(copy: &ResourceCopy) -> String {
     format!("{:x}", hash.finalize())
 }
 
-/// Decodes a resource. If only its spec or status is invalid or too large, the result still identifies the resource.
+/// Decodes a resource. If only the spec or status is invalid or too large, the result is `Ok`, and contains the resource's ID
+/// together with the error.
 pub(super) fn decode(kind: Kind, resource: &[u8]) -> Result<ReceivedResource, CodecError> {
     let resource = DiscoveryResource::decode(resource).map_err(malformed)?;
     let packed = resource.resource.unwrap_or_default();

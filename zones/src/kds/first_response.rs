@@ -1,5 +1,6 @@
-//! Chooses the resources for the first KDS response of a kind. The receiver deletes every resource that this response omits,
-//! so it should contain all of them. But an oversized response ends the stream, and then nothing is exchanged at all.
+//! Chooses the resources for the first KDS response of a kind. The receiver deletes every resource that this response omits, so
+//! the response should contain all resources of the kind. However, an oversized response ends the stream, and then nothing is
+//! synchronized at all.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,8 +17,9 @@ const HEAD_BYTES: usize = 1024;
 
 /// Splits encoded copies, each paired with its original, into a first response of at most `len_max` bytes and the rest.
 ///
-/// The space is shared fairly between owners, and each owner's small resources come first. Resources that were written on the
-/// global control plane are always in the first response, because they may deny traffic.
+/// The space in the first response is shared fairly between owners (namespaces or zones, see [`owner`]), and each owner's
+/// smallest resources come first. Resources that were written on the global control plane are always in the first response,
+/// because they may deny traffic and must not be deleted even briefly.
 pub(super) fn split(
     mut resources: Vec<(&Resource, Bytes)>,
     direction: Direction,

@@ -1,8 +1,8 @@
 //! KDS (Kuma Discovery Service), the protocol between Kuma's control planes: delta xDS with Kuma's resources. It is used when
 //! the other side runs Kuma. The messages are defined in `kds.proto` of the crate `wire`.
 //!
-//! On each stream, the `publisher` has the resources and the `subscriber` requests them. Both are state machines without I/O,
-//! which `stream` connects to a store and the network.
+//! On each stream, the `publisher` sends resources and the `subscriber` requests them. Both are state machines without I/O. The
+//! module `stream` connects them to a store and the network.
 
 mod admin;
 mod codec;

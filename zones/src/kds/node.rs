@@ -40,7 +40,7 @@ impl NodeMetadata {
         }
     }
 
-    /// Builds the xDS node. Its ID is the name of the zone in both directions, as in Kuma.
+    /// Builds the xDS node. As in Kuma, the node ID is the zone's name, even when the global control plane sends the request.
     pub(super) fn node(&self, zone: &str) -> Node {
         let version = [
             ("version", &self.version.version),

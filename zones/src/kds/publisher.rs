@@ -15,8 +15,8 @@ use super::{codec, first_response};
 use crate::flow::{self, Direction, ResourceCopy};
 use crate::link::Receiver;
 
-/// The target size of a response in bytes. The first response of a kind can be larger, because the receiver deletes the
-/// resources that it omits.
+/// The target size of a response in bytes. The first response of a kind may be larger, because the receiver deletes every
+/// resource that is missing from the first response.
 const RESPONSE_BYTES: usize = 1024 * 1024;
 
 /// Tracks which resources were sent on one stream, and builds the next responses.
@@ -32,7 +32,7 @@ pub(crate) struct Publisher {
 
 /// The state of the stream for one kind.
 struct Exchange {
-    /// The view that the receiver will have once it has stored all responses so far, and `rest`.
+    /// The view that the receiver will have once it has stored all responses sent so far, plus the resources in `rest`.
     sent: View,
     /// The encoded resources that did not fit into the previous response.
     rest: VecDeque<Bytes>,
@@ -62,7 +62,8 @@ pub(crate) enum UnexpectedRequest {
 type Answer = (Option<Answered>, Vec<DeltaDiscoveryResponse>);
 
 impl Publisher {
-    /// Creates the publisher for a new stream. `state` must be up to date, because the receiver deletes whatever it lacks.
+    /// Creates the publisher for a new stream. `state` must be up to date, because the receiver deletes its copies of all
+    /// resources that are missing from `state`.
     pub(crate) fn new(identifier: &str, receiver: Receiver, state: Snapshot, message_len_max: usize) -> Self {
         let direction = match receiver {
             Receiver::Zone(_) => Direction::ToZone,
@@ -77,8 +78,8 @@ impl Publisher {
         }
     }
 
-    /// Handles a subscription, ACK or NACK. An unknown kind gets no response, because an empty one would make the receiver
-    /// delete its resources of that kind.
+    /// Handles a subscription, ACK or NACK. A subscription to an unknown kind gets no response, because an empty response would
+    /// make the receiver delete its resources of that kind.
     pub(crate) fn request(&mut self, request: DeltaDiscoveryRequest) -> Result<Answer, UnexpectedRequest> {
         let kind = registry::by_name(&request.type_url).filter(|kind| flow::flows(*kind, self.direction));
         let Some(kind) = kind else {
@@ -111,7 +112,8 @@ impl Publisher {
         ready
     }
 
-    /// Builds the responses that can be sent now. Secrets get a turn both first and last: for additions, and for deletions.
+    /// Builds the responses that can be sent now. Secrets are processed twice: before all other kinds to send additions, and
+    /// after all other kinds to send deletions.
     fn ready(&mut self) -> Vec<DeltaDiscoveryResponse> {
         let others = self.exchanges.keys().copied().filter(|kind| *kind != SECRET);
         let kinds: Vec<_> = [SECRET].into_iter().chain(others).chain([SECRET]).collect();
@@ -175,8 +177,8 @@ impl Publisher {
     }
 
     fn respond(&mut self, kind: Kind, resources: Vec<Bytes>, removed: BTreeSet<Key>) -> DeltaDiscoveryResponse {
-        // The nonce is random. A receiver that could guess it could acknowledge responses without reading them, and they would
-        // pile up.
+        // The nonce is random. With predictable nonces, a receiver could acknowledge responses without reading them, and the
+        // unread responses would pile up in the send queue.
         let nonce = rand::random::<u64>().to_string();
         if let Some(exchange) = self.exchanges.get_mut(&kind) {
             exchange.unanswered = Some(nonce.clone());

@@ -36,7 +36,8 @@ pub(crate) enum StreamEnd {
     /// The other side keeps sending, but does not read.
     #[error("the other control plane is not reading: {QUEUE_LEN_MAX} messages are waiting")]
     Unread,
-    /// A nonce is too long. Nonces are echoed back, so long ones would fill the queue's memory.
+    /// The other side sent a nonce that is too long. Nonces are echoed back, so long nonces would make the send queue use too
+    /// much memory.
     #[error("a nonce is longer than {NONCE_LEN_MAX} bytes")]
     LongNonce,
 }
@@ -47,7 +48,8 @@ const NONCE_LEN_MAX: usize = 128;
 /// other side reads.
 pub(crate) const QUEUE_LEN_MAX: usize = 256;
 
-/// Queues a message without waiting. A sender that waited would stop reading the messages of the other side.
+/// Queues a message, and fails if the queue is full. Waiting for space would stop the caller from reading the other side's
+/// messages.
 pub(crate) fn send<T>(queue: &mpsc::Sender<T>, message: T) -> Result<(), StreamEnd> {
     queue.try_send(message).map_err(|error| match error {
         TrySendError::Full(_) => StreamEnd::Unread,
@@ -99,8 +101,8 @@ pub(crate) async fn publish(
             },
             changed = changes.next() => match changed {
                 Some(_) => {
-                    // The newest state covers all pending changes. Yield before sending it, so that the caller can notice a
-                    // revoked token.
+                    // The newest snapshot includes all pending changes. Yield before building responses from it, so that the
+                    // caller can notice a revoked token before anything is sent.
                     let state = store.snapshot();
                     changes = store.watch(Some(state.revision()), KindFilter::All);
                     tokio::task::yield_now().await;
@@ -139,7 +141,8 @@ pub(crate) async fn subscribe(
             Ok(changes) => changes,
             Err(error) => return error.into(),
         };
-        // Reset the stored position only after the first response, because the other side may not speak KDS at all.
+        // Reset the link protocol's stored resume position only after the first KDS response has arrived. Until then, it is
+        // unknown whether the other side supports KDS at all.
         if !std::mem::replace(&mut has_begun, true)
             && let Err(error) = inbox.begin().await
         {

@@ -16,10 +16,10 @@ const EVERYTHING: &str = "*";
 
 /// Builds the requests and reads the responses of one stream.
 pub(crate) struct Subscriber {
-    /// Name of the zone, in both directions.
+    /// The zone's name, which is the xDS node ID regardless of whether the zone or the global control plane subscribes.
     zone: String,
     direction: Direction,
-    /// The kinds whose first, complete response has arrived. Their later responses contain only changes.
+    /// The kinds whose first response, which lists all resources, has arrived. Later responses contain only changes.
     complete: BTreeSet<Kind>,
 }
 

@@ -27,7 +27,7 @@ use crate::link::{Inbox, Receiver, RefusedResource, Sender, UnreadableResource};
 mod first_response;
 mod own_fields;
 
-/// The longest message that receivers take.
+/// The maximum message size in bytes that receivers accept in these tests.
 const LEN_MAX: usize = 16 << 10;
 
 /// Specs with every field that KDS carries.
@@ -210,7 +210,7 @@ struct World {
     zone: Arc<dyn Store>,
 }
 
-/// One stream, played by hand.
+/// One KDS stream, whose messages the test delivers manually.
 struct Exchange {
     from: Arc<dyn Store>,
     publisher: Publisher,
@@ -218,11 +218,11 @@ struct Exchange {
     inbox: Inbox,
     /// Responses that were sent.
     responses: Vec<Response>,
-    /// What was answered.
+    /// The resources that the receiver has rejected.
     refused: Vec<RefusedResource>,
 }
 
-/// What a response held.
+/// A summary of a response: its kind, and the numbers of sent and removed resources.
 #[derive(Debug, PartialEq, Eq)]
 struct Response {
     kind: String,
@@ -268,13 +268,13 @@ impl Exchange {
         exchange
     }
 
-    /// Delivers a request, and all that follows from it.
+    /// Delivers a request to the publisher, and then delivers all resulting responses and acknowledgments.
     async fn request(&mut self, request: DeltaDiscoveryRequest) {
         let responses = self.publisher.request(request).unwrap().1;
         self.deliver(responses).await;
     }
 
-    /// Delivers responses in their order, and all that follows from them.
+    /// Delivers responses to the subscriber in order, including any further responses that their acknowledgments trigger.
     async fn deliver(&mut self, responses: Vec<DeltaDiscoveryResponse>) {
         let mut on_the_way = VecDeque::from(responses);
         while let Some(response) = on_the_way.pop_front() {
@@ -298,7 +298,7 @@ impl Exchange {
         self.publisher.request(answer).unwrap().1
     }
 
-    /// Delivers what has changed, and gives the responses that it took.
+    /// Delivers all changes since the last synchronization, and returns a summary of each response that was sent.
     async fn run(&mut self) -> Vec<Response> {
         self.responses.clear();
         let responses = self.publisher.advance(self.from.snapshot());
@@ -349,7 +349,7 @@ async fn a_new_stream_makes_up_for_what_was_missed() {
     world.to_global().await;
     assert_eq!(names(&world.global, MESH_SERVICE).len(), 2);
     world.zone.commit(Txn::new().delete(Key::new(MESH_SERVICE, "default", "old"))).await.unwrap();
-    // Of another zone: it stays.
+    // This service belongs to another zone, so the new stream from `east` must not delete it.
     let west = [(ORIGIN, "zone"), (ZONE_LABEL, "west")];
     write(&world.global, MESH_SERVICE, "default", "web", &west, json!({})).await;
     world.to_global().await;
@@ -448,7 +448,7 @@ async fn many_changes_come_in_several_responses() {
     assert_eq!(names(&world.zone, SECRET).len(), 10);
 }
 
-/// An external service whose authority is in a Secret.
+/// The spec of a MeshExternalService that reads its CA certificate from the Secret `secret`.
 fn external(secret: &str) -> Value {
     let source = json!({"type": "Secret", "secretRef": {"kind": "Secret", "name": secret}});
     let endpoint = json!({"address": "192.0.2.1", "port": 443});
@@ -486,7 +486,7 @@ async fn what_refers_to_a_secret_waits_while_that_waits() {
     let mut first = stream.publisher.advance(world.global.snapshot());
     let (of_service, of_secret) = (first.remove(1), first.remove(0));
     stream.respond(of_service).await;
-    // The first Secret is not answered yet.
+    // The response with the first Secret has not been acknowledged yet.
     write(&world.global, MESH_EXTERNAL_SERVICE, "default", "two", &[], external("b")).await;
     assert!(stream.publisher.advance(world.global.snapshot()).is_empty());
     stream.responses.clear();

@@ -1,4 +1,4 @@
-//! The view of a store that the other control plane should have, and the difference between two such views.
+//! A view of the local store as the receiving control plane should see it, and the difference between two such views.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,8 +46,8 @@ impl View {
         Self { state: self.state.without_history().into(), receiver: self.receiver.clone() }
     }
 
-    /// Drops all other kinds if this view is older than the history of `newest`. Otherwise a stalled stream would keep old
-    /// resources in memory that nothing else needs.
+    /// Drops the resources of all kinds except `kind` if this view is older than the change history of `newest`. Otherwise the
+    /// view of a stalled stream would keep outdated resources in memory that nothing else needs.
     pub(super) fn shrink_if_old(&mut self, kind: Kind, newest: &Self) {
         let revision = self.state.revision();
         if self.state.len() > self.state.count(kind) && newest.state.since(revision).is_none() {
@@ -61,8 +61,9 @@ impl View {
         self.state.list_kind(kind).filter_map(|resource| Some((&**resource, self.copy(resource)?)))
     }
 
-    /// Builds the copy of a resource for KDS. The default MeshPassthrough is not sent, because Kuma would merge it with the
-    /// policies of users and allow traffic that they deny. The CA update is not sent either, because Kuma does not know it.
+    /// Builds the copy of a resource for KDS. The default MeshPassthrough is not sent, because Kuma would merge it with
+    /// user-defined policies and allow traffic that those policies deny. The Config with the update of the global control
+    /// plane's CA is not sent either, because Kuma does not support it.
     fn copy(&self, resource: &Resource) -> Option<ResourceCopy> {
         let is_withheld = resource.key.kind == MESH_PASSTHROUGH && model::defaults::is_default_policy(resource)
             || resource.key.kind == CONFIG && *resource.key.name == *CA_UPDATE_FOR_ZONES;
@@ -88,7 +89,7 @@ impl View {
         Difference { changed: changed.into_values().collect(), removed: removed.into_iter().collect() }
     }
 
-    /// The resources of a kind that may look different to the receiver.
+    /// Returns the keys of the resources of a kind whose copies may have changed since the view `earlier`.
     fn touched_since(&self, earlier: &Self, kind: Kind) -> BTreeSet<Key> {
         let all = |state: &State| state.list_kind(kind).map(|resource| resource.key.clone()).collect::<Vec<_>>();
         let batches =

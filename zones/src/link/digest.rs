@@ -1,8 +1,8 @@
-//! Detects and repairs copies that differ from those that the sender has for the receiver.
+//! Detects and repairs stored copies that differ from the sender's version of them.
 //!
 //! The sender sends a digest of all copies when a connection resumes, and then at intervals. If the stored copies have a
-//! different digest, the receiver requests a resync: all copies, at the position that it has already reached. Any copy that a
-//! resync changes must therefore have been wrong.
+//! different digest, the receiver requests a resync, in which the sender sends all copies again. The receiver is already up to
+//! date with the sender's changes, so any copy that a resync changes must have been wrong.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,20 +21,21 @@ use crate::flow::ResourceCopy;
 /// How many of the repaired resources are named in the log.
 const EXAMPLES_MAX: usize = 5;
 
-/// Computes the digest of all copies that a receiver gets from a state.
+/// Computes the digest of all copies that would be sent to `receiver` for the resources in `state`.
 pub(super) fn digest_copies(state: &State, mut receiver: Receiver) -> u64 {
     receiver.read_state(state);
     state.iter().filter_map(|resource| receiver.copy(resource)).fold(0, |digest, copy| add_copy(digest, &copy))
 }
 
-/// A digest is the sum of the hashes of its copies, so their order does not matter.
+/// Adds a copy to a digest. A digest is the sum of the hashes of all copies, so the order of the copies does not matter.
 pub(super) fn add_copy(digest: u64, copy: &ResourceCopy) -> u64 {
     digest.wrapping_add(hash(&copy.key, &copy.labels, &copy.spec, copy.status.as_ref()))
 }
 
-/// Hashes one copy. This is part of the protocol: between releases that hash differently, every change would cause a resync.
+/// Hashes one copy. The hash function is part of the protocol: if two releases hashed differently, their digests would never
+/// match, and every change would cause a resync.
 fn hash(key: &Key, labels: &Labels, spec: &Spec, status: Option<&Spec>) -> u64 {
-    // These labels are ignored, because a store on Kubernetes adds them.
+    // The mesh and display name labels are not hashed if they only repeat the key, because a Kubernetes store adds them.
     let implied = [[MESH, &*key.mesh], [DISPLAY_NAME, &*key.name]];
     let labels = labels.iter().map(|(label, value)| [&**label, &**value]).filter(|label| !implied.contains(label));
     let fields = [key.kind.name, &*key.mesh, &*key.name, spec.json(), status.map_or("{}", Spec::json)];
@@ -44,10 +45,11 @@ fn hash(key: &Key, labels: &Labels, spec: &Spec, status: Option<&Spec>) -> u64 {
 /// Compares digests on the receiving side of one connection.
 pub(super) struct DigestCheck {
     sender: Sender,
-    /// The namespace of copies in the store.
+    /// The Kubernetes namespace in which the local store keeps copies, if the store has namespaces.
     namespace: Option<String>,
-    /// The difference between the digests that remained after a resync. It is caused by resources that the receiver rejects,
-    /// and by fields that its release does not know.
+    /// The difference between the sender's and the receiver's digest that remained after a resync, and so triggers no further
+    /// resync. The difference is caused by resources that the receiver rejects, and by fields that the receiver's release does
+    /// not know.
     expected_difference: u64,
     /// How many resyncs the receiver has requested.
     pub(super) resyncs: u64,
@@ -66,7 +68,7 @@ impl DigestCheck {
         Ok(differs)
     }
 
-    /// Logs and counts what a resync with the digest `sent` has changed.
+    /// Logs and counts the copies that a resync has repaired. `sent` is the sender's digest at the end of the resync.
     pub(super) async fn finish_resync(
         &mut self,
         sent: u64,
@@ -96,7 +98,8 @@ impl DigestCheck {
         let namespace = self.namespace.clone();
         spawn_blocking(move || {
             let entry = |Resource { key, meta, spec, status }: &Resource| {
-                // A zone computes its own statuses, except those of rollouts and gateways.
+                // A zone computes the statuses of its copies locally, so they are not hashed. The exceptions are rollouts and
+                // gateways, whose statuses the zone receives.
                 let status = status
                     .as_ref()
                     .filter(|_| sender.zone().is_some() || [MESH_GATEWAY, MESH_ROLLOUT].contains(&key.kind));

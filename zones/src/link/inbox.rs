@@ -20,10 +20,10 @@ use crate::flow::{Refused, ResourceCopy};
 
 /// The target size of a transaction in bytes. A larger set of changes is committed in several transactions.
 const TXN_BYTES: usize = 4 * 1024 * 1024;
-/// The target for the memory that the parsed resources of one transaction use, in bytes.
+/// The target size in memory of the parsed resources of one transaction, in bytes.
 const TXN_MEMORY: usize = 64 << 20;
 
-/// Parses received resources as it is iterated.
+/// An iterator that parses received resources lazily.
 type Unparsed = Box<dyn ExactSizeIterator<Item = Result<ReceivedResource, InboxError>> + Send>;
 
 /// Why changes could not be received. The link is closed, and resumes at the same position.
@@ -56,9 +56,10 @@ pub struct Inbox {
     changes: BTreeMap<Key, Option<ResourceCopy>>,
     bytes: usize,
     memory: usize,
-    /// During a full sync: the stored copies that the sender has not sent yet. Those that remain at the end are deleted.
+    /// During a full sync: the stored copies that the sender has not sent yet. Copies that are still in this set at the end of
+    /// the sync are deleted.
     not_yet_sent: Option<BTreeSet<Key>>,
-    /// The position, the rejections and the caller, which are stored with each commit.
+    /// The position in the sender's feed, the rejected resources and the sender's identity. All are stored with each commit.
     exchange: ExchangeState,
     /// The version of the Config that stores `exchange`, as this inbox last read or wrote it. If the stored version differs,
     /// another connection of the same sender has taken over.
@@ -67,7 +68,7 @@ pub struct Inbox {
     reported: Vec<RefusedResource>,
     quota: ZoneUsage,
     digests: DigestCheck,
-    /// During a full sync: the state of the store before its first message.
+    /// During a full sync: the state of the local store before the sync began.
     before_full: Option<Snapshot>,
 }
 
@@ -83,11 +84,12 @@ pub(crate) struct KindChanges {
 /// A change after validation; `None` is a deletion.
 type Validated = (Key, Option<Result<ResourceCopy, Refused>>);
 
-/// Whether a commit completes a transaction of the sender.
+/// Whether a local commit completes one of the sender's transactions, which may be split across several commits.
 enum Progress {
     /// More changes of the same transaction will follow.
     Part,
-    /// The transaction is complete. The link gives the position that it leads to; KDS has none.
+    /// The transaction is complete. Contains the sender's position after the transaction, or `None` for KDS, which has no
+    /// positions.
     Complete(Option<Position>),
 }
 
@@ -114,7 +116,7 @@ impl Inbox {
         }
     }
 
-    /// Refuses the resources of a zone that exceed this quota.
+    /// Sets the quota of the sending zone. Resources that exceed the quota are rejected.
     pub fn limited_to(mut self, max: Quota) -> Self {
         self.quota = ZoneUsage::new(self.sender.zone().unwrap_or_default(), max);
         self.count_stored();
@@ -131,7 +133,7 @@ impl Inbox {
         self.quota.count(governed.map(Arc::as_ref));
     }
 
-    /// The inbox for a zone, with its quota.
+    /// Creates an inbox that receives from `zone`, and enforces the quota `max`.
     pub(crate) fn for_zone(store: Arc<dyn Store>, zone: &str, max: Quota) -> Self {
         Self::new(store, Sender::Zone { name: zone.into() }).limited_to(max)
     }
@@ -141,13 +143,14 @@ impl Inbox {
         self.exchange.position.clone()
     }
 
-    /// The position at which a new connection resumes. It is `None` while any resource is rejected, so that a full sync
-    /// retries that resource: its name may be free by now, or the quota may have room.
+    /// The position at which a new connection resumes. Returns `None` while any resource is rejected, so that a full sync
+    /// retries the resource: by now, a name conflict may be resolved, or the quota may have room.
     pub(crate) fn resumes_at(&self) -> Option<Position> {
         self.position().filter(|position| position.fingerprint.is_some() && self.refused().is_empty())
     }
 
-    /// Whether a resource that exceeded the quota would fit now. To get it, call [`Self::begin`], which forces a full sync.
+    /// Whether a resource that exceeded the quota would fit now. To receive the resource again, call [`Self::begin`], which
+    /// forces a full sync.
     pub(crate) fn has_room_again(&self) -> bool {
         self.quota.has_room_again()
     }
@@ -157,13 +160,14 @@ impl Inbox {
         &self.exchange.refused
     }
 
-    /// The revision of the local store that holds the latest received changes; `None` if nothing was ever received.
+    /// The revision of the local store at which the latest received changes were committed; `None` if nothing was ever received.
     pub fn revision(&self) -> Option<Revision> {
         self.version.map(Revision)
     }
 
-    /// Handles a message of the link. When a transaction of the sender is complete, commits it and returns the acknowledgment,
-    /// which lists all resources that are currently rejected. A digest is answered only if it differs.
+    /// Handles a message of the link. If the message completes one of the sender's transactions, commits the transaction and
+    /// returns an acknowledgment that lists all currently rejected resources. A message with a digest is answered only if the
+    /// digest does not match the stored copies; that answer requests a resync.
     ///
     /// # Errors
     /// If the changes cannot be committed.
@@ -176,7 +180,7 @@ impl Inbox {
             self.not_yet_sent = Some(self.governed(None));
             self.exchange.refused.clear();
             self.before_full = Some(self.store.snapshot().without_history().into());
-            // Count the usage again, because another writer may have changed the copies.
+            // Recount the quota usage, because another writer may have changed the copies.
             self.count_stored();
         }
         let puts = Box::new(message.puts.into_iter().map(message::read).map(Ok));
@@ -197,8 +201,8 @@ impl Inbox {
         proto::Received { revision, refused, resyncs: self.digests.resyncs }
     }
 
-    /// Starts to receive from a zone. If its store or token differs from that of the previous connection, the zone must send
-    /// all resources again, because an attacker with a stolen token may have changed their copies.
+    /// Starts to receive from a zone. If the zone's store ID or token differs from that of the previous connection, the zone
+    /// must send all resources again, because an attacker with a stolen token may have changed the stored copies.
     ///
     /// # Errors
     /// If the reset position cannot be stored.
@@ -234,8 +238,8 @@ impl Inbox {
         Ok(self.report())
     }
 
-    /// Adds received changes to the pending ones, and commits when they grow too large. A resource that is in both lists was
-    /// deleted and then created again.
+    /// Adds received changes to the pending changes, and commits them when they grow too large. A resource that is in both
+    /// `puts` and `deletes` was deleted and then created again.
     async fn gather(&mut self, puts: Unparsed, deletes: Vec<proto::ResourceId>) -> Result<(), InboxError> {
         for id in deletes {
             self.bytes += message::size_of_id(&id);
@@ -361,7 +365,8 @@ impl Inbox {
         self.write(txn).await
     }
 
-    /// Removes the pending changes and validates them against `state`. Each copy is returned ready to store, or with its error.
+    /// Takes the pending changes and validates them against `state`. Returns each copy either ready to store, or as the reason
+    /// for its rejection.
     async fn validated(&mut self, state: &Snapshot) -> Result<Vec<Validated>, InboxError> {
         let sender = self.sender.clone();
         let state = state.clone();
@@ -378,7 +383,8 @@ impl Inbox {
         sent_id(key, self.store.namespace_of_copies())
     }
 
-    /// Commits a transaction together with the position. So if two connections compete, only one of them can continue.
+    /// Commits a transaction together with the position. Every transaction is guarded by the version of the stored position, so
+    /// if two connections of the same sender compete, only one can continue.
     async fn write(&mut self, txn: Txn) -> Result<(), InboxError> {
         let started = std::time::Instant::now();
         let exchange = self.exchange.put(self.sender.zone())?;
@@ -387,7 +393,7 @@ impl Inbox {
             // The transaction is too large, or Kubernetes rejects one of its resources. Retrying it whole would fail forever.
             Err(CommitError::Refused(_)) if !txn.is_empty() => {
                 self.write_in_parts(&txn).await?;
-                // Count the usage again, because rejected operations have neither freed nor used any quota.
+                // Recount the quota usage, because rejected operations have neither freed nor used any quota.
                 self.count_stored();
                 let rest = self.guarded().put_with(self.exchange.put(self.sender.zone())?);
                 self.store.commit(rest).await?
@@ -399,8 +405,8 @@ impl Inbox {
         Ok(())
     }
 
-    /// Commits the operations in order. A rejected part is split in half, until the single operations that fail are found and
-    /// recorded as rejections.
+    /// Commits the operations in order, in several transactions. A batch that the store rejects is split in half repeatedly,
+    /// until the individual failing operations are found and recorded as rejections.
     async fn write_in_parts(&mut self, whole: &Txn) -> Result<(), InboxError> {
         let guards: BTreeMap<_, _> = whole.guards.iter().filter_map(|guard| Some((guard.key()?, guard))).collect();
         let mut parts = vec![whole.ops.as_slice()];
@@ -416,7 +422,8 @@ impl Inbox {
         Ok(())
     }
 
-    /// Starts a transaction that fails if another connection of this sender has taken over, or its token may have been revoked.
+    /// Starts a transaction that fails if another connection of this sender has taken over, or if the sender's token may have
+    /// been revoked.
     fn guarded(&self) -> Txn {
         let txn = match &self.sender {
             Sender::Global { term } => Txn::new().require_term(*term),

@@ -8,9 +8,11 @@ use crate::flow::ResourceCopy;
 
 /// The maximum size of a received resource in bytes. A store accepts transactions of at most twice this size.
 pub(crate) const RESOURCE_BYTES_MAX: usize = 3 * 1024 * 1024;
-/// A larger resource is not sent. Its message could exceed the limit of the link, and would then break every new connection.
+/// The maximum size of a sent resource in bytes. A larger resource could exceed the link's message size limit, and would then
+/// break every new connection, because it is sent again after each reconnect.
 const SENT_BYTES_MAX: usize = 2 * RESOURCE_BYTES_MAX;
-/// The placeholder for the spec of such a resource. It is invalid JSON, so receivers of all versions reject the resource.
+/// The placeholder that is sent instead of the spec of a resource larger than `SENT_BYTES_MAX`. The placeholder is invalid JSON,
+/// so receivers of all versions reject the resource.
 const NOT_SENT: &str = "too long";
 
 /// The maximum memory for the parsed JSON of a spec or status, in bytes.
@@ -63,7 +65,7 @@ pub(super) fn resource(copy: &ResourceCopy) -> proto::Resource {
     }
 }
 
-/// The bytes that [`size`] adds to the length of the texts: once for each resource, and once for each label.
+/// The fixed overhead in bytes that [`size`] adds to the string lengths: one constant per resource, and one per label.
 const OVERHEAD_BYTES: usize = 256;
 const LABEL_OVERHEAD_BYTES: usize = 16;
 
@@ -84,7 +86,7 @@ pub(super) fn read(resource: proto::Resource) -> ReceivedResource {
     ReceivedResource { id: resource.id.clone().unwrap_or_default(), copy: read_resource(resource) }
 }
 
-/// Reads a spec or a status, unless that needs too much memory.
+/// Parses the JSON of a spec or a status. Fails if the parsed value would need too much memory.
 pub(crate) fn read_json(text: &[u8]) -> Result<Value, UnreadableResource> {
     if model::parsed_json_len(text) > PARSED_BYTES_MAX {
         return Err(UnreadableResource::Malformed("it has too many fields and items".to_owned()));

@@ -1,9 +1,10 @@
 //! The link: this project's own protocol between a zone and its global control plane. The messages are defined in
 //! `zone_link.proto` of the crate `wire`.
 //!
-//! Each side sends the changes of its store (`outbox`), and commits those of the other side (`inbox`) together with the
-//! position that they lead to (`position`). An interrupted link therefore resumes exactly where it stopped, unless the
-//! sender's store was rolled back. Copies that differ for any other reason are found and repaired by `digest`.
+//! Each side sends the changes of its own store (`outbox`). The other side commits these changes (`inbox`) together with the
+//! position that it has reached in the sender's change feed (`position`). An interrupted link therefore resumes exactly where it
+//! stopped, unless the sender's store was rolled back. Copies that differ from the sender's version for any other reason are
+//! found and repaired by `digest`.
 
 mod digest;
 mod inbox;

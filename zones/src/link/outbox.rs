@@ -20,23 +20,24 @@ use super::receiver::Receiver;
 use super::sent_revisions::{Concern, SentRevisions};
 use crate::flow::{ResourceCopy, is_secret};
 
-/// The target size of a message in bytes. Larger messages would delay small ones.
+/// The target size of a message in bytes. Larger messages would delay small messages on the same stream.
 const MESSAGE_BYTES: usize = 256 * 1024;
 
-/// After this many revisions without changes for the receiver, it is sent just the position. The feed keeps only the latest
-/// changes, so a receiver whose position is too old would need a full sync.
+/// After this many revisions without changes for the receiver, the outbox sends a message with only the position. The change
+/// feed keeps only the latest changes, so a receiver whose position is too old would need a full sync.
 const QUIET_REVISIONS_MAX: u64 = 1024;
 
 /// How often the receiver gets a digest.
 pub(crate) const DIGEST_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Produces the messages for one receiver. It reads the store's feed on demand, so no queue grows for a slow receiver.
+/// Produces the messages for one receiver. The outbox reads the store's change feed on demand, so no queue builds up for a slow
+/// receiver.
 pub struct Outbox {
     store: Arc<dyn Store>,
     store_id: String,
     receiver: Receiver,
     watch: Watch,
-    /// Whether nothing is sent until a [`ReconnectPeriod`] has ended.
+    /// Whether sending is paused until a [`ReconnectPeriod`] has ended.
     is_paused: bool,
     /// The messages of the latest batch that have not been returned yet.
     ready: VecDeque<proto::Changes>,
@@ -52,7 +53,8 @@ pub struct Outbox {
     resyncs: u64,
 }
 
-/// The next step in verifying the receiver's copies. A step with a snapshot waits until all changes up to it have been sent.
+/// The next step in verifying the receiver's copies. A step that contains a snapshot runs only after all changes up to the
+/// snapshot's revision have been sent.
 enum Verification {
     DueAt(Instant),
     Digest(Snapshot),
@@ -107,7 +109,7 @@ pub(super) struct Step {
 }
 
 impl Step {
-    /// Computes the step from the previous copy to the next one.
+    /// Computes the deletion and the write that turn the copy `before` into the copy `after`.
     pub(super) fn between(before: Option<ResourceCopy>, after: Option<ResourceCopy>) -> Self {
         if before == after {
             return Self::default();
@@ -119,8 +121,8 @@ impl Step {
 }
 
 impl Outbox {
-    /// Creates an outbox that resumes after the position `received`. If there is no position, or if it belongs to another
-    /// store or history, the outbox starts with a full sync.
+    /// Creates an outbox that resumes after the position `received`. The outbox starts with a full sync if there is no position,
+    /// if the position belongs to another store, or if it is not in this store's history (for example after a rollback).
     pub fn new(store: Arc<dyn Store>, store_id: String, mut receiver: Receiver, received: Option<Position>) -> Self {
         let state = store.snapshot();
         let received = received.filter(|position| position.store == store_id && position.leads_to(&state));
@@ -225,7 +227,7 @@ impl Outbox {
         }
     }
 
-    /// Prepares the messages for the next event; `None` when the store has stopped.
+    /// Prepares the messages for the next event of the change feed. Returns `None` when the store has stopped.
     async fn read_feed(&mut self) -> Option<()> {
         match self.watch.next().await? {
             Event::Snapshot(snapshot) => self.send_all(&snapshot, None),
@@ -304,7 +306,7 @@ impl Outbox {
         let concern = match (is_quiet, self.ready.is_empty()) {
             (true, _) => Concern::Nothing,
             (false, true) => Concern::Something,
-            // The receiver may store several messages in several transactions.
+            // The batch needs several messages, which the receiver may commit in separate transactions.
             (false, false) => Concern::Unknown,
         };
         self.sent.send_modify(|sent| sent.pass(batch.revision.0, concern));
@@ -315,8 +317,9 @@ impl Outbox {
         self.ready.push_back(message);
     }
 
-    /// Whether the steps contain a Secret that the receiver would not get from the current state. A zone can ask for changes
-    /// from any revision, and must not learn secrets that were since replaced, deleted or withdrawn from it.
+    /// Whether the steps contain a Secret that the receiver would not get from the current state. A zone can ask for the changes
+    /// since any revision, and must not learn secrets that have since been replaced or deleted, or are no longer sent to that
+    /// zone.
     fn has_outdated_secret(&self, batch: &ChangeBatch, steps: &[Step]) -> bool {
         let mut sent = steps.iter().flat_map(|step| &step.put).filter(|copy| has_secret(copy)).peekable();
         if sent.peek().is_none() {
@@ -332,7 +335,8 @@ impl Outbox {
         sent.any(|copy| allowed.get(&copy.key) != Some(&copy.spec))
     }
 
-    /// The steps for unchanged Secrets that the receiver starts or stops needing, because the batch changed references to them.
+    /// Returns the steps for Secrets that did not change themselves, but that the receiver now needs or no longer needs, because
+    /// the batch added or removed references to them.
     fn steps_for_referenced_secrets(&self, previous: &Receiver, batch: &ChangeBatch) -> Vec<Step> {
         let mut touched = self.receiver.touched_secrets(batch);
         touched.retain(|secret| previous.refers_to(secret) != self.receiver.refers_to(secret));
@@ -342,7 +346,8 @@ impl Outbox {
         if touched.is_empty() {
             return Vec::new();
         }
-        // This state can be newer than the batch. The changes in between are then sent a second time later.
+        // This snapshot can be newer than the batch. In that case, the newer versions of the Secrets are sent now, and again
+        // when the outbox reaches the batches that wrote them.
         let state = self.store.snapshot();
         let step = |secret: Key| {
             let put = state.get(&secret).and_then(|secret| self.receiver.copy(secret));

@@ -1,5 +1,5 @@
-//! The position up to which a control plane has received the changes of the other one. It is stored together with the
-//! resources, in a Config that never leaves its control plane.
+//! The position up to which a control plane has received the changes of the other control plane. The position is committed
+//! together with the received resources, in a Config resource that is never synchronized.
 
 use model::kinds::config::Config;
 use model::registry::{CONFIG, ZONE};
@@ -12,22 +12,24 @@ use wire::zone_link as proto;
 
 use super::refused_resource::RefusedResource;
 
-/// The name of the Config that holds the identifier of a store.
+/// The name of the Config resource that contains the identifier of a store.
 const STORE_ID: &str = "zone-link-store-id";
 /// The maximum length of a store identifier in bytes. Longer ones are truncated.
 const STORE_ID_LEN_MAX: usize = 256;
-/// The version of the rules that decide which resources are sent. It is part of the store identifier. So after an upgrade that
-/// changes the rules, the other side gets a full sync, and deletes the copies that it may no longer have.
+/// The version of the rules that decide which resources are sent. The version is part of the store identifier, so an upgrade
+/// that changes the rules invalidates the receiver's position. The receiver then gets a full sync, and deletes the copies that
+/// it is no longer allowed to have.
 const RULES: u32 = 4;
 
 /// A position in the change feed of another control plane's store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
-    /// Identifier of that store.
+    /// The identifier of the sender's store.
     pub store: String,
-    /// The latest revision of that store that was received completely.
+    /// The latest revision of the sender's store that was received completely.
     pub revision: u64,
-    /// The [`store::Fingerprint`] of that revision. Without it, the position may be of any history.
+    /// The [`store::Fingerprint`] of `revision`. Without a fingerprint, the sender cannot detect that its store was rolled back,
+    /// so it does not resume from this position.
     pub fingerprint: Option<u64>,
 }
 
@@ -38,7 +40,7 @@ pub(super) struct ExchangeState {
     /// The position up to which the other control plane's changes were received.
     pub(super) position: Option<Position>,
     pub(super) refused: Vec<RefusedResource>,
-    /// The client that most recently connected as this zone.
+    /// If the sender is a zone: the client that most recently connected under the zone's name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) caller: Option<Caller>,
 }
@@ -58,7 +60,8 @@ impl Caller {
         Self { store: store[..store.floor_char_boundary(STORE_ID_LEN_MAX)].to_owned(), token }
     }
 
-    /// Waits until the zone's stored caller is cleared, which happens when a client sends the zone's resources by KDS.
+    /// Waits until the `Caller` that is stored for the zone is cleared, which happens when a client sends the zone's resources
+    /// over KDS.
     pub(crate) async fn until_cleared(store: &dyn Store, zone: &str) {
         let key = Position::key(Some(zone));
         let mut events = store.watch(None, KindFilter::Only(vec![CONFIG]));
@@ -75,12 +78,12 @@ impl Caller {
         std::future::pending().await
     }
 
-    /// Whether the zone's most recent connection identified its store, which only the link does.
+    /// Whether a `Caller` is stored for the zone. Only link connections send a store identifier; KDS connections do not.
     pub(crate) fn is_known(state: &State, zone: &str) -> bool {
         ExchangeState::read(state, Some(zone)).caller.is_some()
     }
 
-    /// Whether the zone's most recent connection came from this store.
+    /// Whether the zone's most recent connection sent the store identifier `store`.
     pub(crate) fn was_last(state: &State, zone: &str, store: &str) -> bool {
         let ExchangeState { position, caller, .. } = ExchangeState::read(state, Some(zone));
         let last = caller.map(|caller| caller.store).or(position.map(|position| position.store));
@@ -102,7 +105,8 @@ pub enum PositionError {
 impl Position {
     const KEY_PREFIX: &str = "zone-link-";
 
-    /// The key of the Config that stores the position in a zone's feed, or with `None` in the feed of the global control plane.
+    /// The key of the Config that stores the position in the change feed of `zone`. If `zone` is `None`, the key is for the
+    /// position in the feed of the global control plane.
     pub fn key(zone: Option<&str>) -> Key {
         let sender = zone.map_or_else(|| "global".to_owned(), |zone| format!("zone-{zone}"));
         Key::global(CONFIG, &format!("{}{sender}", Self::KEY_PREFIX))
@@ -113,25 +117,26 @@ impl Position {
         state.fingerprint_at(Revision(self.revision)).is_some_and(|own| self.fingerprint == Some(own.0))
     }
 
-    /// Whether a position is kept under this key.
+    /// Whether `key` names a Config that stores a position.
     pub fn is_key(key: &Key) -> bool {
         key.kind == CONFIG && key.name.starts_with(Self::KEY_PREFIX)
     }
 }
 
-/// The resources of the global control plane that the zone with this state refused.
+/// Returns the resources from the global control plane that a zone has rejected. `state` is the state of the zone's store.
 pub fn refused_by_zone(state: &State) -> Vec<RefusedResource> {
     ExchangeState::read(state, None).refused
 }
 
 impl ExchangeState {
-    /// Reads the stored state. A missing or invalid one counts as empty, which causes a full sync.
+    /// Reads the stored exchange state. A missing or invalid record counts as empty, which causes a full sync.
     pub(super) fn read(state: &State, zone: Option<&str>) -> Self {
         let config = state.get(&Position::key(zone)).and_then(|config| config.spec::<Config>());
         config.and_then(|config| serde_json::from_str(&config.config).ok()).unwrap_or_default()
     }
 
-    /// Builds the write that stores this state. The state for a zone is owned by its Zone, and is deleted with it.
+    /// Builds the write that stores this state. If the sender is a zone, the record is owned by the Zone resource, and is
+    /// deleted together with that resource.
     pub(super) fn put(&self, zone: Option<&str>) -> Result<Put, serde_json::Error> {
         Ok(Put {
             key: Position::key(zone),
@@ -157,7 +162,7 @@ impl From<Position> for proto::Position {
     }
 }
 
-/// Whether two identifiers name the same store. The suffixes for the version of the rules and for settings are ignored.
+/// Whether two identifiers name the same store. Ignores the suffixes that encode the `RULES` version and the sender's settings.
 pub(crate) fn is_same_store(one: &str, other: &str) -> bool {
     one.split(' ').next() == other.split(' ').next()
 }
@@ -175,7 +180,8 @@ pub async fn store_id(store: &dyn Store) -> Result<String, PositionError> {
         let spec = Spec::from_typed(Config { config: Uuid::new_v4().to_string() })?;
         let txn = Txn::new().require_absent(key.clone()).put(key.clone(), Labels::new(), spec);
         match store.commit(txn).await {
-            // If another writer was faster, its identifier has been applied here by now, and the next iteration reads it.
+            // If another writer created the identifier first, that write has been applied locally by now, and the next iteration
+            // reads the identifier.
             Ok(_) | Err(CommitError::Guard(GuardFailure::Exists(_))) => {}
             Err(error) => return Err(error.into()),
         }

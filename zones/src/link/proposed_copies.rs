@@ -1,4 +1,5 @@
-//! Computes for previews what a zone would receive and store if the global control plane committed some proposed changes.
+//! Supports previews: computes the copies that a zone would receive and store if the global control plane committed a set of
+//! proposed changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use super::sender::Sender;
 use super::stored_name::stored_key;
 use crate::flow::ZonePeer;
 
-/// The changes of the copies in one zone.
+/// The proposed writes and deletions of the copies in one zone.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct ProposedCopies(Vec<ProposedCopy>);
 
@@ -31,8 +32,9 @@ struct ProposedCopy {
 }
 
 impl ProposedCopies {
-    /// Computes the copies for the `changes` between two states, and the keys of the resources that are withheld. A zone gets
-    /// a secret only through a real write, so new secrets and the resources that refer to them are withheld.
+    /// Computes the copies that `zone` would receive for the `changes` between two states, and the keys of the resources that
+    /// are withheld from the preview. A zone may get a secret only through a committed write, so new or changed secrets are
+    /// withheld, as are the resources that refer to them.
     pub fn between(zone: &ZonePeer, before: &State, after: &State, changes: &[Change]) -> (Self, BTreeSet<Key>) {
         let [previous, receiver] = [before, after].map(|state| {
             let mut receiver = Receiver::Zone(zone.clone());

@@ -11,7 +11,7 @@ pub(super) struct ZoneUsage {
     zone: Tenant,
     quota: Quota,
     used: QuotaUsage,
-    /// The smallest increase in usage that was rejected.
+    /// The smallest increase in usage that was rejected for exceeding the quota.
     refused: Option<QuotaUsage>,
 }
 
@@ -20,21 +20,21 @@ impl ZoneUsage {
         Self { zone: Tenant::Zone(zone.to_owned()), quota, used: QuotaUsage::default(), refused: None }
     }
 
-    /// Resets the usage to that of these resources.
+    /// Recomputes the usage from the zone's `stored` resources.
     pub(super) fn count<'a>(&mut self, stored: impl Iterator<Item = &'a Resource>) {
         if !self.quota.is_off() {
             self.used = stored.map(QuotaUsage::for_resource).fold(QuotaUsage::default(), QuotaUsage::plus);
         }
     }
 
-    /// Counts a deletion.
+    /// Subtracts a deleted resource from the usage.
     pub(super) fn release(&mut self, stored: &Resource) {
         self.used = self.used.minus(QuotaUsage::for_resource(stored));
     }
 
-    /// Counts a copy that replaces `stored`, or fails if that would exceed the quota.
+    /// Updates the usage for a copy that replaces `stored`. Fails if the copy would exceed the quota.
     pub(super) fn replace(&mut self, stored: Option<&Resource>, copy: &ResourceCopy) -> Result<(), QuotaExceeded> {
-        // A copy without a status keeps the stored one.
+        // If the copy has no status, the stored status is kept, and still counts toward the quota.
         let status = copy.status.as_ref().or_else(|| stored?.status.as_ref());
         let after = QuotaUsage::for_content(&copy.labels, &copy.spec, status);
         let before = stored.map(QuotaUsage::for_resource).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The receiver of a store's changes. Its role and capabilities decide which copies are sent.
+//! The control plane that receives a store's changes. The receiver's role and capabilities decide which copies are sent.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub enum Receiver {
 }
 
 impl Receiver {
-    /// Builds the receiver's copy of a resource; `None` if it gets none.
+    /// Builds the receiver's copy of a resource; `None` if the resource is not sent to this receiver.
     pub(crate) fn copy(&self, resource: &Resource) -> Option<ResourceCopy> {
         match self {
             Self::Zone(zone) => to_zone(resource, zone),
@@ -29,7 +29,7 @@ impl Receiver {
         }
     }
 
-    /// Records in a metric how long it took since `started` to compute the receiver's part of a change.
+    /// Records in a metric how long it took to compute the copies for one batch of changes, measured from `started`.
     pub(crate) fn record_generation(&self, started: std::time::Instant, is_changed: bool) {
         let zone = if let Self::Zone(zone) = self { zone.name.to_string() } else { "Global".to_owned() };
         let result = if is_changed { "changed" } else { "no_changes" };
@@ -37,13 +37,15 @@ impl Receiver {
             .record(server::measure::elapsed_ms(started));
     }
 
-    /// A quick filter: false if the receiver certainly gets no copy. Data that is kept for a slow zone must not include the
-    /// zone's own resources, because the zone could replace them at will and so fill the memory.
+    /// A cheap pre-filter: returns false if the receiver certainly gets no copy of the resource. The resources that are kept in
+    /// memory for a slow zone must not include the zone's own resources. Otherwise the zone could keep replacing its resources,
+    /// and fill the memory with their old versions.
     pub(crate) fn may_get(&self, resource: &Resource) -> bool {
         if let Self::Zone(zone) = self { zone.admits(resource) } else { true }
     }
 
-    /// Reads from a state what affects the receiver's copies: the disabled zones, the referenced Secrets and the reserved names.
+    /// Reads the parts of `state` that affect the receiver's copies: the disabled zones, the referenced Secrets, and the names
+    /// that are reserved for resources of the global control plane.
     pub(crate) fn read_state(&mut self, state: &State) {
         let Self::Zone(peer) = self else { return };
         let disabled = state.list_kind(ZONE).filter(|zone| !is_enabled(Some(zone)));
@@ -111,8 +113,8 @@ impl Receiver {
         resources.flat_map(|resource| secrets_read_for(resource)).collect()
     }
 
-    /// Whether the batch enables or disables a zone, or changes the names that are reserved for the global control plane.
-    /// Either affects the copies of resources that did not change.
+    /// Whether the batch enables or disables a zone, or changes the names that are reserved for resources of the global control
+    /// plane. Both kinds of change also affect the copies of resources that are not in the batch.
     pub(super) fn is_changed_by(&self, batch: &ChangeBatch) -> bool {
         let Self::Zone(peer) = self else { return false };
         batch.changes.iter().any(|Change { key, before, after }| {

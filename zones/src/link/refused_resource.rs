@@ -1,4 +1,4 @@
-//! The record of a resource that one control plane has rejected from the other.
+//! The record of a resource that one control plane sent and the other rejected.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ use wire::zone_link as proto;
 
 use crate::flow::{ZonePeer, explain_unsupported, is_of_global, name_in_zone, names_before_copy};
 
-/// A resource that a control plane has rejected from the other one. The receiver keeps its previous copy, if it has one.
+/// A resource that the receiving control plane has rejected. The receiver keeps its previous copy, if it has one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RefusedResource {
     /// The kind of the resource.
@@ -27,9 +27,10 @@ pub struct RefusedResource {
 
 /// Maximum number of rejections kept.
 const REFUSED_MAX: usize = 100;
-/// No further rejections are added after this many bytes of text, because the list is stored again with each message.
+/// The size limit of the list of rejections, in bytes of text. The limit is needed because the whole list is written to the
+/// store again for each received message.
 const REFUSED_LEN_MAX: usize = 32 << 10;
-/// Names and reasons are truncated to this many bytes, because the other side may have sent anything.
+/// Names and reasons are truncated to this many bytes, because the other control plane can send text of any length.
 const TEXT_LEN_MAX: usize = 1000;
 
 pub(super) static WARNINGS: LogLimit = LogLimit::for_refusals();
@@ -46,8 +47,9 @@ impl RefusedResource {
         Self { kind: kind.name.to_owned(), reason: shortened(reason).to_owned(), ..Self::default() }
     }
 
-    /// Replaces the name of a copy that a zone rejected by the name of its original in `state`, the state of the global
-    /// control plane. No spec is read, because the zone chooses the resource and anonymous clients can request the result.
+    /// Replaces the name of a copy that a zone rejected with the name of the original resource in `state`, the state of the
+    /// global control plane. The lookup avoids reading specs, because the zone chooses which resource is looked up, and
+    /// anonymous clients can request the result.
     #[must_use]
     pub fn at_global(self, state: &State, zone: &str) -> Self {
         let (peer, kind) = (ZonePeer::new(zone), registry::by_name(&self.kind));
@@ -59,7 +61,8 @@ impl RefusedResource {
         Self { name: name.unwrap_or(self.name), ..self }
     }
 
-    /// The resources of the global control plane that a zone gets in part or not at all, because it cannot check requests.
+    /// Lists the resources of the global control plane that a zone receives only partially or not at all, because the zone lacks
+    /// the features to enforce rules on individual requests.
     pub fn list_unsupported(state: &State, zone: &str, features: &FeatureSet) -> Vec<Self> {
         let kinds = BTreeSet::from_iter(features.list_missing().map(|feature| feature.kind));
         let own = kinds.into_iter().flat_map(|kind| state.list_kind(kind)).filter(|it| is_of_global(it));
@@ -79,8 +82,8 @@ impl RefusedResource {
         self.kind == shortened(&id.r#type) && self.mesh == shortened(&id.mesh) && self.name == shortened(&id.name)
     }
 
-    /// Reads the rejections that the other side reports, and logs the new ones; each report repeats the whole list. `by` is
-    /// the name of the other side, and `known` its previous report.
+    /// Reads the rejections that the other control plane reports. Each report repeats the whole list, so only new rejections are
+    /// logged. `by` is the name of the other control plane, and `known` is its previous report.
     pub(crate) fn read_all(said: &[proto::Refusal], by: &str, known: &[Self]) -> Vec<Self> {
         let mut refused = Vec::new();
         said.iter().take(REFUSED_MAX).for_each(|one| Self::from(one).add_to(&mut refused));

@@ -1,4 +1,4 @@
-//! The sender of received changes. Its role decides which copies are accepted.
+//! The control plane that sent the received changes. The sender's role decides which copies are accepted.
 
 use std::sync::Arc;
 
@@ -62,11 +62,13 @@ impl Sender {
         }
     }
 
-    /// The reason to keep a resource that the sender has deleted or no longer sends; `None` if it is deleted here too.
+    /// The reason to keep a resource that the sender has deleted or no longer sends; `None` if the local copy can be deleted
+    /// too.
     ///
-    /// Deleting a mesh also deletes the zone's signing keys and policies in it. The global control plane may not know the
-    /// mesh's proxies. The user who deletes the mesh there cannot see the zone's Secrets, and may have no right to delete
-    /// Secrets.
+    /// Only meshes are kept, because deleting a mesh also deletes the zone's signing keys and policies in that mesh. A mesh with
+    /// proxies is kept because the global control plane may not know about these proxies. A mesh with the zone's own Secrets is
+    /// kept because the user who deletes the mesh on the global control plane cannot see these Secrets, and may not have
+    /// permission to delete Secrets.
     pub(super) fn reason_to_keep(&self, state: &State, stored: &Resource) -> Option<&'static str> {
         let mesh = Some(&stored.key.name).filter(|_| stored.key.kind == MESH)?;
         if state.in_mesh(DATAPLANE, mesh).next().is_some() {
@@ -118,7 +120,8 @@ mod tests {
         state.apply(&mesh.put(of_east.key, of_east.labels, of_east.spec), Timestamp::UNIX_EPOCH, 1).unwrap();
         let refusal = |mesh| Sender::Zone { name: "west".into() }.accept(copy(mesh, "west"), None, &state).err();
         assert_eq!([refusal("default"), refusal("other")], [None, None]);
-        // With these meshes, the hash is that of the global control plane, and that of the zone east.
+        // These mesh names cause hash collisions with the mesh `default`. With the first, west's copy gets the name that a
+        // global service `pay` would have; with the second, the name of east's copy.
         for mesh in ["acqjpja8u53bbsilb5v0gauzphai055az4vyac55g", "abe1o5bm2mla5s0iaq5jyanqeea6z6cbu2obaals3"] {
             assert_eq!(refusal(mesh), Some(BadCopyName::OfMesh("default".to_owned()).into()));
         }

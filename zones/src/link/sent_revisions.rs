@@ -10,7 +10,7 @@ const SENT_MAX: usize = 1024;
 pub(crate) struct SentRevisions {
     /// All revisions up to this one have been sent, or had no changes for the receiver.
     passed: u64,
-    /// Up to this revision, it is unknown which revisions had changes for the receiver.
+    /// For revisions up to this one, there is no record of whether they had changes for the receiver.
     unknown: u64,
     /// The revisions after `unknown` that had changes for the receiver, oldest first.
     sent: VecDeque<u64>,
@@ -21,12 +21,13 @@ pub(crate) struct SentRevisions {
 pub(crate) enum Concern {
     Something,
     Nothing,
-    /// The revision was sent together with others, in several messages, or before this connection.
+    /// No exact record exists: the revision was part of a full sync, was split into several messages, or precedes this
+    /// connection.
     Unknown,
 }
 
 impl SentRevisions {
-    /// Forgets all earlier revisions, and continues after this one.
+    /// Forgets all recorded revisions, and continues tracking after `revision`.
     pub(crate) fn restart(&mut self, revision: u64) {
         *self = Self { passed: revision, unknown: revision, sent: VecDeque::new() };
     }

@@ -2,7 +2,7 @@
 
 use model::{Key, crd};
 
-/// The key under which a copy is stored, given the namespace of all copies.
+/// The key under which a copy is stored. `namespace` is the namespace in which the store keeps all copies, if any.
 pub(super) fn stored_key(key: Key, namespace: Option<&str>) -> Key {
     match namespace {
         Some(namespace) if crd::is_namespaced(key.kind) => {
@@ -12,7 +12,7 @@ pub(super) fn stored_key(key: Key, namespace: Option<&str>) -> Key {
     }
 }
 
-/// The key that the sender knows, given the stored one.
+/// Converts the key of a stored copy back to the key under which the copy was sent.
 pub(super) fn sent_key(key: &Key, namespace: Option<&str>) -> Key {
     let own = namespace.filter(|_| crd::is_namespaced(key.kind));
     let name = own.and_then(|namespace| key.name.strip_suffix(namespace)?.strip_suffix('.'));

@@ -20,10 +20,10 @@ struct World {
     zone: Arc<dyn Store>,
 }
 
-/// Has a Secret go to all zones.
+/// The labels that cause a Secret to be sent to all zones.
 const TO_ALL: &[(&str, &str)] = &[(KDS_SYNC, ENABLED)];
 
-/// What one exchange sent, in messages and resources.
+/// The number of messages and resources that one exchange sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Sent {
     messages: usize,
@@ -37,7 +37,7 @@ impl World {
         Self { global, zone: Arc::new(MemoryStore::new()) }
     }
 
-    /// A connection to the zone: everything that there is to send is sent and stored.
+    /// Simulates one connection to the zone: sends all pending changes of the global control plane, and stores them in the zone.
     async fn to_zone(&self) -> Sent {
         let receiver = Receiver::Zone(ZonePeer::new("east"));
         exchange(&self.global, receiver, &self.zone, Sender::Global { term: 1 }).await
@@ -55,7 +55,7 @@ async fn exchange(from: &Arc<dyn Store>, receiver: Receiver, to: &Arc<dyn Store>
     drain(&mut outbox, &mut inbox).await
 }
 
-/// Sends, stores and answers until nothing is left. Digests are not counted.
+/// Sends, stores and acknowledges messages until the outbox is empty. Messages that contain only a digest are not counted.
 async fn drain(outbox: &mut Outbox, inbox: &mut Inbox) -> Sent {
     let mut sent = Sent::default();
     while let Some(message) = outbox.next_ready().await {
@@ -136,7 +136,8 @@ async fn what_a_zone_wrote_stays_its_own() {
     assert_eq!(names(&world.global, MESH_TIMEOUT).len(), 1);
     world.to_zone().await;
     assert_eq!(names(&world.zone, MESH_TIMEOUT), ["mine"], "it does not come back as a copy");
-    // With its Zone goes what it wrote, and how far it was received: then it is sent again.
+    // Deleting the Zone also deletes the copies of the zone's resources and the stored position, so the zone sends everything
+    // again.
     world.global.commit(Txn::new().delete(Key::global(ZONE, "east"))).await.unwrap();
     assert!(names(&world.global, MESH_TIMEOUT).is_empty());
     write(&world.global, ZONE, "", "east", &[], json!({})).await;
@@ -238,7 +239,7 @@ fn a_zone_that_waits_does_not_replace_what_another_has_stored_meanwhile() {
     runtime
         .block_on(inbox.receive(proto::Changes { puts: vec![message::resource(&copy)], ..Default::default() }))
         .unwrap();
-    // Validation waits for the only blocking thread.
+    // Occupy the only blocking thread, so that validation has to wait until the zone west has stored the same name.
     let (release, released) = std::sync::mpsc::channel::<()>();
     runtime.spawn_blocking(move || released.recv());
     let complete = inbox.receive(proto::Changes { position: Some(Default::default()), ..Default::default() });
@@ -272,7 +273,7 @@ fn two_services() -> store::Quota {
     store::Quota::new(|count| if count == "bytes" { 18_000 } else { 0 })
 }
 
-/// Services of the zone `east`, of which two fit into 18,000 bytes.
+/// Builds a message with services of the zone `east`. Two such services fit into a quota of 18,000 bytes, but three do not.
 fn services(names: &[&str]) -> proto::Changes {
     let put = |name: &&str| {
         let labels: Labels = (0..108).map(|n| (format!("text-{n}"), "x".repeat(50))).collect();
@@ -290,7 +291,7 @@ async fn what_is_stored_of_a_zone_is_limited() {
     let received = inbox.receive(services(&["a", "b", "c"])).await.unwrap().unwrap();
     assert_eq!((names(&world.global, MESH_SERVICE).len(), received.refused.len()), (2, 1));
     assert!(received.refused[0].reason.contains("quotas.zone.bytes"));
-    // A new connection counts what is there.
+    // A new connection counts the copies that are already stored toward the quota.
     let mut inbox =
         Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(two_services());
     let received = inbox.receive(services(&["c"])).await.unwrap().unwrap();
@@ -298,7 +299,7 @@ async fn what_is_stored_of_a_zone_is_limited() {
     let deletes = services(&["a"]).puts.into_iter().filter_map(|put| put.id).collect();
     let received = inbox.receive(proto::Changes { deletes, ..services(&["c"]) }).await.unwrap().unwrap();
     assert_eq!((names(&world.global, MESH_SERVICE).len(), received.refused.len()), (2, 0));
-    // What goes makes room, whatever its name.
+    // Deleted copies free quota for the new copies, even if their names sort after the new names.
     let received = inbox.receive(proto::Changes { full: true, ..services(&["a", "aa"]) }).await.unwrap().unwrap();
     assert_eq!((names(&world.global, MESH_SERVICE).len(), received.refused.len()), (2, 0));
 }
@@ -335,14 +336,14 @@ async fn a_secret_is_in_a_zone_as_long_as_something_refers_to_it() {
     write(&world.global, MESH_EXTERNAL_SERVICE, "default", "bank", &[], external("a")).await;
     assert_eq!(world.to_zone().await, Sent { messages: 1, resources: 2 }, "both come together");
     assert_eq!(names(&world.zone, SECRET), ["a"]);
-    // Of several changes that were missed the last one counts.
+    // If the zone has missed several changes, it ends up with only the Secret that the latest version refers to.
     for secret in ["b", "c"] {
         write(&world.global, MESH_EXTERNAL_SERVICE, "default", "bank", &[], external(secret)).await;
     }
     world.global.commit(Txn::new().delete(Key::new(SECRET, "default", "a"))).await.unwrap();
     world.to_zone().await;
     assert_eq!(names(&world.zone, SECRET), ["c"]);
-    // What the zone itself refers to does not count, but a label does.
+    // A reference from the zone's own resource does not cause a Secret to be sent, but a label that names the zone does.
     let own = [(ORIGIN, "zone"), (ZONE_LABEL, "east")];
     write(&world.zone, MESH_EXTERNAL_SERVICE, "default", "own", &own, external("b")).await;
     world.to_global().await;

@@ -1,12 +1,13 @@
-//! Guards that make the leader check, at commit time, that a zone's token has not been revoked. A replica closes a connection
-//! when it learns of the revocation. But a lagging replica learns of it late, and would commit the zone's changes until then.
+//! Guards that make the leader check, at commit time, that a zone's token has not been revoked. A replica closes a zone's
+//! connection when it learns of the revocation. But a lagging replica learns of the revocation late, and without these guards it
+//! would keep committing the zone's changes until then.
 
 use identity::token::{JoinedMember, KeyRing};
 use model::registry::GLOBAL_SECRET;
 use store::{State, Txn};
 
-/// Makes a transaction fail if the signing keys or the revocation list of zone tokens differ from those in `state`, or if a
-/// zone that has joined is no longer a member.
+/// Makes a transaction fail if the signing keys or the revocation list for zone tokens differ from those in `state`. If the zone
+/// joined with a join token, the transaction also fails if the zone's membership has been removed.
 pub(super) fn require_same_tokens(txn: Txn, state: &State, zone: &str) -> Txn {
     let member = JoinedMember::key("", zone);
     let txn = if state.get(&member).is_some() { txn.require_present(member) } else { txn };

@@ -8,7 +8,7 @@ use wire::zone_link::Changes;
 
 use crate::link::{Inbox, InboxError, Outbox, Receiver, Sender, store_id};
 
-/// One direction of a connection. It ends when a message cannot be stored.
+/// One direction of a connection. The connection ends when the receiver cannot store a message.
 pub(super) struct OneWay {
     outbox: Outbox,
     on_the_way: VecDeque<Changes>,
@@ -16,7 +16,8 @@ pub(super) struct OneWay {
 }
 
 impl OneWay {
-    /// Performs the handshake. `skip` injects a bug: the sender trusts any revision, and skips this many revisions after it.
+    /// Performs the handshake. `skip` injects a bug: the sender accepts the receiver's position whatever its fingerprint, and
+    /// resumes `skip` revisions after that position.
     pub(super) async fn open(
         from: &Arc<dyn Store>,
         to: &Arc<dyn Store>,
@@ -41,7 +42,7 @@ impl OneWay {
         true
     }
 
-    /// Delivers the oldest message in transit. `change` can damage it to inject a bug.
+    /// Delivers the oldest message in transit. `change` can modify the message to inject a bug.
     pub(super) async fn deliver(&mut self, change: impl FnOnce(&mut Changes)) -> Result<bool, InboxError> {
         let Some(mut message) = self.on_the_way.pop_front() else { return Ok(false) };
         change(&mut message);
@@ -49,19 +50,19 @@ impl OneWay {
         Ok(true)
     }
 
-    /// The receiver's requests for a resync arrive. Returns how many it has made.
+    /// Delivers the receiver's resync requests to the sender. Returns the total number of requests so far.
     pub(super) fn request_resyncs(&self) -> u64 {
         let resyncs = self.inbox.answer(0).resyncs;
         self.outbox.resync_requests().update(resyncs);
         resyncs
     }
 
-    /// For a bug: the receiver does not notice that another connection took over.
+    /// Injects a bug: the receiver does not notice that another connection took over.
     pub(super) fn forget_who_writes(&mut self, to: &Arc<dyn Store>, sender: Sender) {
         self.inbox = Inbox::new(Arc::clone(to), sender);
     }
 
-    /// Sends and delivers until nothing is left.
+    /// Sends and delivers all pending messages. Returns whether any message was delivered.
     pub(super) async fn drain(&mut self) -> Result<bool, InboxError> {
         let mut moved = false;
         while self.ship().await {}

@@ -1,5 +1,5 @@
-//! The reference model: what users wrote, and what each store must therefore hold. It knows nothing of revisions, names of
-//! copies or links.
+//! The reference model: records the resources that users wrote, and derives what each store must contain. The model knows
+//! nothing about revisions, links or the names of copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,15 +8,15 @@ use model::registry::{MESH, MESH_EXTERNAL_SERVICE, MESH_SERVICE, MESH_TIMEOUT, S
 use model::{Kind, Resource};
 use store::State;
 
-/// The kinds that users write in the simulation. Only the global control plane writes Meshes. MeshServices go from one zone to
-/// the others. Both sides write MeshTimeouts and MeshExternalServices, and a Secret is sent when an external service refers to
-/// it.
+/// The kinds that users write in the simulation. Meshes are written only on the global control plane. MeshServices are written
+/// in one zone and sent to the other zones. MeshTimeouts and MeshExternalServices are written on both sides. A Secret is sent to
+/// the zones when a MeshExternalService refers to it.
 pub(super) const KINDS: [Kind; 5] = [MESH, MESH_SERVICE, MESH_TIMEOUT, MESH_EXTERNAL_SERVICE, SECRET];
 
 /// A resource as a user sees it: the zone in which it was written (`None` for the global control plane), its kind and its name.
 pub(super) type Written = (Option<usize>, Kind, String);
 
-/// Everything that users wrote, with the text of its spec.
+/// All resources that users wrote, each with the JSON of its spec.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model {
     pub(super) written: BTreeMap<Written, String>,
@@ -24,7 +24,8 @@ pub(super) struct Model {
 }
 
 impl Model {
-    /// Undoes what the users of one side have done since `earlier`.
+    /// Undoes the edits that were made on `side` since the model `earlier`. `side` is a zone, or `None` for the global control
+    /// plane.
     pub(super) fn go_back(&mut self, side: Option<usize>, earlier: Self) {
         self.written.retain(|(author, ..), _| *author != side);
         self.written.extend(earlier.written.into_iter().filter(|((author, ..), _)| *author == side));
@@ -33,7 +34,7 @@ impl Model {
         }
     }
 
-    /// The resources that the store of the global control plane must hold.
+    /// The resources that the store of the global control plane must contain.
     pub(super) fn expected_in_global(&self) -> BTreeMap<Written, String> {
         self.written.clone()
     }
@@ -46,7 +47,7 @@ impl Model {
         })
     }
 
-    /// The resources that the store of a zone must hold.
+    /// The resources that the store of a zone must contain.
     pub(super) fn expected_in_zone(&self, zone: usize) -> BTreeMap<Written, String> {
         let is_there = |(author, kind, name): &Written| match author {
             None => *kind != SECRET || self.refers(name),
@@ -57,7 +58,8 @@ impl Model {
     }
 }
 
-/// Reads the content of a store as a user sees it. `own` is the zone of the store.
+/// Reads the content of a store as a user sees it. `own` is the zone that the store belongs to; `None` for the global control
+/// plane.
 pub(super) fn seen(state: &State, zones: &[&str], own: Option<usize>) -> BTreeMap<Written, String> {
     let author = |resource: &Resource| match resource.label(ZONE) {
         Some(name) => zones.iter().position(|zone| *zone == name),

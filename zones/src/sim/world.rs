@@ -28,21 +28,21 @@ const MESH_NAME: &str = "default";
 pub(super) enum Bug {
     /// A message arrives without its resources.
     LosesAMessage,
-    /// After a reconnect the sender leaves out a revision.
+    /// After a reconnect, the sender skips a revision.
     GoesOnTooLate,
     /// Deletions are not sent.
     ForgetsDeletions,
-    /// The connection of a previous leader writes after that of the new one.
+    /// The connection of a zone's previous leader can still write after the new leader's connection has written.
     LetsTheOldConnectionWrite,
     /// A zone that ran without a global control plane for a while resumes at its old position.
     RemembersTheFormerGlobal,
     /// Secrets stay in a zone that does not need them any more.
     KeepsSecrets,
-    /// The global control plane resumes at a revision of a history that it has lost.
+    /// The global control plane resumes sending from a revision that it lost in a rollback.
     GlobalIgnoresHistory,
-    /// A zone resumes at a revision of a history that it has lost.
+    /// A zone resumes sending from a revision that it lost in a rollback.
     ZoneIgnoresHistory,
-    /// A different digest has no effect.
+    /// A digest mismatch does not trigger a resync.
     NeverResyncs,
 }
 
@@ -65,7 +65,7 @@ struct World {
     backups: BTreeMap<Option<usize>, (Snapshot, Model)>,
 }
 
-/// Runs a seed. The error is the difference between the stores and the model.
+/// Runs the simulation for one seed. The error describes the difference between the stores and the model.
 pub(super) async fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     let store = || -> Arc<dyn Store> { Arc::new(MemoryStore::new()) };
     let mut world = World {
@@ -84,7 +84,7 @@ pub(super) async fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     }
     world.heal().await;
     world.compare()?;
-    // Most faults lead to a full sync, which would repair what single changes got wrong.
+    // Most faults lead to a full sync, which would hide bugs in incremental updates. So continue with a phase without faults.
     for _ in 0..STEPS / 10 {
         world.edit(None).await;
         for zone in 0..ZONES.len() {
@@ -94,7 +94,8 @@ pub(super) async fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     }
     world.heal().await;
     world.compare()?;
-    // Roll one side back twice. Its new revisions pass the positions that the others have stored before they reconnect.
+    // Roll one side back twice. Before the peers reconnect, new edits advance the rolled-back store past the positions that the
+    // peers have stored, so the revision alone does not reveal the rollback.
     let side = world.pick_side();
     world.back_up(side);
     for edits in [5, 15] {
@@ -108,7 +109,7 @@ pub(super) async fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     world.damage_and_repair().await
 }
 
-/// Creates a store with the resources of a state, at a revision that is `skipped` higher.
+/// Creates a store with the resources of `state`, but without its history, and advances the revision by `skipped`.
 fn reopen(state: &State, skipped: u64) -> Arc<dyn Store> {
     let resources = state.iter().map(|resource| (**resource).clone());
     Arc::new(MemoryStore::with_state(State::restore(Revision(state.revision().0 + skipped), resources)))
@@ -147,7 +148,7 @@ impl World {
         }
     }
 
-    /// A user creates, changes or deletes something.
+    /// Simulates a user who creates, changes or deletes a random resource.
     async fn edit(&mut self, author: Option<usize>) {
         let kinds: &[Kind] = match author {
             Some(_) => &[MESH_SERVICE, MESH_TIMEOUT, MESH_EXTERNAL_SERVICE],
@@ -175,7 +176,7 @@ impl World {
         } else if kind == SECRET {
             json!({"data": format!("{seconds:04}")})
         } else if kind == MESH_EXTERNAL_SERVICE {
-            // Most refer to Secrets that nobody wrote, so that not all are needed.
+            // Most external services refer to nonexistent Secrets, so that some of the existing Secrets stay unreferenced.
             let secret = json!({"kind": "Secret", "name": format!("n{}", seconds % 12)});
             let verification = json!({"caCert": {"type": "Secret", "secretRef": secret}});
             let endpoint = json!({"address": "192.0.2.1", "port": seconds});
@@ -253,12 +254,12 @@ impl World {
         }
     }
 
-    /// A zone, or `None` for the global control plane.
+    /// Picks a random control plane: the index of a zone, or `None` for the global control plane.
     fn pick_side(&mut self) -> Option<usize> {
         self.random.random_bool(0.6).then(|| self.random.random_range(0..ZONES.len()))
     }
 
-    /// A control plane starts again with this store.
+    /// Restarts the control plane `side` with the given store, which closes its connections.
     fn replace_store(&mut self, side: Option<usize>, store: Arc<dyn Store>) {
         if let Some(zone) = side {
             self.zones[zone] = store;
@@ -273,7 +274,8 @@ impl World {
         self.backups.insert(side, (self.store(side).snapshot(), self.model.clone()));
     }
 
-    /// A disk is rolled back with its log, or a backup is restored, which skips the same revisions each time.
+    /// Returns `side` to its last backup, in one of two ways. A disk rollback keeps the revision and the log of the backup. A
+    /// restore from the backup advances the revision, by the same amount each time.
     fn go_back(&mut self, side: Option<usize>) {
         let Some((state, model)) = self.backups.get(&side).cloned() else { return };
         let store: Arc<dyn Store> = match self.random.random_bool(0.5) {
@@ -291,7 +293,7 @@ impl World {
         self.forget_connections(zone);
     }
 
-    /// A zone has no global control plane for a while, and a user changes what came from there.
+    /// Runs a zone without a global control plane for a while, during which a user changes one of the received copies.
     async fn be_alone(&mut self, zone: usize) {
         self.forget_connections(zone);
         let store = Arc::clone(&self.zones[zone]);
@@ -302,7 +304,7 @@ impl World {
         self.damage(Some(zone)).await;
     }
 
-    /// A copy is deleted or changed, or one appears, without a change of the position.
+    /// Deletes, changes or adds a copy directly in the store, without changing the stored position.
     async fn damage(&mut self, side: Option<usize>) {
         let (state, origin) = (self.store(side).snapshot(), side.map_or(ORIGIN_ZONE, |_| ORIGIN_GLOBAL));
         let of_kinds = KINDS.into_iter().flat_map(|kind| state.list_kind(kind));
@@ -318,7 +320,7 @@ impl World {
         self.store(side).commit(txn).await.expect("no guards");
     }
 
-    /// Damage must be repaired at the next connection, or after the interval.
+    /// Damages a copy, and checks that the copy is repaired at the next connection or after the digest interval.
     async fn damage_and_repair(&mut self) -> Result<(), String> {
         if self.request_resyncs() > 0 {
             return Err("the digests of equal copies differ".to_owned());
@@ -347,7 +349,7 @@ impl World {
         self.former.clear();
     }
 
-    /// An operator deletes the Zone; it comes back with its next connection.
+    /// Deletes the Zone resource, as an operator would. The resource is recreated when the zone next connects.
     async fn delete_zone(&mut self, zone: usize) {
         let txn = Txn::new().delete(Key::global(ZONE, ZONES[zone]));
         self.global.commit(txn).await.expect("no guards");
@@ -370,7 +372,7 @@ impl World {
         self.global.commit(txn).await.expect("no guards");
     }
 
-    /// All zones are connected, and everything arrives.
+    /// Connects all zones, and delivers all pending messages.
     async fn heal(&mut self) {
         for zone in 0..ZONES.len() {
             self.connect(zone).await;

@@ -1,4 +1,4 @@
-//! Mistakes of operators: each side says what is wrong, and nothing is lost.
+//! Tests of operator mistakes: each side reports what is wrong, and no data is lost.
 
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
@@ -54,7 +54,7 @@ async fn an_address_without_tls_is_told_from_one_with_it() {
     tokio::spawn(async move {
         loop {
             let (mut stream, _) = listener.accept().await.unwrap();
-            // An alert of TLS: a message that cannot be decoded.
+            // Respond with the TLS alert `decode_error`, as a TLS server might respond to plaintext.
             stream.write_all(&[21, 3, 3, 0, 2, 2, 50]).await.unwrap();
         }
     });

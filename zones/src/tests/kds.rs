@@ -1,4 +1,4 @@
-//! A zone and its global control plane when one of them knows only KDS.
+//! Tests of a zone and its global control plane when one side supports only KDS.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A zone that has more than the global control plane takes.
+//! Tests of a zone whose resources exceed its quota on the global control plane.
 
 use model::registry::{MESH, MESH_SERVICE};
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! Stores that go back in time, or lose copies, while the zone is not connected.
+//! Tests of stores that are rolled back, or lose copies, while the zone is disconnected.
 
 use model::registry::{MESH, MESH_SERVICE};
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! A zone connects while an earlier connection of it still seems to be there.
+//! Tests in which a zone connects while an earlier connection of the same zone still appears to be open.
 
 use model::kinds::zone_insight::{KdsStream, KdsStreams, KdsSubscription, ZoneInsight};
 use model::registry::{MESH, ZONE};
@@ -13,7 +13,8 @@ fn store() -> Arc<dyn Store> {
     Arc::new(MemoryStore::new())
 }
 
-/// The connection of a former leader whose machine died is open until pings find that out.
+/// If the machine of a zone's leader dies, its connection stays open until pings time out. The next leader must not have to wait
+/// for that timeout.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_leader_of_a_zone_takes_over_at_once_from_any_instance() {
     let (global, zone) = (store(), store());
@@ -31,7 +32,8 @@ async fn the_next_leader_of_a_zone_takes_over_at_once_from_any_instance() {
     until_status(&mut former, |status| status.error.as_ref().is_some_and(|error| error.contains("took over"))).await;
 }
 
-/// Everybody can read the instance of a zone in its insight. In these tests all zones have the same.
+/// A zone's instance ID is visible to anyone in the ZoneInsight, so it must not count as proof of identity. In these tests, all
+/// clients that connect as `east` have the same instance ID.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_name_of_an_instance_does_not_displace_a_zone() {
     let global = store();

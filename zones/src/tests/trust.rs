@@ -1,4 +1,4 @@
-//! How far a global control plane trusts a zone.
+//! Tests of the limits of a global control plane's trust in a zone.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -17,11 +17,12 @@ pub type ZoneAnswerError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The part of a zone's control plane that knows its proxies.
 pub trait ZoneAnswers: Send + Sync + 'static {
-    /// Answers a question, as `zone_link.proto` describes. The revision in a question about propagation has been replaced by
-    /// that of the zone's own store.
+    /// Answers a question, as described in `zone_link.proto`. In a question about propagation, the caller has already translated
+    /// the revision of the global control plane into the corresponding revision of the zone's store.
     fn answer(&self, question: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>>;
 
-    /// Completes when all proxies of the zone run the current state of its store, or one of them has rejected its configuration.
+    /// Completes when all proxies of the zone run the current state of the zone's store, or when a proxy has rejected its
+    /// configuration.
     fn settled(&self) -> BoxFuture<'static, ()>;
 
     /// Counts the replicas and the proxies of the zone.

@@ -20,12 +20,12 @@ use super::unencrypted::Unencrypted;
 
 /// The timeout for the response to an HTTP/2 ping.
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
-/// The HTTP/2 flow control window in bytes. The first synchronization of a large mesh needs a large one.
+/// The HTTP/2 flow control window in bytes. The initial sync of a large mesh needs a large window.
 const WINDOW: u32 = 1024 * 1024;
 /// Why the global control plane was not reached.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DialError {
-    /// The address cannot be read.
+    /// The address cannot be parsed.
     #[error("multizone.zone.globalAddress: expected grpcs://host:port, got {0:?}")]
     Address(String),
     /// The CA file cannot be read.
@@ -37,7 +37,7 @@ pub(super) enum DialError {
     /// The zone connected without TLS, and the server either stayed silent or responded with TLS.
     #[error("the global control plane does not answer without TLS: use grpcs:// in multizone.zone.globalAddress")]
     ExpectsTls,
-    /// No address answers as expected.
+    /// The connection failed for every address.
     #[error("could not connect to {0}. {remedy}", remedy = remedy(.0.cause()))]
     Connect(#[from] Unreachable),
     /// HTTP/2 could not be started.
@@ -62,7 +62,7 @@ pub(super) struct Dialed {
 }
 
 impl Dialed {
-    /// Whether the global control plane has answered anything.
+    /// Whether the server has completed a TLS handshake or, on a plaintext connection, has sent anything other than a TLS alert.
     pub(super) fn is_answered(&self) -> bool {
         self.is_answered.load(Ordering::Acquire)
     }
@@ -92,7 +92,8 @@ pub(super) async fn dial(
     Ok(Dialed { channel: grpc_channel(stream, ping).await.map_err(DialError::Http2)?, is_answered })
 }
 
-/// A gRPC channel on one connection, with a ping after each `ping` of silence. It does not reconnect.
+/// Creates a gRPC channel on an existing connection. The channel sends an HTTP/2 ping whenever the connection has been idle for
+/// the duration `ping`, and does not reconnect.
 ///
 /// # Errors
 /// If the connection is already closed.
@@ -101,7 +102,7 @@ pub async fn grpc_channel(stream: Box<dyn ByteStream>, ping: Duration) -> Result
     let connect = tower::service_fn(move |_: Uri| {
         std::future::ready(stream.take().ok_or_else(|| io::Error::other("the connection was closed")))
     });
-    // The scheme is plain because TLS is done by the connector.
+    // The scheme is `http` because `stream` already handles TLS, if TLS is used.
     let endpoint = Endpoint::from_static("http://global")
         .http2_keep_alive_interval(ping)
         .keep_alive_timeout(PING_TIMEOUT)

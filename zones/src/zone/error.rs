@@ -30,13 +30,13 @@ pub(super) enum LinkError {
     /// The received changes could not be stored.
     #[error(transparent)]
     Inbox(#[from] InboxError),
-    /// The store has no identifier.
+    /// The identifier of the zone's store could not be created.
     #[error("could not write the identifier of the store: {0}")]
     StoreId(#[from] PositionError),
 }
 
 impl LinkError {
-    /// The cause for anonymous clients of the API: without addresses, paths and names of resources.
+    /// Describes the error for anonymous API clients, without revealing addresses, paths or resource names.
     pub(super) fn public_cause(&self) -> String {
         match self {
             Self::Dial(DialError::Connect(all)) => match all.cause() {

@@ -1,6 +1,7 @@
-//! Follows a rotation of the CA of the global control plane.
+//! Updates the CAs that a zone trusts when the global control plane rotates its CA.
 //!
-//! The update arrives as a resource, so every replica of the zone gets it, even if its CA file is read-only.
+//! The CA update arrives as a resource, so every replica of the zone gets the update, even if the replica's CA file is
+//! read-only.
 
 use credential_files::CredentialFile;
 use identity::x509::CaUpdate;
@@ -14,7 +15,7 @@ pub(super) fn updated(state: &State, configured: String) -> String {
     stored(state).map(|update| update.applied_to(&configured)).unwrap_or(configured)
 }
 
-/// Writes CA updates to the CA file too, if there is one, so that a replica that starts with an empty store has them.
+/// Writes CA updates to the CA file, if there is one, so that a replica that starts with an empty store still trusts the new CA.
 /// Never returns.
 pub(super) async fn update_file(store: &dyn Store, ca_file: Option<&CredentialFile>) {
     if let Some(file) = ca_file {

@@ -16,7 +16,7 @@ use super::settings::{GlobalTrust, ZoneSettings, ZoneToken};
 use super::status::GlobalStatus;
 use crate::token_expiry::token_expiry;
 
-/// The first pause after a connection ended; it doubles with each failure.
+/// The initial delay before reconnecting. The delay doubles with each failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
 /// After a connection that lasted longer than this, the backoff starts again at its minimum.
 const STABLE_CONNECTION: Duration = Duration::from_secs(10);
@@ -54,8 +54,9 @@ impl Drop for ResetOnDrop<'_> {
     }
 }
 
-/// Reloads the token and CA files periodically, also on followers. So a damaged file is logged at once, and the next
-/// connection uses the last valid content. If a file never had valid content, that connection reports the error.
+/// Reloads the token and CA files periodically, also on followers. A damaged file is therefore logged promptly, and the next
+/// connection uses the file's last valid content. If a file never had valid content, the next connection attempt reports the
+/// error.
 async fn follow_files(settings: &ZoneSettings, status: &watch::Sender<GlobalStatus>) {
     loop {
         let token = link_session::current_token(settings).await.ok().flatten();
@@ -68,7 +69,8 @@ async fn follow_files(settings: &ZoneSettings, status: &watch::Sender<GlobalStat
     }
 }
 
-/// Renews the credentials of a zone that has joined, at the addresses to which it connects.
+/// Keeps renewing the credentials of a zone that joined with a join token. Renewal requests go to the same addresses as the
+/// zone's connection to the global control plane.
 async fn renew(settings: &ZoneSettings) {
     let Some(ZoneToken::Joined(joined)) = &settings.token else { return };
     let load = || {

@@ -35,9 +35,10 @@ use crate::link::{Inbox, Receiver, Sender};
 
 /// The maximum size of a received message in bytes. Kuma sends all resources of a kind in one message, by default up to 10 MiB.
 const MESSAGE_LEN_MAX: usize = 64 * 1024 * 1024;
-/// The maximum size of a page of Envoy's admin API in bytes. It leaves room for the other fields in a message of 10 MiB.
+/// The maximum size of a response from Envoy's admin API (a page), in bytes. The limit leaves room for the other fields in a
+/// message of 10 MiB.
 const PAGE_LEN_MAX: usize = 10 * 1024 * 1024 - 1024;
-/// The interval between health checks, until the global control plane requests another one.
+/// The interval between health checks, until the global control plane requests a different interval.
 const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// The interval between HTTP/2 pings on an idle connection. Kuma closes connections that ping more often.
 const PING: Duration = Duration::from_secs(15);
@@ -73,7 +74,7 @@ pub(super) async fn run(
     }
 }
 
-/// The result of each concurrent part of a session. They end only with an error.
+/// The result of each concurrent part of a session. These parts end only with an error.
 type Ended = Result<Infallible, LinkError>;
 type Admin = GlobalKdsServiceClient<Channel>;
 
@@ -119,7 +120,7 @@ impl<'a> Session<'a> {
         request
     }
 
-    /// Stores resources of the global control plane.
+    /// Receives and stores the resources of the global control plane.
     async fn receive(&self, status: &watch::Sender<GlobalStatus>) -> Ended {
         let ZoneSettings { name, instance_id, version, config, global_address, .. } = self.settings;
         let inbox = Inbox::new(Arc::clone(self.store), Sender::Global { term: self.term });
@@ -127,7 +128,8 @@ impl<'a> Session<'a> {
         let own = NodeMetadata::own(instance_id, version, config);
         let (requests, receiver) = mpsc::channel(QUEUE_LEN_MAX);
         let request = self.request(ReceiverStream::new(receiver));
-        // The call returns only with the first response, so it is started lazily, after the subscriptions have been queued.
+        // The gRPC call returns only when the first response arrives, and the server responds only to subscriptions. So the call
+        // is started lazily, after the subscription requests have been queued.
         let responses = async {
             let responses = self.sync.clone().global_to_zone_sync(request).await?.into_inner();
             status.send_modify(GlobalStatus::connect);
@@ -175,7 +177,7 @@ impl<'a> Session<'a> {
         Err(ended(kds::publish(&**self.store, publisher, requests, send, note).await))
     }
 
-    /// Answers questions for the admin API of the zone's Envoys.
+    /// Answers the global control plane's requests for the admin API of the zone's Envoy proxies.
     async fn answer<Q: AdminRequest, R: AdminResponse>(
         &self,
         answers: &Arc<dyn ZoneAnswers>,
@@ -203,7 +205,7 @@ impl<'a> Session<'a> {
                     Ok((page, turn)) => (AdminAnswer::Page(page), Some(turn)),
                     Err(error) => (AdminAnswer::Error(error.to_string()), None),
                 };
-                // The connection may have ended.
+                // A send error is ignored: it only means that the connection has ended.
                 drop(responses.send(R::answer(id, answer)).await);
             });
         }
@@ -233,7 +235,8 @@ fn duration(duration: ProtoDuration) -> Duration {
     seconds + Duration::from_nanos(u64::try_from(duration.nanos).unwrap_or_default())
 }
 
-/// Kuma closes the connection when a message is too long, so a page that is too long is an error instead.
+/// Fails if an admin page is too large to send. Kuma would close the connection on an oversized message, so the zone sends an
+/// error instead of the page.
 fn check_page_len(page: &[u8]) -> Result<(), ReplyError> {
     let len = page.len();
     let max = PAGE_LEN_MAX;

@@ -33,7 +33,7 @@ use crate::link::{
 
 /// The maximum size of a received message in bytes, as in `global::link_service`.
 const MESSAGE_LEN_MAX: usize = 16 * 1024 * 1024;
-/// The capacity of the send queue for changes and for pieces of answers.
+/// The capacity of the send queue for changes and for chunks of answers.
 const CHANGES_LEN_MAX: usize = 8;
 /// The interval between HTTP/2 pings on an idle connection.
 const PING: Duration = Duration::from_secs(5);
@@ -71,7 +71,7 @@ pub(super) async fn run(
     }
 }
 
-/// Waits until a local resource is deleted whose name a rejected copy needs, and returns its key.
+/// Waits for the deletion of a local resource that has the same name as a rejected copy, and returns the key of that resource.
 async fn until_name_is_free(store: &dyn Store, changes: &mut Watch, refused: &[RefusedResource]) -> Key {
     let is_refused = |key: &Key| {
         let id = sent_id(key, store.namespace_of_copies());
@@ -101,10 +101,11 @@ struct Session {
 
 /// The queues of messages to the global control plane.
 struct Outgoing {
-    /// The queue for changes and pieces of answers. Senders wait while the connection is slow.
+    /// The queue for changes and chunks of answers. Senders wait while the connection is slow.
     changes: mpsc::Sender<ZoneMessage>,
-    /// The latest acknowledgment, and below it the latest report. A new value replaces one that has not been sent yet. Their
-    /// senders must never wait, because the messages of the other side would then go unread.
+    /// The latest acknowledgment; `report` likewise contains the latest report. A new value replaces a value that has not been
+    /// sent yet. Writing these values must never block, because the zone would then stop reading the messages of the global
+    /// control plane.
     received: watch::Sender<Option<Received>>,
     report: watch::Sender<Option<ZoneReport>>,
 }
@@ -205,9 +206,9 @@ async fn ship(mut outbox: Outbox, changes: &mpsc::Sender<ZoneMessage>) {
     }
 }
 
-/// How long a link stays open after its initial sync, before it may be closed to fetch a rejected resource. Without this
-/// delay, a user who keeps creating and deleting a resource of that name could force constant reconnects, and keep all changes
-/// out of the zone.
+/// The minimum time that a link stays open after its initial sync, before the zone may reconnect to fetch a rejected resource
+/// again. Without this delay, a user who keeps creating and deleting a local resource with the rejected resource's name could
+/// force constant reconnects, and so prevent all changes from reaching the zone.
 const LINK_DURATION_MIN: Duration = Duration::from_secs(10);
 
 /// Handles the messages from the global control plane.
@@ -234,8 +235,8 @@ impl Reader<'_> {
             let stays_until = self.synced_at.map(|synced| synced + LINK_DURATION_MIN);
             let next = tokio::select! {
                 next = messages.message() => next,
-                // Check only between messages: a resource can be deleted during a commit, before the rejection of its copy is
-                // known.
+                // Look for freed names only between messages. A local resource can be deleted during a commit, before the inbox
+                // has recorded that it rejected the copy with the same name; a concurrent check would miss that deletion.
                 key = until_name_is_free(store, &mut changes, self.inbox.refused()) => {
                     freed = Some(key);
                     continue;

@@ -15,13 +15,14 @@ use store::{CommitError, State, Store, Txn};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ZoneMembership {
-    /// The secret that is stored before the first attempt to join. It makes all attempts of all replicas count as one use of
-    /// the join token.
+    /// A secret that is stored before the first attempt to join. All replicas send this secret with every attempt, so that the
+    /// attempts together count as one use of the join token.
     pub secret: MemberSecret,
-    /// The ids of the join tokens that were used. Replicas may still be started with any of them.
+    /// The IDs of the join tokens that were already used. A replica may still be started with any of these tokens, and then does
+    /// not join again.
     pub used_join_tokens: BTreeSet<String>,
-    /// The value of `multizone.zone.globalAddress` that joining has set. While the setting has this value, the zone uses the
-    /// current addresses of the global replicas from its membership.
+    /// The value to which `multizone.zone.globalAddress` was set when the zone joined. While the setting still has this value,
+    /// the zone connects to the addresses of the global replicas that are stored in `membership`.
     pub global_address: String,
     /// `None` until the zone has joined.
     pub membership: Option<Membership>,
@@ -39,7 +40,7 @@ impl ZoneMembership {
         serde_json::from_slice(state.spec::<Secret>(&key())?.bytes()).ok()
     }
 
-    /// Adds the write of this membership to a transaction, which fails if the stored one has changed since `state`.
+    /// Adds a write of this membership to `txn`. The transaction will fail if the stored membership has changed since `state`.
     ///
     /// # Errors
     /// If the membership cannot be encoded.
@@ -76,7 +77,8 @@ impl JoinedZone {
         Some(Membership { ca_pem: super::global_ca::updated(&state, stored.ca_pem), ..stored })
     }
 
-    /// The current addresses of the global control plane, unless an operator has chosen others.
+    /// The addresses of the global control plane from the stored membership. Returns `None` if an operator has changed the
+    /// `configured` address since the zone joined.
     pub(super) fn global_address(&self, configured: &str) -> Option<String> {
         let stored = ZoneMembership::read(&self.0.snapshot()).filter(|stored| stored.global_address == configured)?;
         Some(stored.membership?.urls("grpcs"))

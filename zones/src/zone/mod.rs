@@ -1,7 +1,8 @@
 //! The client side, which runs in a zone. The zone's leader stays connected to the global control plane.
 //!
-//! `global_connection` is the loop that reconnects. It tries `link_session` first, and `kds_session` if the server runs Kuma.
-//! `replies` answers the questions of the global control plane, and `reports` tells it which revision the proxies run.
+//! `global_connection` is the reconnect loop. The loop tries `link_session` first, and falls back to `kds_session` if the server
+//! runs Kuma. `replies` answers the questions of the global control plane, and `reports` tells the global control plane which
+//! revision the zone's proxies run.
 
 mod answers;
 mod dial;

@@ -1,4 +1,4 @@
-//! Cleans up in a zone whose global control plane was removed from its settings.
+//! Cleans up a zone's store after the global control plane was removed from the zone's settings.
 
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
 use store::{Store, Txn};
@@ -7,8 +7,8 @@ use crate::link::Position;
 
 /// Deletes the stored position in the feed of a previous global control plane. Must run on the leader.
 ///
-/// The received resources stay, and users may now change them. So a zone that later joins a global control plane needs a full
-/// sync.
+/// The received resources stay in the store, and users may now change them. Deleting the position forces a full sync, which
+/// overwrites such changes, if the zone later connects to a global control plane again.
 pub async fn forget_global(store: &dyn Store, term: u64) {
     let state = store.snapshot();
     let position = Position::key(None);

@@ -12,21 +12,24 @@ use wire::zone_link::{AdminQuestion, Answer, PropagationQuestion, Request, ZoneM
 use super::answers::{ZoneAnswerError, ZoneAnswers};
 use super::reports::ReceivedRevisions;
 
-/// The size in bytes of the pieces in which an answer is sent, so that a long answer does not delay changes.
+/// The size in bytes of the chunks in which an answer is sent, so that a long answer does not delay changes.
 const PIECE_LEN: usize = 64 * 1024;
-/// The minimum time to wait for a revision, which may have been sent just before the question about it.
+/// The minimum time to wait for the revision that a question refers to. The revision may have been sent just before the
+/// question, and may still be in transit.
 const ARRIVAL_MIN: Duration = Duration::from_secs(1);
 
-/// Any client can make the global control plane send questions, so answers are not computed on the threads that serve proxies.
+/// The thread pool that computes answers. Any API client can make the global control plane send questions, so answers must not
+/// use the threads that serve proxies.
 static POOL: LazyLock<BlockingPool> = LazyLock::new(|| BlockingPool::new("requests_of_global"));
 
-/// Limits the questions that wait for propagation, because the zone is not told when their client has disconnected. A client
-/// whose wait is rejected asks again.
+/// Limits the number of concurrent questions that wait for propagation. Such questions can pile up, because the zone is not told
+/// when the API client that asked has disconnected. A client whose question is rejected asks again.
 static OPEN_WAITS: Semaphore = Semaphore::const_new(64);
-/// Limits the other questions, except those for admin pages and configurations.
+/// Limits the number of concurrent questions that neither wait for propagation nor ask for an admin page or a proxy
+/// configuration.
 static OPEN_LISTS: Semaphore = Semaphore::const_new(128);
 
-/// Why a question has no answer. The global control plane receives the message.
+/// Why a question could not be answered. The global control plane receives the error message.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReplyError {
     #[error("the zone has too many concurrent requests for admin pages and configurations")]
@@ -70,7 +73,7 @@ pub(super) async fn reply(
         let place = |open: &'static Semaphore| open.try_acquire().map_err(|_| ReplyError::TooManyQuestions);
         let (key, permit) = match &question {
             Some(Question::Admin(_) | Question::Config(_)) => ("pages", acquire_page_permit().await?),
-            // A traffic query is idle for seconds, so it must not hold one of the few permits for pages.
+            // A traffic query spends several seconds waiting, so it must not hold one of the few permits for admin pages.
             Some(Question::Query(_)) => ("pages", place(&OPEN_LISTS)?),
             Some(Question::Propagation(asked)) if asked.wait_ms > 0 => ("lists", place(&OPEN_WAITS)?),
             Some(Question::Propagation(_) | Question::Faults(_)) | None => ("lists", place(&OPEN_LISTS)?),
@@ -80,7 +83,7 @@ pub(super) async fn reply(
     };
     let (body, _permit) = match found.await {
         Ok(found) => found,
-        // A closed connection needs no answer.
+        // A send error is ignored, because a closed connection needs no answer.
         Err(error) => return drop(send(answer::Outcome::Error(error.to_string())).await),
     };
     for piece in body.chunks(PIECE_LEN) {

@@ -8,12 +8,12 @@ use store::Store;
 
 use super::membership::JoinedZone;
 
-/// Settings of the zone's side.
+/// The settings of a zone's connection to its global control plane.
 #[derive(Clone, Debug)]
 pub struct ZoneSettings {
     /// `multizone.zone.name`.
     pub name: Arc<str>,
-    /// `multizone.zone.globalAddress`, as `grpcs://host:port` or `grpc://host:port`; several are separated by commas.
+    /// `multizone.zone.globalAddress`, as `grpcs://host:port` or `grpc://host:port`. Multiple addresses are separated by commas.
     pub global_address: String,
     /// How the zone verifies the certificate of the global control plane.
     pub trust: GlobalTrust,
@@ -34,7 +34,8 @@ pub struct ZoneSettings {
 }
 
 impl ZoneSettings {
-    /// Uses the token and the CAs in the store, if the zone has joined under this name and no token is configured.
+    /// Switches to the token and the CAs of the stored membership, if the zone has joined under its configured name and no token
+    /// is configured.
     #[must_use]
     pub fn with_membership(self, store: &Arc<dyn Store>) -> Self {
         let joined = JoinedZone(Arc::clone(store));
@@ -67,7 +68,7 @@ pub enum GlobalTrust {
 /// The source of a zone token.
 #[derive(Clone)]
 pub enum ZoneToken {
-    /// The store of a zone that has joined.
+    /// The membership that the zone stored when it joined.
     Joined(JoinedZone),
     /// `multizone.zone.kds.auth.tokenInline`.
     Inline(String),

@@ -1,5 +1,5 @@
-//! Wraps a plaintext connection to detect whether the server responds without TLS. The errors of HTTP/2 do not reveal that a
-//! server expects TLS.
+//! Wraps a plaintext connection to detect whether the server also responds in plaintext. HTTP/2 errors alone do not reveal that
+//! a server expects TLS.
 
 use std::io;
 use std::pin::Pin;
@@ -9,7 +9,8 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The first byte of a TLS alert. The first byte from an HTTP/2 server differs: it belongs to the length of a short frame.
+/// The first byte of a TLS alert. An HTTP/2 server never starts with this byte: its first byte is the high byte of the length of
+/// a short frame.
 const TLS_ALERT: u8 = 21;
 
 /// A connection without TLS.

@@ -1,4 +1,4 @@
-//! Tokens of machines that have joined.
+//! Tests the dataplane tokens that machines receive when they join with a join token.
 
 use identity::token::{JoinedMember, issue_with_id};
 use model::registry::MESH_IDENTITY;

@@ -1,4 +1,4 @@
-//! When a stream ends because of its token. Time is paused: it passes as soon as everything waits.
+//! Tests when a stream ends because of its token. Tokio's clock is paused, and advances as soon as all tasks are idle.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::admission::stream_token::StreamToken;
 const HOUR: Duration = Duration::from_hours(1);
 const GRACE_PERIOD: Duration = Duration::from_hours(48);
 
-/// A world with a token that expires in an hour, or has expired an hour ago.
+/// Creates a test fixture whose token expires in an hour or, with `is_expired`, expired an hour ago.
 async fn world(is_expired: bool) -> World {
     let settings = ActorSettings { expired_token_grace_period: Some(GRACE_PERIOD), ..ActorSettings::default() };
     let age = SignedDuration::from_hours(if is_expired { 2 } else { 0 });
@@ -24,7 +24,7 @@ impl World {
         StreamToken { id: ProxyId::parse(WEB).unwrap(), token: self.token() }
     }
 
-    /// Why a stream ends while this happens, and after which time. `None` when it goes on.
+    /// Runs `events` while a stream is open. Returns why the stream ended and after how long, or `None` if it stayed open.
     async fn end_during(&self, events: impl Future<Output = ()>) -> Option<(String, Duration)> {
         let (token, started) = (self.stream_token(), Instant::now());
         tokio::select! {
@@ -35,7 +35,7 @@ impl World {
         }
     }
 
-    /// The same for an event after a minute.
+    /// Like `end_during`, but runs a single event after one minute. The returned duration is measured from that event.
     async fn end_after(&self, event: impl Future<Output = ()>) -> Option<(String, Duration)> {
         let events = async {
             sleep(Duration::from_secs(60)).await;
@@ -50,7 +50,7 @@ impl World {
 async fn a_stream_whose_token_was_revoked_before_it_began_ends_at_once() {
     let world = world(false).await;
     world.revoke().await;
-    // Nobody tells it of a change.
+    // No task watches the Secrets here, so the stream must detect the revocation without a change notification.
     let end = world.stream_token().end(&world.shared).now_or_never().unwrap();
     assert_eq!(end.to_string(), "authentication failed: token is revoked");
 }
@@ -111,7 +111,7 @@ async fn without_a_grace_period_streams_outlive_their_expired_token_as_with_kuma
     assert_eq!(world.end_during(sleep(HOUR * 24 * 365)).await, None);
 }
 
-/// A cluster that does not answer the first review, and then always gives this answer.
+/// A fake Kubernetes API server that is unavailable for the first TokenReview, and returns the given result for all later ones.
 #[derive(Debug)]
 struct Cluster(Result<ReviewedAccount, ReviewError>, AtomicBool);
 

@@ -1,5 +1,5 @@
-//! Decides whether the stream may still be served its Dataplane. The Dataplane can change after admission, and another proxy can
-//! register the same name at another replica.
+//! Decides whether the Dataplane still belongs to the stream's proxy. The Dataplane can change after admission, and another
+//! proxy can register the same name at another replica.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ use crate::settings::ActorSettings;
 
 /// The rights that the token of the stream gives the proxy.
 pub(super) struct Authorization {
-    /// Only a later stream with the same token inherits the certificates and the excluded policies of this one.
+    /// The hash of the stream's token. A later stream inherits this stream's certificates and excluded policies only if it uses
+    /// the same token.
     pub(super) token_hash: TokenHash,
     pub(super) grants: Grants,
     own_dataplane: OwnDataplane,
@@ -26,7 +27,7 @@ impl Authorization {
         Self { token_hash, grants, own_dataplane, checked_dataplane: None }
     }
 
-    /// The Dataplane of the last [`Self::check_in_view`], if it belongs to this proxy.
+    /// The Dataplane that [`Self::check_in_view`] checked last, if that Dataplane belongs to this proxy.
     pub(super) fn checked_dataplane(&self) -> Option<&DataplaneEntry> {
         self.checked_dataplane.as_deref()
     }
@@ -67,7 +68,8 @@ impl Authorization {
         is_own
     }
 
-    /// The name under which background work for this proxy is queued: its namespace, or its token.
+    /// The queue key for this proxy's background work: the namespace of the proxy's service account, or else the hash of its
+    /// token.
     pub(super) fn owner(&self) -> String {
         self.grants.owner(self.token_hash)
     }

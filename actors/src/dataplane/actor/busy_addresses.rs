@@ -1,5 +1,5 @@
-//! Resends a listener that Envoy rejected because another program on its machine uses the address. No event signals that
-//! the address is free again, so the retries use a backoff.
+//! Resends a listener that Envoy rejected because another program on the same machine is using the listener's address. No event
+//! signals that the address is free again, so the listener is retried with exponential backoff.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(super) struct AddressRetries {
-    /// The last pause; zero if no address was still in use after it.
+    /// The most recent backoff delay. Reset to zero when a retry finds that no address is in use any more.
     pause: Duration,
     is_scheduled: bool,
 }

@@ -1,4 +1,5 @@
-//! The certificates of a proxy. Its first configuration waits for them.
+//! Obtains and renews the certificates of a proxy. The proxy's first configuration is not sent until the certificates are
+//! issued.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,14 +16,15 @@ use crate::identities::{AdminCertificate, CertificateAction, CertificateRequest,
 use crate::insights::mtls;
 use crate::publisher::PublishedView;
 
-/// Maximum length of a secret name that is accepted from a proxy, because the name is copied into each of its clusters. No
-/// identifier of a MeshIdentity is longer.
+/// Maximum length of an SDS secret name that is accepted from a proxy. The length is limited because the name is copied into
+/// each of the proxy's clusters. The identifier (KRI) of a MeshIdentity never exceeds this limit.
 const SECRET_NAME_LEN_MAX: usize = 512;
 
-/// How long a new proxy waits for a view that contains its Dataplane. No such view arrives if its host name cannot be resolved.
+/// How long a new proxy waits for a mesh view that contains its Dataplane. No such view arrives if the Dataplane's host name
+/// cannot be resolved.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The state of a proxy before and after its first configuration.
+/// The progress of a proxy toward being ready to receive configurations.
 #[derive(Debug)]
 enum Readiness {
     /// The certificates were not checked yet.
@@ -31,8 +33,8 @@ enum Readiness {
     AwaitsPermit,
     /// The proxy does not have its first certificates yet.
     Uncertified,
-    /// The proxy gets configurations. The value is the identity epoch and the Dataplane for which its certificates are
-    /// right; `None` when they must be checked.
+    /// The proxy receives configurations. The value contains the identity epoch and the Dataplane for which the certificates
+    /// were last found to be correct; `None` if the certificates must be checked again.
     Ready(Option<(u64, Arc<DataplaneEntry>)>),
 }
 
@@ -41,7 +43,8 @@ pub(super) struct Certificates {
     pub(super) identity: CertificateState,
     admin: AdminCertificate,
     readiness: Readiness,
-    /// Whether the proxy came with the configuration of an earlier stream. After a restore, its first configuration then waits.
+    /// Whether the proxy already has a configuration from an earlier stream. After the store was restored, such a proxy gets no
+    /// new configuration until the stored endpoints are up to date.
     is_resumed: bool,
 }
 
@@ -62,7 +65,7 @@ impl Certificates {
         *epoch == published.identity_epoch && own.is_some_and(|own| entry.is_same_for_proxy(own))
     }
 
-    /// Whether the first configuration is waiting for a certificate or a permit.
+    /// Whether the proxy's first configuration is waiting for a certificate or a start permit.
     fn is_waiting(&self) -> bool {
         match self.readiness {
             Readiness::Uncertified => self.identity.waits_for_issuer() || !self.admin.is_settled(),
@@ -93,7 +96,7 @@ impl StreamHandler<ClockJumped> for DataplaneActor {
 }
 
 impl DataplaneActor {
-    /// Checks whether the proxy has the right certificate, and requests one if not.
+    /// Checks whether the proxy has the correct workload certificate, and requests a new certificate if not.
     fn renew_identity(&mut self, state: &State, ctx: &mut Context<Self>) {
         let need = IdentityNeed::determine(state, &self.slot.id, &self.shared.settings, &self.authorization.grants);
         let mut action = self.certificates.identity.step(need, Timestamp::now());
@@ -111,8 +114,8 @@ impl DataplaneActor {
         }
     }
 
-    /// Requests a workload certificate. Most are issued immediately. If not, all certificates are checked again when this
-    /// one arrives.
+    /// Requests a workload certificate. Most certificates are issued immediately. Otherwise, all of the proxy's certificates
+    /// are checked again when the requested certificate arrives.
     fn issue(&mut self, wanted: Box<CertificateRequest>, ctx: &mut Context<Self>) -> CertificateAction {
         let shared = Arc::clone(&self.shared);
         let id = self.slot.id.clone();
@@ -130,8 +133,8 @@ impl DataplaneActor {
         CertificateAction::Waiting
     }
 
-    /// A proxy that reconnects subscribes to the secret of the certificate that it has. Records that certificate, so the
-    /// proxy can keep using it if no new one can be issued.
+    /// Records which certificate a reconnecting proxy already has, based on the SDS secrets that the proxy subscribes to. The
+    /// proxy can then keep using that certificate if a new one cannot be issued.
     pub(super) fn record_subscribed_secrets(&mut self, names: &[Arc<str>], ctx: &mut Context<Self>) {
         let is_own = |kri: &Kri| kri.kind == MESH_IDENTITY && kri.mesh == self.slot.id.mesh;
         let short = names.iter().filter(|name| name.len() <= SECRET_NAME_LEN_MAX);
@@ -160,8 +163,8 @@ impl DataplaneActor {
         }));
     }
 
-    /// Calls [`Self::update_certificates`], unless the first configuration is waiting for a certificate or a permit. In that case
-    /// the check runs when the wait ends.
+    /// Calls [`Self::update_certificates`], unless the proxy's first configuration is waiting for a certificate or a start
+    /// permit. In that case the update runs when the wait ends.
     pub(super) fn continue_certificates(&mut self, ctx: &mut Context<Self>) {
         if !self.certificates.is_waiting() {
             self.update_certificates(ctx);
@@ -170,7 +173,7 @@ impl DataplaneActor {
 
     /// Checks the Dataplane and the certificates, then generates a configuration if the proxy has all certificates.
     pub(super) fn update_certificates(&mut self, ctx: &mut Context<Self>) {
-        // The newest state is used: it may have a new CA that is not yet in a view of this proxy.
+        // Use the latest store snapshot, because it may contain a new CA that has not reached this proxy's view yet.
         let state = self.shared.store.snapshot();
         if let Err(error) = self.authorization.check_stored(&state, &self.shared.settings, &self.slot.id) {
             return self.end(error.into(), ctx);
@@ -194,8 +197,9 @@ impl DataplaneActor {
         }
     }
 
-    /// A proxy keeps the start permit from its admission, unless it must wait for its Dataplane or for current endpoints.
-    /// In that case it releases the permit, and queues again after the wait.
+    /// Makes sure that the proxy has a start permit. The proxy keeps the permit from its admission, unless it must wait for its
+    /// Dataplane to appear in a view, or for up-to-date endpoints. In that case the proxy releases the permit, and queues for a
+    /// new permit after the wait.
     fn request_permit(&mut self, ctx: &mut Context<Self>) -> Readiness {
         let shared = Arc::clone(&self.shared);
         let mut offers = self.slot.offers.clone();
@@ -203,10 +207,10 @@ impl DataplaneActor {
         let has_dataplane = move |offer: &Option<Arc<PublishedView>>| {
             offer.as_ref().is_some_and(|it| it.view.dataplane(&name).is_some())
         };
-        // After a restore, a running proxy has newer endpoints than the store.
+        // After the store was restored, a running proxy knows newer endpoints than the store does, and must keep them for now.
         let keeps_endpoints = self.certificates.is_resumed && !shared.endpoints_current.is_cancelled();
         let must_wait = keeps_endpoints || !has_dataplane(&self.generator.newest);
-        // An ingress replica gets its views from a control plane, which has already waited.
+        // An ingress replica need not wait: its views come from a control plane that has already done the waiting.
         if matches!(self.delivery, super::Delivery::FromReplica(_)) || !must_wait {
             return Readiness::Uncertified;
         }
@@ -221,7 +225,8 @@ impl DataplaneActor {
         ctx.spawn(permit.into_actor(self).map(|permit, actor, ctx| {
             actor.certificates.readiness = Readiness::Uncertified;
             actor.counted.start_permit = permit;
-            // During a mass start, views arrive without waking the actor.
+            // When many proxies start at once, the publisher stores new views without waking the actor, so read the newest view
+            // explicitly.
             actor.generator.newest.clone_from(&actor.slot.offers.borrow());
             actor.update_certificates(ctx);
         }));

@@ -1,4 +1,4 @@
-//! The xDS exchange with Envoy: passes requests to the session, and its responses to the connection.
+//! The xDS exchange with Envoy: passes Envoy's requests to the session, and the session's responses to the connection.
 
 use std::time::Instant;
 
@@ -19,11 +19,11 @@ use crate::transport::{Outgoing, OutgoingSender};
 pub(super) struct Exchange {
     pub(super) session: Session,
     pub(super) out: OutgoingSender,
-    /// The message counts for the insight.
+    /// The message counts that are recorded in the DataplaneInsight.
     pub(super) log: ExchangeLog,
-    /// Ends the session's wait for warming clusters.
+    /// The timer that limits how long the session waits for clusters to warm.
     warming_timer: Option<SpawnHandle>,
-    /// Runs while the session retains clusters or runtime keys.
+    /// The timer that expires the removed clusters and runtime keys which the session retains for a while.
     retention_timer: Option<SpawnHandle>,
     /// Whether the actor is queued for a permit to send large responses.
     awaits_write_permit: bool,
@@ -41,7 +41,7 @@ impl Exchange {
         }
     }
 
-    /// Passes a request to the session, and counts it.
+    /// Passes a request to the session, and counts the request for the DataplaneInsight and the metrics.
     ///
     /// # Errors
     /// The request exceeds a limit of the session, and the stream must end.
@@ -64,7 +64,7 @@ impl Exchange {
             && !self.session.rejections().any(|it| it.ty == ResourceType::Secret || names::takes_calls(&it.name))
     }
 
-    /// Whether Envoy has answered everything that it was offered, and rejects nothing.
+    /// Whether Envoy has answered all configuration that was offered, and currently rejects no resource.
     pub(super) fn has_accepted_all(&self) -> bool {
         self.session.answered().is_some() && !self.session.is_busy() && self.session.rejections().next().is_none()
     }
@@ -101,7 +101,8 @@ impl DataplaneActor {
         self.report_presence(ctx);
     }
 
-    /// Takes the next response from the session. A large response needs a permit: if none is free, the actor queues for one.
+    /// Takes the next response from the session. A large response needs a write permit: if no permit is free, the actor joins
+    /// the queue for permits.
     fn next_response(&mut self, permit: &mut Option<Permit>, ctx: &mut Context<Self>) -> Option<DeltaResponse> {
         if permit.is_none() && !self.exchange.awaits_write_permit && self.exchange.session.has_large_response() {
             *permit = self.shared.write_permits.try_acquire();

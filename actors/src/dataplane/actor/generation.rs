@@ -23,7 +23,7 @@ pub(super) struct Generator {
     /// The metadata and the certificates of the proxy.
     pub(super) inputs: ProxyInputs,
     cache: ProxyCache,
-    /// The number of the last view that was used, and the configuration from it.
+    /// The sequence number of the last view that was used, and the configuration generated from that view.
     offered: Option<(u64, Arc<ProxyConfig>)>,
 }
 
@@ -37,21 +37,22 @@ impl Generator {
         self.offered.as_ref().and_then(|(_, config)| config.memory_warning(&self.inputs.metadata))
     }
 
-    /// Masks the values of Secrets in an error message of Envoy, which every user can read.
+    /// Masks the values of Secrets in an error message from Envoy, because every user can read such messages.
     pub(super) fn mask_secrets(&self, message: &str) -> String {
         let redactor = self.newest.as_ref().map(|published| self.inputs.redactor(&published.view));
         redactor.unwrap_or_default().mask_text(message)
     }
 
-    /// Replaces the last configuration by one that accepts no calls, and returns it. `None` if the proxy has no identity or no
-    /// configuration.
+    /// Replaces the last configuration with a copy that accepts no inbound calls, and returns the copy. `None` if the proxy has
+    /// no identity or no configuration.
     fn close_to_callers(&mut self) -> Option<Arc<ProxyConfig>> {
         let (_, config) = self.offered.as_mut().filter(|_| self.inputs.identity.is_some())?;
         *config = Arc::new(config.closed_to_callers());
         Some(Arc::clone(config))
     }
 
-    /// Compares an incremental configuration with one generated from scratch, if views are verified, and logs differences.
+    /// If view verification is enabled, compares an incrementally generated configuration with a configuration generated from
+    /// scratch, and logs the differences.
     fn verify(
         &self,
         shared: &SharedContext,
@@ -96,7 +97,8 @@ impl DataplaneActor {
             }
             return self.handle_missing_dataplane(published.revision);
         };
-        // Reports are attributed to the Dataplane, so they are requested only once it is in the view.
+        // Call reports are attributed to the Dataplane, so the proxy is asked for reports only once its Dataplane is in the
+        // view.
         self.call_reports.iter_mut().for_each(|reports| reports.start(&self.exchange.out));
         let previous = generator.offered.as_ref().map(|(_, previous)| &**previous);
         let is_changed = crate::metrics::record_generation(&config, previous, started);
@@ -106,7 +108,7 @@ impl DataplaneActor {
         }
         self.status.propagation_timer.record_generation(&published, started, is_changed);
         generator.offered = Some((published.number, Arc::clone(&config)));
-        // Deleting a rejected policy affects the proxy, although it already runs without it.
+        // Deleting an excluded policy counts as a change for the proxy, even though the generated configuration stays the same.
         let is_unaltered = !is_changed && excluded_len == exclusions.excluded().len();
         // The revision does not advance until the proxy has its new certificate, because the old CA is removed once all proxies
         // have acknowledged the revision.
@@ -123,8 +125,9 @@ impl DataplaneActor {
         self.report_unapplied(&config.unapplied);
     }
 
-    /// Whether a configuration may be generated from a view. It may not if the Dataplane in the view belongs to another proxy, or
-    /// if the view gives the proxy an identity that it does not have. A newer view follows in both cases.
+    /// Whether a configuration may be generated from a view. Returns `false` if the Dataplane in the view belongs to another
+    /// proxy, or if the view assigns the proxy an identity for which the proxy has no certificate. In both cases a newer view
+    /// will follow.
     fn may_use(&mut self, published: &PublishedView) -> bool {
         let id = &self.slot.id;
         let Some(entry) = published.view.dataplane(&id.name) else { return true };
@@ -134,8 +137,9 @@ impl DataplaneActor {
         self.authorization.check_in_view(&self.shared, id, published, entry)
     }
 
-    /// A proxy without a Dataplane gets no updates, not even of permissions. If it has an identity, it therefore stops accepting
-    /// connections. Its callers have already lost its endpoints.
+    /// Handles a proxy whose Dataplane is missing from the view. Such a proxy gets no more updates, not even to its traffic
+    /// permissions. A proxy with an identity is therefore told to stop accepting connections. The proxy's endpoints have
+    /// already been removed from its callers.
     fn handle_missing_dataplane(&mut self, revision: Revision) {
         debug!(proxy = %self.slot.id, "the Dataplane of the proxy does not exist");
         match self.generator.close_to_callers() {

@@ -1,4 +1,5 @@
-//! Handles a NACK: finds the policy that caused it, and lets the proxy run without that policy until the policy changes.
+//! Handles a NACK: finds the policy that caused the NACK, and excludes that policy from the proxy's configuration until the
+//! policy changes.
 
 use std::sync::Arc;
 
@@ -12,10 +13,11 @@ use super::busy_addresses::AddressRetries;
 use crate::dataplane::nack_diagnosis::{Diagnosed, NackDiagnosis};
 use crate::dataplane::nacks::{Nacks, Queue};
 
-/// The resources that Envoy rejects, the search for their causes, and the policies that are left out as a result.
+/// The resources that Envoy rejects, the search for the causes of the rejections, and the policies that are excluded as a
+/// result.
 pub(super) struct Rejections {
     pub(super) nacks: Nacks,
-    /// Policies that the proxy runs without, because they caused a rejection.
+    /// The policies that are excluded from the proxy's configuration because they caused a rejection.
     pub(super) exclusions: ExcludedPolicies,
     pub(super) address_retries: AddressRetries,
     /// For each queue, whether a diagnosis is running.
@@ -23,7 +25,7 @@ pub(super) struct Rejections {
 }
 
 impl Rejections {
-    /// Starts with the exclusions of the proxy's previous stream.
+    /// Creates the state, starting with the policies that were excluded on the proxy's previous stream.
     pub(super) fn new(exclusions: ExcludedPolicies) -> Self {
         Self {
             nacks: Nacks::default(),
@@ -33,7 +35,7 @@ impl Rejections {
         }
     }
 
-    /// Records the result of a diagnosis. Returns whether the proxy needs another configuration.
+    /// Records the result of a diagnosis. Returns whether the proxy's configuration must be regenerated.
     fn record_diagnosis(&mut self, Diagnosed { blamed, exclusions }: Diagnosed) -> bool {
         let is_new = blamed.is_some_and(|(rejection, causes)| {
             self.nacks.blame(&rejection, Arc::clone(&causes)) && self.exclusions.refused(&rejection, &causes)
@@ -87,14 +89,14 @@ impl DataplaneActor {
         }));
     }
 
-    /// The queue for a search that only recomputes which policies to leave out. The access queue is used only if a
-    /// permission may depend on the result.
+    /// Chooses the queue for a diagnosis that has no new rejection to explain, and only recomputes which policies to exclude.
+    /// The access queue is used only if Envoy rejects a resource that controls access.
     fn queue_for_exclusions(&self) -> Queue {
         let mut queues = self.exchange.session.rejections().map(|rejection| Queue::for_resource(&rejection.name));
         queues.find(|queue| *queue == Queue::Access).unwrap_or(Queue::Other)
     }
 
-    /// Handles a finished diagnosis: the proxy gets its configuration without the policies that were found.
+    /// Handles a finished diagnosis: regenerates the proxy's configuration without the policies that caused the rejections.
     fn apply_diagnosis(&mut self, diagnosed: Diagnosed, ctx: &mut Context<Self>) {
         if self.rejections.record_diagnosis(diagnosed) {
             self.offer_newest(ctx);
@@ -107,7 +109,8 @@ impl DataplaneActor {
 
     /// Stores the exclusions in the publisher, for the next stream of the proxy.
     fn remember_exclusions(&self) {
-        // Skip standby streams: otherwise the second attempt of a failed reload would succeed, without the policy.
+        // Do not store the exclusions of a standby stream. Otherwise the next attempt of a failed reload would inherit them,
+        // and would appear to succeed although the rejected policy is not applied.
         if !self.slot.is_standby {
             self.slot.publisher().remember_exclusions(
                 &self.slot.id.name,
@@ -117,8 +120,8 @@ impl DataplaneActor {
         }
     }
 
-    /// Once the proxy runs its configuration, it is offered all policies once more: the cause may have been
-    /// temporary.
+    /// Once the proxy has accepted its configuration, offers the excluded policies one more time, because the cause of the
+    /// rejection may have been temporary.
     pub(super) fn retry_excluded(&mut self, ctx: &mut Context<Self>) {
         if !self.exchange.has_accepted_all() {
             return;

@@ -1,5 +1,6 @@
-//! A zone ingress with a replica has two dataplane actors. The actor in the control plane issues its certificates and
-//! records its answers. The actor in the replica talks to Envoy.
+//! Delivers configurations to Envoy, directly or through an ingress replica. A zone ingress that uses a replica has two
+//! dataplane actors. The actor in the control plane issues the certificates and records Envoy's ACKs and NACKs. The actor in
+//! the replica talks to Envoy.
 
 use std::sync::Arc;
 
@@ -41,14 +42,14 @@ impl DataplaneActor {
                 progress.send_modify(|progress| progress.differs = differs);
             }
         }
-        // On Kubernetes, a Service still takes calls after it has lost its MeshService.
+        // On Kubernetes, a Service still receives calls after its MeshService is deleted, so keep removed clusters for a while.
         if published.view.settings().kubernetes {
             self.exchange.session.retain_clusters();
         }
         self.exchange.session.offer(revision, Arc::clone(config));
     }
 
-    /// The revision of the last configuration.
+    /// The revision of the last configuration that was offered to the session or to the ingress replica.
     pub(super) fn offered_revision(&self) -> Option<u64> {
         if let Delivery::ToReplica(feed) = &self.delivery {
             feed.offered_revision()
@@ -57,8 +58,8 @@ impl DataplaneActor {
         }
     }
 
-    /// The newest revision that Envoy has answered, and its rejections if they have changed. An ingress replica also
-    /// forwards both to the control plane.
+    /// Returns the newest revision that Envoy has ACKed or NACKed, and the list of rejected resources if that list has changed.
+    /// An ingress replica also forwards both to the control plane.
     pub(super) fn collect_answers(&mut self) -> (Option<u64>, Option<Arc<[RejectedResource]>>) {
         let answered = self.exchange.session.answered();
         let rejections = self.rejections.nacks.take_if_changed();
@@ -75,7 +76,7 @@ impl DataplaneActor {
         (answered, rejections)
     }
 
-    /// Records the report of a replica.
+    /// Records a progress report from the ingress replica.
     pub(super) fn receive_report(&mut self, json: &[u8], ctx: &mut Context<Self>) {
         let Delivery::ToReplica(feed) = &mut self.delivery else { return };
         let previous_problem = feed.problem();
@@ -89,7 +90,7 @@ impl DataplaneActor {
         self.send_responses(ctx);
     }
 
-    /// What is wrong with the replica of this proxy.
+    /// Describes the problem with this proxy's ingress replica, if there is a problem.
     pub(super) fn replica_problem(&self) -> Option<&'static str> {
         if let Delivery::ToReplica(feed) = &self.delivery { feed.problem() } else { None }
     }

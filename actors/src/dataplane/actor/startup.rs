@@ -7,12 +7,12 @@ use model::kinds::dataplane::Presence;
 
 use super::DataplaneActor;
 
-/// How long after its ACK a proxy is assumed to listen. Envoy acknowledges its first listeners before it requests their
-/// secrets and starts its workers, and reports neither step. If a proxy needs longer, its callers retry at another
-/// instance.
+/// How long after its ACK a proxy is assumed to start listening. Envoy acknowledges its first listeners before it requests the
+/// listeners' secrets and starts its worker threads, and does not report when these steps are done. If a proxy needs longer,
+/// its callers retry at another instance.
 const LISTEN_DELAY: Duration = Duration::from_millis(200);
 
-/// How far the proxy of a stream has started.
+/// The startup progress of a stream's proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Startup {
     /// The proxy has not accepted its listeners and secrets yet.
@@ -24,7 +24,8 @@ pub(super) enum Startup {
 }
 
 impl DataplaneActor {
-    /// Advances the startup state, and asks the insight writer to correct the stored presence of the Dataplane if that is wrong.
+    /// Advances the startup state. If the presence in the stored Dataplane (pending, serving or offline) is wrong, asks the
+    /// insight writer to correct it.
     pub(super) fn report_presence(&mut self, ctx: &mut Context<Self>) {
         if self.startup == Startup::Waiting && self.has_accepted_listeners() {
             self.startup = Startup::Acknowledged;
@@ -33,7 +34,8 @@ impl DataplaneActor {
                 actor.record_presence();
             });
         }
-        // The stored presence can be wrong if the leader took this replica for dead, or a user created the Dataplane again.
+        // The stored presence can be wrong if the leader mistakenly considered this replica dead, or if a user recreated the
+        // Dataplane.
         match self.stored_presence() {
             Presence::Offline(_) => self.record_presence(),
             Presence::Pending if self.startup == Startup::Configured => self.record_presence(),

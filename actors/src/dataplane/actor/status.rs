@@ -1,4 +1,5 @@
-//! Reports the state of the proxy: its answers and problems go to the publisher, and its message counts to the insight.
+//! Reports the state of the proxy: ACKs, NACKs and faults go to the mesh's publisher, and message counts go to the
+//! DataplaneInsight.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use crate::admission::ConnectionSlot;
 use crate::dataplane::propagation_timer::PropagationTimer;
 use crate::propagation::RejectedResource;
 
-/// The status that the publisher already has. Only changes are reported again.
+/// The status that was last reported to the publisher, kept so that only changes are reported.
 #[derive(Default)]
 pub(super) struct ReportedStatus {
     /// The newest revision that the proxy has answered.
@@ -40,7 +41,7 @@ impl ReportedStatus {
         self.unapplied.as_ref().is_some_and(|reported| reported.contains(item))
     }
 
-    /// Reports the items, unless they equal the last ones.
+    /// Reports the faults in `items` to the publisher, unless they equal the faults that were last reported.
     fn update_unapplied<'a>(&mut self, slot: &ConnectionSlot, items: impl Iterator<Item = &'a Fault> + Clone) {
         if !self.unapplied.as_ref().is_some_and(|reported| reported.iter().eq(items.clone())) {
             let unapplied: Box<[_]> = items.cloned().collect();

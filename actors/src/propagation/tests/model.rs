@@ -1,5 +1,5 @@
-//! Any interleaving of changes, answers, refusals and reconnects of a few proxies, against the plain
-//! story of what each of them was told and runs.
+//! Property tests that run random interleavings of changes, ACKs, NACKs and reconnects for a few proxies. The reported
+//! propagation is compared with a simple reference model of what each proxy was sent and has rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use super::*;
 const PROXIES: [&str; 3] = ["a", "b", "c"];
 const RESOURCES: [&str; 3] = ["x", "y", "z"];
 
-/// Resources by name: in which revision each was written, and whether Envoy refuses it.
+/// The resources of one proxy, by name: the revision that wrote each resource, and whether Envoy rejects the resource.
 type World = BTreeMap<&'static str, (u64, bool)>;
 
 fn config(world: &World) -> Arc<ProxyConfig> {
@@ -27,25 +27,25 @@ fn config(world: &World) -> Arc<ProxyConfig> {
     Arc::new(ProxyConfig::new([(ResourceType::Cluster, clusters.collect())], Vec::new()))
 }
 
-/// One stream, the Envoy at its other end, and what it was told, as a plain story.
+/// The reference model of one connected proxy: its xDS session, a simulated Envoy, and the changes that affected the proxy.
 struct Proxy {
     stream: u64,
     session: Session,
     in_flight: Vec<DeltaResponse>,
-    /// The revision that was the newest when it connected.
+    /// The newest revision at the time when the proxy connected.
     joined: u64,
-    /// What the newest view that it was told of says.
+    /// The proxy's resources in the newest view that the proxy was notified of.
     world: World,
-    /// The view that it was told of last; others may have been skipped.
+    /// The revision of the last view that the proxy was notified of. The proxy's actor may skip intermediate views.
     told: u64,
     offered: u64,
-    /// Revisions that touched it, each with the resource that it changed.
+    /// The revisions that affected the proxy, each with the name of the changed resource.
     touched_by: Vec<(u64, &'static str)>,
-    /// Revisions whose version of a resource it refused.
+    /// The resource versions that the proxy rejected, as pairs of revision and resource name.
     refused: BTreeSet<(u64, String)>,
 }
 
-/// The control plane of the test: its subscribers, and who is connected to it.
+/// The simulated control plane: the `Subscribers` under test, and the connected proxies.
 struct Net {
     subscribers: Subscribers<()>,
     worlds: BTreeMap<&'static str, World>,
@@ -60,7 +60,7 @@ impl Net {
         Self { subscribers: subscribers(&[]), worlds, proxies: BTreeMap::new(), revision: 1, streams: 0 }
     }
 
-    /// A burst of revisions: each writes or deletes one resource of some proxies.
+    /// Publishes several revisions as one view. Each revision writes or deletes one resource for a subset of the proxies.
     fn change(&mut self, changes: &[Change]) {
         let mut steps = Vec::new();
         for change in changes {
@@ -116,7 +116,7 @@ impl Net {
         }
     }
 
-    /// The actor of a proxy takes the newest view.
+    /// Simulates the proxy's actor waking up and offering the newest view to its session.
     fn wake(&mut self, name: &'static str) {
         let Some(proxy) = self.proxies.get_mut(name) else { return };
         if proxy.offered < proxy.told {
@@ -126,7 +126,7 @@ impl Net {
         }
     }
 
-    /// Envoy answers the oldest response.
+    /// Simulates Envoy sending an ACK or NACK for the oldest in-flight response.
     fn answer(&mut self, name: &'static str) {
         let Some(proxy) = self.proxies.get_mut(name) else { return };
         if proxy.in_flight.is_empty() {
@@ -163,7 +163,7 @@ impl Net {
         }
     }
 
-    /// What the answer for a revision must be: whom it concerns is exact at any time.
+    /// Checks that the reported number of affected proxies matches the model for every revision. This must hold at all times.
     fn check_concerned(&self) {
         for revision in 1..=self.revision {
             let concerns = |proxy: &&Proxy| {
@@ -175,7 +175,8 @@ impl Net {
         }
     }
 
-    /// When every answer is there nobody is pending, and who refused a revision is known.
+    /// Checks the report after all responses were answered: no proxy is pending, and every expected rejection is reported.
+    /// If `is_prompt` is set, each change was answered before the next change, so unexpected rejections are an error too.
     fn check_at_rest(&self, is_prompt: bool) {
         for revision in 1..=self.revision {
             let total = ask(&self.subscribers, RevisionQuery::Exactly(Revision(revision)));
@@ -192,7 +193,7 @@ impl Net {
 }
 
 impl Proxy {
-    /// Whether it refused the version that this revision brought, and has not had a good one since.
+    /// Whether the proxy rejected the resource version that `revision` wrote, and has not received a valid version since.
     fn must_refuse(&self, revision: u64) -> bool {
         let Some((_, resource)) = self.touched_by.iter().find(|(touched, _)| *touched == revision) else {
             return false;
@@ -207,7 +208,7 @@ impl Proxy {
 struct Change {
     proxies: Vec<&'static str>,
     resource: &'static str,
-    /// Whether the new version is bad; `None` deletes the resource.
+    /// Whether Envoy rejects the new version of the resource; `None` deletes the resource.
     write: Option<bool>,
 }
 
@@ -259,7 +260,7 @@ proptest! {
         }
         net.drain();
         net.check_at_rest(false);
-        // Good versions of everything heal all.
+        // Writing a valid version of every resource clears all rejections.
         let all = RESOURCES.map(|resource| Change { proxies: PROXIES.to_vec(), resource, write: Some(false) });
         net.change(&all);
         net.drain();

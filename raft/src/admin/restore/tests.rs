@@ -1,4 +1,4 @@
-//! What a restore changes, and what it leaves.
+//! Tests which resources an online restore changes, and which resources it leaves untouched.
 
 use model::{Labels, Spec};
 use serde_json::{Value, json};
@@ -26,7 +26,7 @@ fn contents(state: &State) -> Vec<(Key, String, Option<Key>)> {
     state.iter().map(|r| (r.key.clone(), r.spec.json().to_owned(), r.meta.owner.clone())).collect()
 }
 
-/// A parent with its children.
+/// A transaction that creates the resource `parent`, and the resources `children` with `parent` as their owner.
 fn family(parent: &str, children: &[&str]) -> Txn {
     let txn = Txn::new().put(key(parent), Labels::new(), spec(parent));
     children.iter().fold(txn, |txn, child| txn.put_owned(key(child), Labels::new(), spec(child), key(parent)))
@@ -55,7 +55,7 @@ fn a_restored_identity_takes_no_secret_that_was_stored_since() {
         (state(&all[..2]), &state(&all), true),
         (state(&all[..2]), &state(&all[..1]), true),
     ] {
-        // The Secret can be one that the global control plane has sent.
+        // Treat Secrets as synced resources, because the global control plane may have sent this Secret.
         let whole = with_current_copies(&backup, current, &|resource| resource.key.kind == registry::SECRET);
         let wanted = with_current_secrets(&whole, &backup, current);
         let is_reported = differing_secrets(&backup, &wanted).iter().any(|key| key.kind == registry::MESH_IDENTITY);
@@ -79,7 +79,7 @@ fn a_restore_makes_the_state_equal_to_the_backup() {
         state(&[]),
         state(&[family("a", &["a1", "a2"]), put("b", "b")]),
         state(&[family("a", &["a1"]), put("b", "changed"), put("z", "z")]),
-        // A child has another owner, and the owner of others is deleted.
+        // Compared with the states above, `a1` and `a2` have different owners, and their former owner `a` is deleted.
         state(&[family("0", &["a1"]), family("y", &["a2", "b"])]),
     ];
     for (from, current) in states.iter().enumerate() {
@@ -112,7 +112,8 @@ fn excluded_resources_are_only_created_if_missing() {
     assert_eq!(written, [true]);
 }
 
-/// A mesh with these identities and trusted authorities, and a stored Secret for the identity `stored`.
+/// Builds a mesh with these MeshIdentities and trusted CAs. The mesh also has a Secret that contains the private key for an
+/// identity named `stored`.
 fn mesh_with(identities: &[(&str, &Value)], authorities: &[&str]) -> State {
     let put = |txn: Txn, kind: model::Kind, name: &str, spec: Value| {
         txn.put(Key::new(kind, "m", name), Labels::new(), (kind.codec.restore)(&spec.to_string()).unwrap())
@@ -140,7 +141,8 @@ fn a_restore_brings_no_provided_authority_back() {
         let mut unpublished = old.1.clone();
         unpublished["meshTrustCreation"] = json!("Disabled");
         let new = ("new", &generated);
-        // The identities of today, whether those of the backup are restored, and whether the mesh is named.
+        // Each case lists the current identities, whether the backup's identities are restored, and whether the mesh is
+        // reported as having changed CAs.
         for (today, is_restored, is_named) in [
             (&[new][..], false, true),
             (&[new, ("copy", old.1)], false, true),
@@ -148,7 +150,8 @@ fn a_restore_brings_no_provided_authority_back() {
             (&[new, old], true, false),
             (&[], true, true),
         ] {
-            // A zone can send a trust with any authority, so trusts prove nothing.
+            // Both states trust the old CA. That does not prove that the CA is safe to restore, because a zone can send a
+            // MeshTrust with any CA.
             let (backup, current) = (mesh_with(&[old], &["old"]), mesh_with(today, &["old"]));
             let expected = if is_restored { &backup } else { &current };
             assert_eq!(contents(&with_current_secrets(&backup, &backup, &current)), contents(expected), "{today:?}");

@@ -40,7 +40,7 @@ fn a_transaction_survives_encoding() {
     let txn = every_kind_of_op();
     let bytes = encode(&TxnRecord::from_txn(&txn, &keys).unwrap()).unwrap();
     let again = decode::<TxnRecord>(&bytes).unwrap().txn(&keys).unwrap();
-    // A kind without a status type keeps the JSON, so the texts are equal.
+    // For a resource kind without a status type, decoding keeps the raw JSON, so the status also survives unchanged.
     assert_eq!(again, txn);
 }
 
@@ -84,7 +84,7 @@ fn a_spec_that_cannot_be_parsed_stops_no_replica() {
     assert_eq!(TxnRecord::from_txn(&txn, &keys).unwrap().txn(&keys).unwrap(), txn);
 }
 
-/// The disk format: these bytes were written with format 1 and must always be readable.
+/// Pins the disk format: the expected bytes were written with format version 1, and must always remain readable.
 #[test]
 fn golden_bytes_of_a_delete() {
     let txn = Txn::new().require_version(Key::global(registry::MESH, "m"), 9).delete(Key::global(registry::MESH, "m"));

@@ -8,12 +8,12 @@ use crate::security::join_token::JoinToken;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// A directory, and the CA of a new group.
+/// Creates a temporary directory and the CA of a new Raft group.
 fn founded() -> (tempfile::TempDir, Pki) {
     (tempfile::tempdir().unwrap(), Pki::generate().unwrap())
 }
 
-/// Takes a step and checks that the file has the new state.
+/// Applies a rotation step and checks that the file `cluster.pki` contains the new state.
 fn take(pki: &Pki, dir: &tempfile::TempDir, step: &CaRotationStep) -> Result<(), CaStepError> {
     let file = dir.path().join("cluster.pki");
     let taken = pki.take_step(step, &file);
@@ -23,7 +23,7 @@ fn take(pki: &Pki, dir: &tempfile::TempDir, step: &CaRotationStep) -> Result<(),
     taken
 }
 
-/// The same CA and secret on another replica.
+/// Copies the CA and the join secret, as another replica would have them.
 fn copy(pki: &Pki) -> Pki {
     Pki::parse(&pki.to_text()).unwrap()
 }
@@ -128,7 +128,8 @@ fn repeated_steps_change_nothing_and_wrong_ones_fail() {
     refused(&CaRotationStep::TrustNew { certificate: "x".to_owned(), key: "y".to_owned() });
 }
 
-/// Two leaders may each start a rotation. A CA that is in use has been sent to all replicas.
+/// Two leaders may each start a rotation, so a later new CA may replace an earlier one. Once a CA is in use, all
+/// replicas have received it, and it can no longer be replaced.
 #[test]
 fn a_new_ca_can_be_replaced_until_it_is_in_use() {
     let (dir, pki) = founded();
@@ -139,7 +140,7 @@ fn a_new_ca_can_be_replaced_until_it_is_in_use() {
     assert!(pki.trusted().contains(&new) && !pki.trusted().contains(&given_up));
     take(&pki, &dir, &CaRotationStep::UseNew { authority: new, generation: 1 }).unwrap();
     take(&pki, &dir, &first).unwrap_err();
-    // It continues with the CA in use.
+    // A restarted rotation continues with the CA that is already in use.
     assert_eq!(pki.trust_step().unwrap().0, new);
 }
 
@@ -155,7 +156,7 @@ fn another_leader_derives_the_same_join_secret() {
     let restarted = copy(&other);
     take(&restarted, &dir, &CaRotationStep::UseNew { authority: new, generation: 3 }).unwrap();
     assert_eq!(restarted.token(), pki.token());
-    // A newer secret is kept.
+    // Repeating the step does not replace a join secret that already has the step's generation.
     let file = dir.path().join("cluster.pki");
     assert!(pki.take_secret(4, [7; 32], &file).unwrap());
     take(&pki, &dir, &CaRotationStep::UseNew { authority: new, generation: 4 }).unwrap();

@@ -5,10 +5,10 @@ use std::io;
 
 use crate::storage::watermark::DurableMark;
 
-/// Stores numbered entries and a few named values. Writes can be read at once. They are durable, in the
-/// order of the calls, when [`LogBackend::sync`] returns.
+/// Stores log entries by index, and a few named values. Writes are readable immediately. They become durable in call
+/// order, at the latest when [`LogBackend::sync`] returns.
 pub(crate) trait LogBackend: Debug + Send + Sync + 'static {
-    /// Adds entries with consecutive indexes: all of them or none.
+    /// Atomically appends entries with consecutive indexes.
     fn append(&self, entries: &[(u64, Vec<u8>)]) -> io::Result<()>;
     /// The entries from `from` up to but not including `to`, in order. Stops after `bytes_max` bytes, but
     /// returns at least one entry.
@@ -21,13 +21,14 @@ pub(crate) trait LogBackend: Debug + Send + Sync + 'static {
     fn purge(&self, upto: u64) -> io::Result<()>;
     /// Sets a named value.
     fn put(&self, name: &str, value: &[u8]) -> io::Result<()>;
-    /// Sets a hint: a named value that need not survive a crash. After a crash, the value may be older than the last
-    /// sync, or newer than the last entry.
+    /// Sets a hint: a named value that need not survive a crash. The value found after a crash may have been set before
+    /// the last sync, or after the last surviving log entry was appended.
     fn hint(&self, name: &str, value: &[u8]) -> io::Result<()>;
     fn get(&self, name: &str) -> io::Result<Option<Vec<u8>>>;
     /// Makes all earlier writes durable.
     fn sync(&self) -> io::Result<()>;
-    /// Makes the last hints durable too. Called when nothing was written for a while.
+    /// Makes the latest hints durable, which [`LogBackend::sync`] does not guarantee. Called when nothing has been
+    /// written for a while.
     fn sync_hints(&self) -> io::Result<()> {
         Ok(())
     }
@@ -35,7 +36,7 @@ pub(crate) trait LogBackend: Debug + Send + Sync + 'static {
     fn probe(&self) -> io::Result<()> {
         Ok(())
     }
-    /// How far the log was durable before it was opened, according to a separate file. If the log ends earlier, it has
-    /// lost entries.
+    /// The last index and term that were durable before the log was opened, as recorded in a separate file. If the log
+    /// ends before that point, it has lost entries.
     fn reached(&self) -> DurableMark;
 }

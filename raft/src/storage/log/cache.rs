@@ -1,4 +1,4 @@
-//! The last log entries in memory, for readers that need them right after they were written.
+//! An in-memory cache of the most recent log entries, for readers that need entries right after they were written.
 
 use std::collections::BTreeMap;
 
@@ -32,8 +32,8 @@ impl EntryCache {
         self.bytes -= gone.values().map(entry_bytes).sum::<usize>();
     }
 
-    /// The entries of `from..to`. Stops after `bytes_max` bytes, but returns at least one entry. `None` if
-    /// the first one is not in the cache.
+    /// Returns the entries in `from..to`. Stops after `bytes_max` bytes, but returns at least one entry. Returns `None`
+    /// if the entry at `from` is not in the cache.
     pub(super) fn range(&self, from: u64, to: u64, bytes_max: usize) -> Option<Vec<Entry>> {
         self.entries.get(&from)?;
         let mut bytes = 0;

@@ -11,7 +11,8 @@ use crate::storage::purge_gate::PurgeLimit;
 use crate::storage::wal::Wal;
 use crate::storage::watermark::DurableMark;
 
-/// A log whose process dies before the purge. It reports when its hints are synced.
+/// A log backend whose purges always fail, as if the process died before deleting the files. The `Notify` fires
+/// whenever the hints are synced.
 #[derive(Debug)]
 struct Uncut(Wal, Arc<tokio::sync::Notify>);
 
@@ -72,7 +73,7 @@ fn open(backend: impl LogBackend) -> io::Result<LogStore> {
     LogStore::open(backend, flusher)
 }
 
-/// A log with entries before `next`.
+/// Opens a log and appends the entries `0..next`.
 async fn filled(dir: &TempDir, next: u64, backend: impl LogBackend) -> LogStore {
     let mut log = open(backend).unwrap_or_else(|error| panic!("{}: {error}", dir.path().display()));
     log.blocking_append((0..next).map(|index| Entry { log_id: at(index), payload: EntryPayload::Blank }))
@@ -90,14 +91,15 @@ async fn purged_entries_cannot_be_read_even_before_their_files_are_deleted() {
     assert_eq!(indexes(log.try_get_log_entries(0..10).await.unwrap()), [6, 7, 8, 9]);
     assert_eq!(log.get_log_state().await.unwrap().last_purged_log_id, Some(at(5)));
     drop(log);
-    // The failed purge releases the file.
+    // Let the background purge task fail and drop its clone of the log, which releases the lock on the database file.
     tokio::task::yield_now().await;
     let mut log = open(Wal::open(dir.path()).unwrap()).unwrap();
     assert_eq!(indexes(log.try_get_log_entries(..).await.unwrap()), [6, 7, 8, 9]);
     assert_eq!(log.get_log_state().await.unwrap().last_purged_log_id, Some(at(5)));
 }
 
-/// openraft purges the log of a follower before the received snapshot is on disk.
+/// openraft asks a follower to purge its log before the received snapshot is on disk, so the log store must delay the
+/// purge.
 #[tokio::test]
 async fn the_log_is_purged_only_after_the_snapshot_is_durable() {
     let dir = tempfile::tempdir().unwrap();
@@ -123,7 +125,8 @@ async fn a_late_purge_does_not_lower_the_mark() {
     }
 }
 
-/// A gap between the log and the entries after a snapshot would look like a loss.
+/// Entries that follow a received snapshot must not be appended until that snapshot is durable. After a crash, the gap
+/// between the old log and these entries would look like lost entries.
 #[tokio::test]
 async fn entries_after_a_snapshot_wait_for_it() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,7 +1,7 @@
-//! The vote and the marks of the log. They are stored in sled.
+//! Stores the vote, the commit mark and the purge mark in sled.
 //!
-//! sled's flush does not reach the disk: it syncs a range of its file, without metadata and without a
-//! barrier. So the file is synced here again.
+//! sled's flush does not guarantee durability: it syncs only a range of the data file, without metadata and without a
+//! write barrier. This module therefore syncs the file again after each flush.
 
 use std::fs::File;
 use std::io;
@@ -15,13 +15,13 @@ use sled::{Db, Tree};
 /// The size of sled's cache, which is small because there are only a few values.
 const CACHE_BYTES: u64 = 1024 * 1024;
 
-/// How long to wait for a previous owner in this process to release the database.
+/// How long to wait for the database lock, which a previous instance in this process may still hold.
 const OPEN_WAIT: Duration = Duration::from_secs(2);
 
-/// How often hints are written to disk.
+/// The minimum interval at which new hints cause the next [`HardState::sync`] to write to disk.
 const HINT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Named values in a directory of their own.
+/// A sled database of named values, stored in its own directory.
 #[derive(Debug)]
 pub(super) struct HardState {
     db: Db,
@@ -38,7 +38,7 @@ impl HardState {
     /// Opens or creates the database in `dir`.
     ///
     /// # Errors
-    /// Errors of sled as [`io::Error`]; damaged files as [`io::ErrorKind::InvalidData`].
+    /// Returns sled's errors as [`io::Error`], with the kind [`io::ErrorKind::InvalidData`] if a file is damaged.
     pub(super) fn open(dir: &Path) -> io::Result<Self> {
         let db = open_db(dir)?;
         let values = db.open_tree("hard").map_err(io_error)?;
@@ -62,7 +62,7 @@ impl HardState {
         Ok(())
     }
 
-    /// Sets a value that becomes durable some time later.
+    /// Sets a hint: a value that becomes durable eventually, but not necessarily with the next [`Self::sync`].
     pub(super) fn hint(&self, name: &str, value: &[u8]) -> io::Result<()> {
         self.values.insert(name, value).map_err(io_error)?;
         let mut hinted = self.hinted.lock().unwrap_or_else(PoisonError::into_inner);
@@ -73,7 +73,7 @@ impl HardState {
         Ok(())
     }
 
-    /// Makes all values durable, except hints.
+    /// Makes all values from [`Self::put`] durable. Recent hints may remain unsynced.
     pub(super) fn sync(&self) -> io::Result<()> {
         let _guard = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         if !self.is_unsynced.swap(false, Ordering::AcqRel) {
@@ -86,7 +86,7 @@ impl HardState {
         synced
     }
 
-    /// Makes all values durable.
+    /// Makes all values durable, including hints.
     pub(super) fn sync_all(&self) -> io::Result<()> {
         self.db.flush().map_err(io_error)?;
         self.file.sync_data()

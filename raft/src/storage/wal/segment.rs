@@ -1,4 +1,4 @@
-//! One log file: entries with consecutive indexes.
+//! A segment: one log file, which contains entries with consecutive indexes.
 //!
 //! The header is `KUMALOG | format (1 byte) | index of the first entry (8 bytes)`. Each entry is `length (4
 //! bytes) | xxh3-64 of the value, seeded with the index (8 bytes) | value`. Numbers are little endian.
@@ -32,7 +32,7 @@ pub(super) struct Segment {
     first: u64,
     /// The offset of the end of each record.
     ends: Vec<u64>,
-    /// The size of the file, zeros included.
+    /// The size of the file in bytes, including the preallocated zeros.
     len: u64,
 }
 
@@ -41,8 +41,8 @@ fn name(first: u64) -> String {
 }
 
 impl Segment {
-    /// Creates the file for the entries from index `first` on. An existing file of that name, which has no entries, is
-    /// replaced.
+    /// Creates the file for the entries starting at index `first`. If a file of that name already exists, it contains
+    /// no entries and is overwritten.
     pub(super) fn create(dir: &Path, first: u64) -> io::Result<Self> {
         let path = dir.join(name(first));
         let file = File::options().read(true).write(true).create(true).truncate(true).mode(0o600).open(&path)?;
@@ -52,8 +52,8 @@ impl Segment {
     /// Opens the file and reads it up to the first incomplete record. Changes nothing.
     ///
     /// # Errors
-    /// Errors of the disk; [`CodecError::Newer`] and [`CodecError::Corrupted`] as
-    /// [`io::ErrorKind::InvalidData`].
+    /// Returns disk I/O errors, or [`io::ErrorKind::InvalidData`] wrapping [`CodecError::Newer`] or
+    /// [`CodecError::Corrupted`].
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         let file = File::options().read(true).write(true).open(path)?;
         let bytes = std::fs::read(path)?;
@@ -100,7 +100,7 @@ impl Segment {
         self.ends.last().copied().unwrap_or_default()
     }
 
-    /// The file, for a sync.
+    /// Returns a shared handle to the file, so that the caller can sync it.
     pub(super) fn file(&self) -> Arc<File> {
         Arc::clone(&self.file)
     }
@@ -115,10 +115,10 @@ impl Segment {
         self.ends[(index - self.first) as usize]
     }
 
-    /// Appends entries. `buffer` is reused memory.
+    /// Appends entries. `buffer` is scratch space that is reused between calls.
     ///
     /// # Errors
-    /// Errors of the disk; then no entry is added.
+    /// Returns disk I/O errors. If the write fails, no entry is added.
     pub(super) fn append<'a>(
         &mut self,
         values: impl Iterator<Item = &'a [u8]>,
@@ -157,7 +157,8 @@ impl Segment {
     /// returns at least one entry.
     ///
     /// # Errors
-    /// Errors of the disk; [`CodecError::Corrupted`] as [`io::ErrorKind::InvalidData`] for a damaged entry.
+    /// Returns disk I/O errors, or [`io::ErrorKind::InvalidData`] wrapping [`CodecError::Corrupted`] if an entry is
+    /// damaged.
     pub(super) fn read(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<(u64, Vec<u8>)>> {
         let start = self.start(from);
         let limit = start.saturating_add(bytes_max as u64);
@@ -180,7 +181,8 @@ impl Segment {
         Ok(entries)
     }
 
-    /// Removes this entry, which must exist, and all later ones.
+    /// Removes the entry at `from` and everything after it in the file. `from` must be the index of an existing entry,
+    /// or [`Self::next`].
     pub(super) fn truncate(&mut self, from: u64) -> io::Result<()> {
         let end = if from == self.first { 0 } else { self.start(from) };
         self.file.set_len(end)?;
@@ -194,7 +196,8 @@ impl Segment {
     }
 }
 
-/// The value of the first record in `bytes`, if it is complete and has this index.
+/// Returns the value of the first record in `bytes`, if the record is complete and its checksum, which is seeded with
+/// `index`, matches.
 fn record(bytes: &[u8], index: u64) -> Option<&[u8]> {
     let (head, rest) = bytes.split_first_chunk::<RECORD_HEAD_BYTES>()?;
     let (len, checksum) = head.split_first_chunk::<4>()?;

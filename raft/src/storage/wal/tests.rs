@@ -1,4 +1,5 @@
-//! Compares the log with a model, also after crashes, and damages its files.
+//! Tests of the write-ahead log: comparison with an in-memory model, also after crashes, and detection of damaged
+//! files.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -26,7 +27,7 @@ fn files(dir: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// A log with the entries `1..=count` of 100 bytes, in files of about 1000 bytes.
+/// Creates a log with the entries `1..=count`, each of 100 bytes, in files of about 1000 bytes.
 fn filled(count: u64) -> (TempDir, Wal) {
     let dir = tempfile::tempdir().unwrap();
     let log = Wal::with_segments(dir.path(), 1000).unwrap();
@@ -91,7 +92,7 @@ fn purged_files_are_deleted_except_the_current_one() {
     assert!(log.last().unwrap().is_none());
     log.append(&[value(51, 7)]).unwrap();
     assert_eq!(log.last().unwrap(), Some(value(51, 7)));
-    // As after a snapshot from the leader: the log continues after a gap.
+    // Purge beyond the end of the log, as after a snapshot from the leader. The log then continues after a gap.
     log.purge(90).unwrap();
     assert!(files(dir.path()).is_empty());
     log.append(&[value(91, 7)]).unwrap();
@@ -110,7 +111,8 @@ fn named_values_survive_a_reopen() {
     assert_eq!(log.get("mark").unwrap(), Some(b"2".to_vec()));
 }
 
-/// Parts of an unfinished append must not become valid again behind a new record.
+/// A crash can leave intact records after a torn record. These stale records must not become valid again when a new
+/// record overwrites the torn one.
 #[test]
 fn parts_of_an_unfinished_append_do_not_become_valid_again() {
     let dir = tempfile::tempdir().unwrap();
@@ -119,7 +121,7 @@ fn parts_of_an_unfinished_append_do_not_become_valid_again() {
     log.sync().unwrap();
     log.append(&[value(2, 100), value(3, 100)]).unwrap();
     drop(log);
-    // Only the second page of the unsynced data reached the disk.
+    // Simulate a crash in which entry 3 reached the disk but entry 2 did not.
     let path = &files(dir.path())[0];
     let mut bytes = fs::read(path).unwrap();
     bytes[16 + 112..16 + 2 * 112].fill(0);
@@ -170,7 +172,7 @@ fn a_damaged_header_and_a_newer_format_are_rejected() {
     assert!(said.contains("newer version"), "{said}");
 }
 
-/// The log store treats a range that starts too late as a loss.
+/// A read at a missing index must return a later entry, which is how `LogStore` detects that entries were lost.
 #[test]
 fn a_missing_or_damaged_file_leaves_a_gap() {
     let hole = |damage: &dyn Fn(&[PathBuf])| {
@@ -249,7 +251,7 @@ proptest! {
                 Step::Truncate(back) => {
                     let from = next.saturating_sub(back).max(purged + 1);
                     log.truncate(from).unwrap();
-                    // As the log store does before it continues.
+                    // `LogStore` also syncs after every truncation.
                     log.sync().unwrap();
                     model.split_off(&from);
                     (next, synced) = (from, from - 1);
@@ -286,8 +288,8 @@ proptest! {
     }
 }
 
-/// Overwrites random sectors of the newest file, but none with synced data. They are small, so that records
-/// can be between lost sectors.
+/// Zeroes random sectors of the newest file, without touching synced data. The sectors are small, so that intact
+/// records can remain between lost sectors.
 fn tear(dir: &Path, synced: u64, seed: u64) {
     const SECTOR: usize = 64;
     let Some(path) = files(dir).pop() else { return };

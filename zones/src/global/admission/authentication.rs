@@ -13,7 +13,7 @@ use tonic::metadata::MetadataMap;
 use super::credential::{ZoneCredential, ZoneTokenKeys, check};
 use super::error::ZoneRefused;
 
-/// The gRPC header that holds the name of the zone.
+/// The gRPC header that contains the name of the zone.
 const CLIENT_ID: &str = "client-id";
 
 /// How zones must authenticate (`multizone.global.kds.auth.type`).
@@ -26,7 +26,8 @@ pub enum ZoneAuthentication {
 }
 
 impl ZoneRefused {
-    /// If the call was rejected because of the token in `headers`, returns the zone and the cause to report as a lockout.
+    /// If the call was rejected because its token is missing or unacceptable, returns the zone's name and the cause. The caller
+    /// records both, so that operators can see which zones are locked out.
     pub(crate) fn lockout(&self, state: &State, headers: &MetadataMap) -> Option<(&str, Lockout)> {
         match self {
             Self::WithoutToken { zone } => Some((zone, Lockout::Anonymous("it sends no zone token"))),
@@ -65,14 +66,15 @@ impl ZoneAuthentication {
             return Err(ZoneRefused::WithoutToken { zone });
         }
         check(&zone, token.as_deref(), keys, state, Timestamp::now())?;
-        // Calls are counted per token, so that a stolen token cannot use up the limit of its replacement.
+        // Open calls are counted per token, so that calls with a stolen token cannot exhaust the limit for the zone's new
+        // token.
         let holder = format!("{zone} {}", token.as_deref().map(identity::token::token_id).unwrap_or_default());
         let call = calls.open(&holder).ok_or_else(|| ZoneRefused::TooManyCalls { zone: zone.clone() })?;
         Ok(ZoneCredential { zone, keys: keys.clone(), token, _call: Arc::new(call), _stream: None })
     }
 }
 
-/// The token in the header `authorization`, with or without `Bearer`.
+/// Returns the token from the `authorization` header. The `Bearer` prefix is optional.
 fn token(headers: &MetadataMap) -> Option<&str> {
     let value = headers.get("authorization")?.to_str().ok()?;
     Some(value.strip_prefix("Bearer ").unwrap_or(value)).filter(|token| !token.is_empty())

@@ -13,13 +13,14 @@ use tonic::{Request, Status};
 
 use super::error::ZoneRefused;
 
-/// The token is checked again at least this often, because a timer does not notice when the system clock is set.
+/// The maximum interval between two checks of a token. The expiry timer alone is not enough, because timers do not follow
+/// changes of the system clock.
 const TIMER_MAX: Duration = Duration::from_secs(3600);
 
 /// The keys that validate zone tokens (`multizone.global.kds.auth.zoneToken.validator`).
 #[derive(Clone, Debug)]
 pub struct ZoneTokenKeys {
-    /// Keys of tokens that were signed offline.
+    /// The public keys that verify tokens that were signed offline.
     pub public_keys: Arc<[PublicKeyEntry]>,
     /// Whether the stored signing keys are used too.
     pub use_secrets: bool,
@@ -31,37 +32,38 @@ impl Default for ZoneTokenKeys {
     }
 }
 
-/// The zone that made a call, and its token if it sent one. The call counts as open until all clones are dropped.
+/// The zone that made a gRPC call, and the zone's token, if any. The call counts toward the zone's limit of open calls until
+/// all clones of the credential are dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct ZoneCredential {
     pub(crate) zone: String,
     pub(crate) keys: ZoneTokenKeys,
     pub(crate) token: Option<String>,
     pub(crate) _call: Arc<OpenCall>,
-    /// Keeps the connection of the call authenticated.
+    /// While this guard exists, the server counts the call's connection as authenticated rather than anonymous.
     pub(crate) _stream: Option<Arc<AuthenticatedStream>>,
 }
 
 impl ZoneCredential {
-    /// A new span for a stream of this zone.
+    /// Creates a tracing span for a stream of this zone.
     pub(crate) fn span(&self) -> tracing::Span {
         tracing::info_span!(parent: None, "zone_stream", zone = %self.zone)
     }
 
-    /// Applies the message rate to a stream from this zone.
+    /// Applies the message rate limit to a stream from this zone.
     pub(crate) fn rate_limited<S: Stream>(&self, messages: S) -> impl Stream<Item = S::Item> + Unpin + use<S> {
         server::limits::rate_limited(messages, format!("zone {}", self.zone))
     }
 
-    /// Checks the token again after this replica has caught up with its group. A lagging replica would accept a revoked token,
-    /// and send the zone older resources than it already has.
+    /// Waits until this replica's store has caught up with the latest writes, and then checks the token again. A lagging
+    /// replica could accept a revoked token, or send the zone older resources than the zone already has.
     pub(crate) async fn confirm(&self, store: &dyn Store) -> Result<(), Status> {
         let state = store.caught_up().await.map_err(|error| Status::unavailable(error.to_string()))?;
         check(&self.zone, self.token.as_deref(), &self.keys, &state, Timestamp::now()).map_err(Status::from)
     }
 
-    /// Waits until the token has expired, is revoked or has lost its key, and returns the reason. Never returns for a zone
-    /// without a token.
+    /// Waits until the token expires or is revoked, or until its signing key is removed, and returns the reason. Never returns
+    /// for a zone without a token.
     pub(crate) async fn end(&self, store: &dyn Store) -> ZoneRefused {
         let expiry = self.token.as_deref().and_then(token::expiry);
         let mut secrets = store.watch(Some(store.snapshot().revision()), KindFilter::Only(vec![GLOBAL_SECRET, CONFIG]));
@@ -87,7 +89,8 @@ pub(crate) fn caller<T>(call: &Request<T>) -> Result<ZoneCredential, Status> {
         .ok_or_else(|| Status::internal("the call has no authenticated zone"))
 }
 
-/// Waits for a change that may invalidate tokens. Most Configs are ignored, because one changes with every message of a zone.
+/// Waits for a store change that may invalidate tokens. Changes of Config resources are ignored unless they revoke a token,
+/// because every message from a zone updates a Config.
 async fn wait_for_token_change(events: &mut Watch) {
     while let Some(event) = events.next().await {
         let Event::Batch(batch) = event else { return };
@@ -141,7 +144,7 @@ mod tests {
 
     use super::*;
 
-    /// A replica that has missed the latest writes of its group.
+    /// A lagging replica: `own` lacks the latest writes of `group`.
     struct Behind {
         own: Snapshot,
         group: MemoryStore,

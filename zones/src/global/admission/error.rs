@@ -47,13 +47,14 @@ pub enum ZoneRefused {
         /// The scopes in the token.
         scopes: String,
     },
-    /// The zone has more open calls than a control plane needs.
+    /// The zone has exceeded its limit of open gRPC calls.
     #[error("zone {zone:?} has too many open calls")]
     TooManyCalls {
         /// Name of the zone.
         zone: String,
     },
-    /// The zone runs a release of Kuma before 2.6, whose copies have no hash in their names and could collide.
+    /// The zone runs a release of Kuma before 2.6. These releases add no hash to the names of synchronized resources, so names
+    /// from different zones could collide.
     #[error("zone {zone:?} runs a release of Kuma that is too old: upgrade it to 2.6 or newer")]
     TooOld {
         /// Name of the zone.

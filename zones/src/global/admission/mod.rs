@@ -1,4 +1,4 @@
-//! Which zones may connect, and for how long.
+//! Decides which zones may connect, and detects when the token of a connected zone stops being valid.
 
 mod authentication;
 mod credential;

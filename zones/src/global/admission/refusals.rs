@@ -8,8 +8,8 @@ use server::limits::LogLimit;
 
 use super::error::ZoneRefused;
 
-/// The maximum number of remembered reasons, which anonymous clients can cause. Further reasons are logged every time, within
-/// the rate limit [`LINES`].
+/// The maximum number of remembered rejection reasons. The limit is needed because anonymous clients can cause rejections.
+/// Reasons that do not fit are logged every time they occur, subject to the rate limit [`LINES`].
 const REASONS_MAX: usize = 256;
 /// After this time a reason is logged again.
 const REMINDER: Duration = Duration::from_secs(3600);
@@ -29,7 +29,8 @@ impl Refusals {
         }
     }
 
-    /// Whether a reason should be logged now. A reason that the rate limit suppresses is not remembered, so it is logged later.
+    /// Whether a rejection reason should be logged now. If the rate limit suppresses a reason, the reason is not remembered, so
+    /// that a later occurrence can be logged.
     fn should_log(&self, reason: &str, now: Instant, has_room: impl Fn() -> bool) -> bool {
         let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         logged.retain(|_, at| now.duration_since(*at) < REMINDER);

@@ -31,7 +31,7 @@ pub(crate) async fn record_connect(
     Ok(entry)
 }
 
-/// Writes the current state of a connection. Does nothing if the Zone was deleted.
+/// Writes the current state of a connection to the ZoneInsight. Does nothing if the Zone resource was deleted.
 pub(crate) async fn update(
     store: &dyn Store,
     zone: &str,
@@ -60,7 +60,7 @@ pub(crate) async fn record_disconnect(
     close(&*store, &zone, change).await;
 }
 
-/// Waits until another connection of the zone has taken over, at this instance or another one.
+/// Waits until a newer connection of the zone, to any global instance, has replaced the connection with the ID `subscription`.
 pub(crate) async fn until_replaced(store: &dyn Store, zone: &str, subscription: &str) {
     let mut changes = store.watch(None, KindFilter::Only(vec![ZONE_INSIGHT]));
     let is_replaced = |last: &KdsSubscription| last.id != subscription && last.is_online();

@@ -1,5 +1,5 @@
-//! Marks connections in ZoneInsights as closed when the instance that held them is gone. An instance that shuts down
-//! gracefully does that itself.
+//! Marks connections in ZoneInsights as closed when the global instance that served them is no longer running. An instance that
+//! shuts down gracefully marks its own connections as closed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ pub trait GlobalInstances: Send + Sync + 'static {
     fn live(&self) -> BoxFuture<'_, LiveInstances>;
 }
 
-/// Finds connections whose instance is gone.
+/// Detects zone connections that are still recorded as open although their global instance is no longer running.
 #[derive(Clone, Debug, Default)]
 pub struct GoneInstances {
     /// The heartbeat counter of each open connection at the previous check, by zone and connection ID.
@@ -34,7 +34,8 @@ pub struct GoneInstances {
 }
 
 impl GoneInstances {
-    /// Closes connections of instances that are gone, and those without a heartbeat since the last call.
+    /// Marks a connection as closed if its instance is gone, or if its heartbeat counter has not changed since the previous
+    /// call of this method.
     pub async fn close(&mut self, store: &dyn Store, instances: &LiveInstances) {
         let previous = std::mem::take(&mut self.heartbeats);
         let state = store.snapshot();
@@ -83,7 +84,7 @@ mod tests {
 
     use super::*;
 
-    /// Connections of the zone east to these instances, with their heartbeats.
+    /// Writes a ZoneInsight for zone `east` with one open connection for each pair of instance ID and heartbeat counter.
     async fn connect(store: &MemoryStore, connections: &[(&str, u32)]) {
         let subscriptions = connections.iter().map(|(instance, generation)| KdsSubscription {
             id: format!("to-{instance}"),

@@ -11,10 +11,11 @@ use tokio::time::timeout;
 use super::gone_instances::GlobalInstances;
 use crate::link::Caller;
 
-/// How long to wait for the end of a connection to appear in the ZoneInsight. The zone may reconnect faster than that.
+/// How long to wait for the end of a previous connection to appear in the ZoneInsight. A zone may reconnect before the
+/// disconnect has been recorded.
 const ENDING_MAX: Duration = Duration::from_secs(2);
 
-/// Finds in a ZoneInsight which instance holds a connection.
+/// A function that reads from a ZoneInsight the ID of the global instance that holds a connection.
 pub(crate) type Holder = fn(&ZoneInsight) -> Option<&str>;
 
 /// Whether an instance other than `own` holds a connection of a zone.
@@ -33,8 +34,9 @@ pub(crate) async fn is_held_elsewhere(
     };
     let Some(instance) = held_by() else { return false };
     let live = instances.live().await;
-    // An instance that does not respond may only be slow, so it still counts as the holder. The exception is a zone that runs
-    // Kuma: it cannot prove that it is the same zone, and would be locked out.
+    // An instance that does not respond may only be slow, so it still counts as the holder unless it is known to be gone. This
+    // rule does not apply to a zone that runs Kuma: such a zone cannot prove that the earlier connection was its own, and would
+    // be locked out.
     if !live.ids.contains(&instance) && (live.is_complete || !Caller::is_known(&store.snapshot(), zone)) {
         return false;
     }
@@ -49,7 +51,7 @@ pub(crate) fn connection_holder(insight: &ZoneInsight) -> Option<&str> {
     open.map(|open| open.global_instance_id.as_str())
 }
 
-/// The instance to which a zone that runs Kuma sends its resources.
+/// Returns the ID of the global instance that receives the resources of a Kuma zone.
 pub(crate) fn resource_holder(insight: &ZoneInsight) -> Option<&str> {
     insight.kds_streams.as_ref()?.zone_to_global.as_ref().map(|stream| stream.global_instance_id.as_str())
 }

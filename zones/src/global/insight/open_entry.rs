@@ -1,5 +1,5 @@
 //! A guard for an entry in a ZoneInsight that marks a connection as open. Other instances reject the zone while the entry is
-//! open, so it must not outlive its gRPC call, which the zone can cancel at any moment.
+//! open, so the entry must be closed when its gRPC call ends. The zone can cancel that call at any moment.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::writes::{self, InsightError, Missing, edit};
 
 type Close = Box<dyn Fn(&mut ZoneInsight) + Send + Sync>;
 
-/// Closes its entry in the ZoneInsight when it is dropped.
+/// A guard that, when dropped, marks a connection's entry in the ZoneInsight as closed.
 pub(crate) struct OpenEntry {
     store: Arc<dyn Store>,
     zone: String,

@@ -25,7 +25,8 @@ pub(crate) enum InsightError {
     Ended(#[from] tokio::task::JoinError),
 }
 
-/// Records the end of a call, and retries for about ten minutes. Until the write succeeds, other instances reject the zone.
+/// Records in the ZoneInsight that a zone's gRPC call has ended. Retries for about ten minutes, because other instances reject
+/// the zone until the write succeeds.
 pub(super) async fn close(store: &dyn Store, zone: &str, change: impl Fn(&mut ZoneInsight)) {
     const ROUNDS_MAX: usize = 1200;
     if let Err(error) = edit_with_retries(store, zone, ROUNDS_MAX, change).await {
@@ -33,8 +34,8 @@ pub(super) async fn close(store: &dyn Store, zone: &str, change: impl Fn(&mut Zo
     }
 }
 
-/// Changes an existing ZoneInsight, and retries after a pause. Other calls with the zone's token can make a write conflict,
-/// but their rate limit allows that only in bursts.
+/// Changes an existing ZoneInsight in up to `rounds` attempts, with a pause between them. Other gRPC calls with the zone's
+/// token can cause write conflicts, but those calls are rate-limited, so the conflicts occur only in bursts.
 pub(super) async fn edit_with_retries(
     store: &dyn Store,
     zone: &str,

@@ -1,4 +1,4 @@
-//! Resources that do not fit into the first response of their kind.
+//! Tests for the case that the resources of a kind do not all fit into the first KDS response.
 
 use super::*;
 
@@ -6,7 +6,7 @@ fn lengths(stream: &Exchange, kind: Kind) -> Vec<usize> {
     stream.responses.iter().filter(|sent| sent.kind == kind.name).map(|sent| sent.resources).collect()
 }
 
-/// A service of which two fit into a message.
+/// A MeshService spec that is so large that only two such services fit into one message.
 fn large() -> Value {
     json!({"ports": (1..=100).map(|port| json!({"port": port, "name": format!("p{port:039}")})).collect::<Vec<_>>()})
 }

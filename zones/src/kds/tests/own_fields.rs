@@ -1,4 +1,4 @@
-//! Fields that Kuma does not have.
+//! Tests that fields which do not exist in Kuma are not sent over KDS.
 
 use model::{Meta, Timestamp};
 

@@ -1,4 +1,4 @@
-//! When everything is sent again, and when it is not.
+//! Tests of the conditions under which all copies are sent again.
 
 use store::State;
 
@@ -14,7 +14,7 @@ async fn a_restart_keeps_positions_valid_but_one_without_a_fingerprint_is_not() 
     world.global = Arc::new(MemoryStore::with_state(restarted));
     assert_eq!(world.to_zone().await, Sent::default());
 
-    // As release 0.1.0 has stored it.
+    // Release 0.1.0 stored positions without a fingerprint.
     let position: Position = serde_json::from_value(json!({"store": "id", "revision": state.revision().0})).unwrap();
     assert!(!position.leads_to(&state));
 }
@@ -23,7 +23,7 @@ async fn a_restart_keeps_positions_valid_but_one_without_a_fingerprint_is_not() 
 async fn refused_resources_cause_one_resync_and_hide_no_damage() {
     let zone: Arc<dyn Store> = Arc::new(SmallTransactions(MemoryStore::new()));
     let global = World::new().await.global;
-    // More than the list of refusals holds.
+    // The zone rejects more resources than fit into the list of rejections.
     for name in (0..120).map(|n| format!("bad-{n}")).chain(["good".to_owned()]) {
         write(&global, MESH, "", &name, &[], json!({})).await;
     }
