@@ -97,7 +97,7 @@ fn execute(cli: Cli) -> Result<()> {
         }
         Command::Run(flags) | Command::Join { flags, .. } => {
             let loaded = load(flags.config.config_file.as_deref(), &flags.join);
-            run_control_plane(loaded, &cli.log)?;
+            run_control_plane(loaded.map_err(Into::into), &cli.log)?;
         }
         Command::IngressReplica(flags) => {
             log::start(&cli.log, None)?;

@@ -25,7 +25,7 @@ impl TraceService for SpanCollector {
     ) -> Result<Response<ExportTraceServiceResponse>, Status> {
         let scopes = request.into_inner().resource_spans.into_iter().flat_map(|resource| resource.scope_spans);
         self.0.send_modify(|spans| spans.extend(scopes.flat_map(|scope| scope.spans)));
-        Ok(Response::default())
+        Ok(Response::new(ExportTraceServiceResponse::default()))
     }
 }
 
