@@ -44,18 +44,18 @@ pub(crate) struct SharedContext {
     /// Counts the open streams for each combination of proxy and token. If the token names a Dataplane, its streams are counted
     /// even before they are admitted.
     pub(crate) streams_by_token: OpenCalls,
-    /// Queues TokenReviews by client address.
+    /// Limits concurrent TokenReviews, and shares the capacity fairly among client addresses.
     pub(crate) token_reviews: RequestQueue,
-    /// Queues DNS lookups by the zone or token that supplied the host name.
+    /// Limits concurrent DNS lookups. The capacity is shared fairly among the zones and tokens that supplied the host names.
     pub(crate) dns_lookups: RequestQueue,
-    /// Cancelled once the stored endpoints are known to be up to date. After a restore they may be stale, see
-    /// [`store::ReconnectPeriod`].
+    /// Signals, by being cancelled, that the stored endpoints can be treated as up to date. The endpoints may be stale after
+    /// the store is restored from a backup, see [`store::ReconnectPeriod`].
     pub(crate) endpoints_current: CancellationToken,
     /// Cancelled at shutdown: streams end, Dataplanes stay registered.
     pub(crate) draining: CancellationToken,
-    /// Notified when the propagation status of a revision (which proxies have answered it) may have changed.
+    /// Notified when the set of proxies that have ACKed or NACKed a revision may have changed.
     pub(crate) propagation_changed: Arc<Notify>,
-    /// Runs the diagnoses of NACKs, queued by namespace or token.
+    /// The threads that search for the causes of NACKs. The threads are shared fairly among the proxies' namespaces and tokens.
     pub(crate) nack_diagnoses: BlockingPool,
     pub(crate) start_permits: Permits,
     pub(crate) write_permits: Permits,

@@ -25,12 +25,12 @@ use crate::settings::ActorSettings;
 
 /// Interval at which shutdown checks whether all streams have ended.
 const DRAIN_STEP: Duration = Duration::from_millis(20);
-/// How long to wait for the end of a [`ReconnectPeriod`], during which running proxies get no updates. Normally the leader ends
-/// the period sooner. If there is no leader, proxies must not wait forever, because they still need new certificates.
+/// The longest wait for the end of a [`ReconnectPeriod`], which follows a restore from a backup. Running proxies get no updates
+/// during that period. Normally the leader ends the period before this timeout. Without a leader, the timeout ends the wait,
+/// because the proxies still need new certificates.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(150);
 
-/// The part of a control plane that serves proxies: the actors of meshes and of connected proxies. Clones are handles to
-/// the same actors.
+/// Runs the mesh actors and the actors of connected proxies. Clones are handles to the same actors.
 #[derive(Clone, Debug)]
 pub struct ControlPlane {
     shared: Arc<SharedContext>,
@@ -89,8 +89,8 @@ impl ControlPlane {
         health::handle_stop_notice(&self.shared, headers, id, agent_id).await
     }
 
-    /// Returns whether callers already have the proxy as an endpoint. `agent_id` identifies the `kuma-dp` process that runs the
-    /// proxy, and `headers` contain the proxy's token.
+    /// Returns whether the proxy is already among the endpoints that its callers use. `agent_id` identifies the `kuma-dp`
+    /// process that runs the proxy, and `headers` contain the proxy's token.
     ///
     /// # Errors
     /// When the token does not belong to the proxy.
@@ -149,8 +149,8 @@ impl ControlPlane {
         self.shared.existing_publisher(mesh).map(|publisher| publisher.list_connected(Some(names))).unwrap_or_default()
     }
 
-    /// The faults of the resources, in all meshes, that could not be applied. The result does not depend on which proxies are
-    /// connected.
+    /// Returns the faults that explain why resources could not be applied, across all meshes. The result does not depend on
+    /// which proxies are connected.
     pub fn unapplied(&self) -> Vec<model::Fault> {
         let state = self.shared.store.snapshot();
         let publishers = state.list_kind(MESH).filter_map(|mesh| self.shared.existing_publisher(&mesh.key.name));
@@ -164,12 +164,12 @@ impl ControlPlane {
         published.map(|it| it.list_unapplied_for(keys)).unwrap_or_default()
     }
 
-    /// Which of the proxies connected to this process run `revision`.
+    /// Reports which of the proxies connected to this process have applied `revision`.
     pub fn propagation(&self, revision: Revision) -> Propagation {
         self.ask(RevisionQuery::Exactly(revision))
     }
 
-    /// Which of the proxies connected to this process run the newest revision.
+    /// Reports which of the proxies connected to this process have applied the newest revision.
     pub fn standing(&self) -> Propagation {
         self.ask(RevisionQuery::UpTo(self.shared.store.snapshot().revision()))
     }

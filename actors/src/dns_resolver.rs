@@ -17,8 +17,8 @@ static LOOKUPS: Lookups = Lookups::at_most(128);
 pub(crate) enum NameOrigin {
     /// The host name is in a MeshZoneAddress of the zone with this name.
     Zone(Arc<str>),
-    /// The host name is in a Dataplane that was registered with the token that has this id. The id is `None` if a user has
-    /// stored the Dataplane.
+    /// The host name is in a Dataplane. The value is the id of the token with which the proxy registered the Dataplane, or
+    /// `None` if a user has stored the Dataplane.
     Dataplane(Option<Arc<str>>),
 }
 

@@ -1,5 +1,5 @@
-//! The part of the control plane that serves proxies: an actor for each mesh, an actor for each connected proxy, and the gRPC
-//! services that proxies connect to. [`ControlPlane`] starts all of it, and is the handle that other crates use.
+//! This crate serves the proxies. It contains an actor for each mesh, an actor for each connected proxy, and the gRPC
+//! services that proxies connect to. [`ControlPlane`] starts all of them, and is the handle that other crates use.
 //!
 //! ```text
 //! store --changes--> MeshActor --views--> MeshPublisher --views--> DataplaneActor <--delta xDS--> Envoy
@@ -15,8 +15,8 @@
 //! There is one `MeshActor` (`mesh/actor.rs`) for each mesh. The actor applies the store's changes to an immutable view of the
 //! mesh, and publishes each new view to the affected proxies.
 //!
-//! - **State:** the current `MeshView` and its revision, the resolved addresses of host names, and the changes that it holds
-//!   back while DNS lookups are pending or many proxies start at once.
+//! - **State:** the current `MeshView` and its revision, the resolved addresses of host names, and held-back changes. The
+//!   actor holds changes back while DNS lookups are pending, or while many proxies start at once.
 //! - **Messages:** `StoreEvents` (a snapshot or changes), `LookupResults` (from DNS), and `MeshDeleted`.
 //! - **Supervision:** `mesh/supervisor.rs` starts the actor when its Mesh is stored, and stops it when the Mesh is deleted.
 //!   After a panic it restarts the actor with a backoff, and the new actor reads a snapshot of the store. Proxies stay
@@ -41,9 +41,9 @@
 //! `ZoneActor` is in the crate `zones`, in `zones/src/global/zone_actor.rs`. A global control plane runs one for each connected
 //! zone, on this crate's [`Arbiters`].
 //!
-//! - **State:** the link to the zone, its subscription for the ZoneInsight, and the changes and questions that the zone has not
-//!   answered yet.
-//! - **Messages:** `ZoneMessage` (from the zone), `AskedQuestion` (for the zone), `Shipped` (changes were sent), and `EndLink`.
+//! - **State:** the connection to the zone, its subscription for the ZoneInsight, and the changes and requests (`Question`) that
+//!   the zone has not answered yet.
+//! - **Messages:** `ZoneMessage` (from the zone), `AskedQuestion` (a request to the zone), `Shipped` (changes were sent), and `EndLink`.
 //! - **Supervision:** like a dataplane actor, it ends with its connection, and the zone reconnects.
 //!
 //! # Modules
@@ -52,7 +52,7 @@
 //!
 //! | module | what it contains |
 //! |---|---|
-//! | `control_plane.rs` | [`ControlPlane`]: starts the actors and tasks, and answers questions about connected proxies |
+//! | `control_plane.rs` | [`ControlPlane`]: starts the actors and tasks, and answers queries about connected proxies |
 //! | `ingress_replica` | the non-voting replica on the machine of a zone ingress, with its log on disk |
 //! | `ads` | the aggregated discovery service (ADS): admits each stream, and starts its actor |
 //! | `health` | the health discovery service (HDS): proxies report the health of their workloads |
@@ -63,7 +63,7 @@
 //! | `context.rs` | the state that all actors share |
 //! | `insights` | DataplaneInsights and the presence of connected proxies, written in batches |
 //! | `identities` | issues and caches the certificates of proxies |
-//! | `publisher` | passes views from a mesh actor to its dataplane actors, and collects their answers |
+//! | `publisher` | passes views from a mesh actor to its dataplane actors, and collects the proxies' ACKs and NACKs |
 //! | `propagation` | which proxies run a revision, and which rejected it |
 //! | `token_status` | which proxies are locked out and why, and when the tokens of the others expire |
 //! | `credentials` | the token that a proxy presents, and what it grants |

@@ -1,4 +1,4 @@
-//! Limits how many proxies at a time may connect, or be sent large responses.
+//! Limits the number of proxies that connect concurrently, and the number that receive large responses concurrently.
 //!
 //! Tasks run in the order in which they were woken. Without a limit, if thousands of proxies connected at once, a small change
 //! such as a moved endpoint would wait behind all of these proxies. Work that is waiting for a permit has not started yet, so
@@ -10,13 +10,13 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::task::AbortOnDropHandle;
 
-/// A pool of permits, which are granted in FIFO order. The pool is large enough to keep all threads busy while some permit
-/// holders wait for the network.
+/// A pool of permits, which are granted in FIFO order. The pool is large enough to keep all threads busy while some tasks hold
+/// a permit but wait for the network.
 #[derive(Clone, Debug)]
 pub(crate) struct Permits {
     free: Arc<Semaphore>,
-    /// A permit is released after this time at the latest. A holder that takes longer is mostly waiting and uses little CPU
-    /// time, so it need not block other work.
+    /// A permit is released after this time at the latest. A task that runs longer is mostly waiting and uses little CPU time,
+    /// so it need not block other tasks.
     hold_max: Duration,
 }
 

@@ -27,7 +27,8 @@ pub enum ProxyIdError {
 }
 
 impl ProxyId {
-    /// Adds the mesh and name to the current span, which must be the span of the proxy's stream. Call this only after admission.
+    /// Adds the mesh and name to the current tracing span, which must be the span of the proxy's stream. Call this only after
+    /// the control plane has accepted the proxy's connection.
     pub(crate) fn record_in_span(&self) {
         tracing::Span::current().record("mesh", &*self.mesh).record("dataplane", &*self.name);
     }

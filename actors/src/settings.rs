@@ -41,8 +41,8 @@ pub struct ActorSettings {
     /// `policies.resumeTls12Sessions`: whether proxies resume sessions where TLS is limited to version 1.2.
     pub resumes_tls12_sessions: bool,
     pub authentication: Authentication,
-    /// Whether inline Dataplanes (those that a proxy sends when it connects) are trusted as in Kuma. If not, the proxy's
-    /// token must grant the Dataplane's roles and the labels that determine the proxy's identity.
+    /// Whether inline Dataplanes are trusted as in Kuma. An inline Dataplane is one that a proxy sends when it connects. If
+    /// `false`, the proxy's token must authorize both the Dataplane's roles and its identity labels.
     pub trust_inline_dataplanes: bool,
     /// How long a stream may continue after its token has expired; `None` means no limit.
     pub expired_token_grace_period: Option<Duration>,
@@ -50,20 +50,20 @@ pub struct ActorSettings {
     pub deregistration_delay: Duration,
     /// How long changes to a DataplaneInsight are batched before they are written to the store.
     pub status_flush_interval: Duration,
-    /// After this time without a heartbeat, the proxies of a replica count as disconnected. A heartbeat is written to insights
-    /// three times in this period.
+    /// If a control plane replica writes no heartbeat for this long, its proxies count as disconnected. Each replica writes
+    /// its heartbeat to the insights three times per timeout period.
     pub idle_timeout: Duration,
     /// Back-off after the first failure to issue an identity; it doubles up to `backoff_max`.
     pub backoff_base: Duration,
     /// Maximum back-off after failures to issue an identity.
     pub backoff_max: Duration,
-    /// Health checks of workloads by their proxies; `None` disables them.
+    /// Settings for the health checks that each proxy runs against its own workload; `None` disables the checks.
     pub health: Option<HealthSettings>,
     /// Resolves host names in addresses.
     pub names: Arc<dyn DnsResolver>,
     /// How long a resolved address is used before it is looked up again.
     pub names_ttl: Duration,
-    /// The files and environment variables of this machine that resources may read.
+    /// The local files and environment variables that resources may use as data sources.
     pub local_sources: LocalSources,
     /// `quotas.token`: limits on the resources that proxies may register.
     pub quotas: store::QuotaTracker,
@@ -117,7 +117,7 @@ impl ActorSettings {
         }
     }
 
-    /// The local zone, as the site at which the actors write resources.
+    /// Describes this control plane as a zone. The [`Site`] is needed to compute the labels of a resource.
     pub(crate) fn site(&self) -> Site {
         Site::Zone { name: self.zone.to_string(), federated: false, kubernetes: self.kubernetes }
     }

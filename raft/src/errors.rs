@@ -94,7 +94,7 @@ pub enum OpenError {
     /// The settings contradict each other or the contents of the data directory.
     #[error("raft settings: {0}")]
     Settings(String),
-    /// The [`crate::StartCheck`] failed. The replica has not joined or voted.
+    /// The [`crate::StartCheck`] failed, so the replica stopped before it joined a group or voted.
     #[error("{0}")]
     Refused(String),
     /// Any other failure, with its cause.
@@ -103,8 +103,8 @@ pub enum OpenError {
 }
 
 impl OpenError {
-    /// Converts an I/O error into the variant that tells the operator what to do. `path` is the data directory, and
-    /// `file` is the file that was accessed.
+    /// Converts an I/O error into the matching [`OpenError`], whose message tells the operator what to do. `path` is
+    /// the data directory, and `file` is the file that was accessed.
     pub(crate) fn from_io(path: &Path, file: &Path, error: io::Error) -> Self {
         let path = path.to_owned();
         if let Some(codec) = error.get_ref().and_then(|inner| inner.downcast_ref::<CodecError>()) {
@@ -125,7 +125,7 @@ impl OpenError {
     }
 }
 
-/// Why this replica did not commit a transaction, or does not know whether the transaction was committed.
+/// Why the proposal of a transaction failed, or why its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ProposeError {
     /// This replica is not the leader, and nothing was written. Contains the leader's ID, if known.
@@ -139,8 +139,7 @@ pub(crate) enum ProposeError {
 }
 
 impl ProposeError {
-    /// Converts this error into the error that the client receives when no other replica can commit the transaction
-    /// either.
+    /// Converts this error into the error that the client receives. `waited` is the time spent on the write so far.
     pub(crate) fn commit_error(self, waited: Duration) -> CommitError {
         match self {
             Self::NotLeader(_) => {

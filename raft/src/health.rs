@@ -1,5 +1,5 @@
-//! Defines when a replica is healthy. The readiness probe, the checks, the redundancy calculation and changes to the
-//! set of voters all use this definition.
+//! Defines when a replica is healthy. The same definition is used to answer the readiness probe, to calculate the
+//! group's redundancy, and to decide whether the set of voters can safely change.
 //!
 //! The loss of the quorum alone does not make a replica unhealthy: the replica still serves the newest state available
 //! to it.
@@ -9,11 +9,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A disk counts as stalled if a sync takes this long. With the default commit timeout, a write has timed out by then.
+/// A disk counts as stalled if a sync takes this long. By then, a client's write has exceeded the default commit
+/// timeout.
 pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(5);
 
-/// A replica counts as lagging if it has not applied an entry that another replica had already applied this long ago.
-/// The limit is a duration rather than a number of entries, because the number of missing entries depends on the load.
+/// How far a replica may fall behind before it counts as lagging. The time is measured from when another replica
+/// reports an applied entry that this replica has not applied. The limit is a duration rather than a number of entries,
+/// because the number of missing entries depends on the load.
 const LAG_MAX: Duration = Duration::from_secs(10);
 
 /// A disk with fewer free bytes counts as full.
@@ -28,7 +30,7 @@ pub enum ReplicaProblem {
     /// The last sync or probe of the disk failed with this error of the operating system.
     #[error("its disk cannot be written: {0}")]
     DiskFailed(String),
-    /// The disk has less than 1 MiB free. The replica still has the current state, but may exit at any write.
+    /// The disk has less than 1 MiB free. The replica is still up to date, but the next write may make it exit.
     #[error("its disk is full")]
     DiskFull,
     /// The replica has not applied entries that another replica applied ten seconds ago.
@@ -61,8 +63,8 @@ impl HealthTracker {
         result
     }
 
-    /// Records the applied index that another replica has reported. Only called for replicas that currently know a
-    /// leader.
+    /// Records the applied index that another replica has reported. Only called if the reporting replica knows who the
+    /// leader is.
     pub(crate) fn record_progress(&self, applied_index: u64) {
         self.lock().others.push((Instant::now(), applied_index));
     }

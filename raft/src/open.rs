@@ -40,7 +40,7 @@ use crate::storage::snapshot::SnapshotDir;
 use crate::storage::wal::Wal;
 use crate::store::Inner;
 
-/// How long a single-replica group may take to elect itself, or a new replica to catch up.
+/// How long startup waits for a group's only voter to become the leader, or for a new replica to catch up.
 const READY_WAIT: Duration = Duration::from_secs(60);
 
 /// Everything that was loaded from the data directory, before Raft starts.
@@ -172,8 +172,8 @@ impl RaftStore {
         }
     }
 
-    /// Adopts the group's current CA, because a CA rotation may have started since the join token was first accepted.
-    /// From now on, this replica takes part in the rotation as a member.
+    /// Adopts the group's current CA. The CA received at the start of the join may be outdated, because a CA rotation
+    /// may have begun since then. This replica is now a member, so it receives all further rotation steps.
     fn adopt_pki(&self, accepted: &JoinAccepted) -> Result<(), OpenError> {
         let Some((pki, certificates)) = self.pki().zip(self.certificates()) else { return Ok(()) };
         let is_usable = pki.adopt(&accepted.pki, &self.dir().pki()).map_err(|e| OpenError::Start(e.to_string()))?;
@@ -342,8 +342,8 @@ async fn prepare_entry(settings: &RaftSettings) -> Result<(DataDir, GroupEntry),
     Ok((dir, entry))
 }
 
-/// Loads the data directory. A new directory gets a random replica ID, unless `provisional` is given. In that case the
-/// provisional ID is used, and the caller is responsible for storing it.
+/// Loads the data directory. If the directory is new, generates a random replica ID and stores it. If `provisional` is
+/// given, a new directory uses that ID instead, and the caller must store the ID.
 pub(crate) fn read_disk(
     mut dir: DataDir,
     key_file: Option<&Path>,
@@ -387,9 +387,9 @@ pub(crate) fn read_disk(
     Ok(OpenedDir { dir, id, keys, pki, snapshots, log, machine, feed, fsync, health, pristine })
 }
 
-/// Returns the keys that encrypt secrets. In order of precedence, these are the keys of the group that is being joined,
-/// the keys in the key file, or newly generated keys. Keys are generated only for a new directory, because new keys
-/// could not decrypt the secrets in an existing directory.
+/// Returns the keys that encrypt secrets. A joining replica uses the keys that the group sent. Any other replica loads
+/// the key file, or generates keys if the file is missing. Keys are generated only for a new directory, because new
+/// keys could not decrypt the secrets in an existing directory.
 pub(crate) fn read_keys(dir: &DataDir, path: &Path, accepted: Option<&JoinAccepted>) -> Result<ClusterKeys, OpenError> {
     let failed = |error| OpenError::from_io(dir.path(), path, error);
     if let Some(accepted) = accepted {
@@ -416,9 +416,9 @@ fn damaged_ca_error() -> OpenError {
     OpenError::Start("the certificate authority that the group sent is damaged".to_owned())
 }
 
-/// Returns the CA and the join secret. In order of precedence, they come from the group that is being joined, are
-/// loaded from the data directory, or are newly created. A replica without a listener creates none, and gets `None`
-/// instead.
+/// Returns the CA and the join secret. A joining replica uses the ones that the group sent. Any other replica loads
+/// them from the data directory, or creates them if they are missing. Returns `None` if they are missing and the
+/// replica has no listener.
 fn read_pki(dir: &DataDir, entry: &GroupEntry, listens: bool) -> Result<Option<Pki>, OpenError> {
     let path = dir.pki();
     let failed = |error| OpenError::from_io(dir.path(), &path, error);

@@ -2,9 +2,9 @@
 //!
 //! openraft sends an entry only after the leader has synced it, so every write would wait for two disk syncs in
 //! sequence. To avoid this delay, the log store passes new entries to the [`AppendNotifier`], which immediately sends
-//! them to every follower that is up to date. When openraft later sends the same entries through the [`Pipeline`], the
-//! pipeline returns the response to the early request. An entry still counts as stored on a replica only after that
-//! replica has synced the entry.
+//! them to every follower that is up to date. Such a request is called an *early request*. When openraft later asks the
+//! [`Pipeline`] to send the same entries, the pipeline returns the response to the early request instead. An entry
+//! still counts as stored on a replica only after that replica has synced the entry.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -96,8 +96,9 @@ impl AppendNotifier {
         self.lock().committed = last;
     }
 
-    /// Limits a leader that has lost its quorum to one message per follower per `pause`; `None` lifts the limit.
-    /// Without the limit, followers that still receive this leader's heartbeats would never elect another leader.
+    /// Sets the minimum time between two messages to the same follower; `None` lifts the limit. The limit is set while
+    /// the leader has no quorum. Otherwise some followers could keep receiving this leader's heartbeats, and would
+    /// never elect another leader.
     pub(crate) fn hold(&self, pause: Option<Duration>) {
         self.lock().min_interval = pause;
     }
@@ -126,8 +127,8 @@ impl AppendNotifier {
         }
     }
 
-    /// Removes the request that was sent early to `target`, and returns it if it matches `asked`, the request that
-    /// openraft now wants to send. If `asked` is a heartbeat, the early request is left in place.
+    /// Removes the pending early request to `target`. Returns that request if it matches `asked`, which is the request
+    /// that openraft now wants to send. If `asked` is a heartbeat, the early request is left in place.
     fn take(&self, target: ReplicaId, asked: &Span) -> Option<InFlight> {
         asked.2?;
         self.lock().ready.get_mut(&target)?.early.take().filter(|early| early.span == *asked)

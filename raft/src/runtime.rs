@@ -1,8 +1,8 @@
 //! The Tokio runtime for openraft, with timeouts that are long enough for distant replicas.
 //!
-//! openraft waits only one heartbeat interval for a follower's response, including when it confirms its leadership for
-//! a read, and one election timeout for a vote. Both timeouts can be shorter than a round trip between continents, and
-//! openraft has no separate settings for them.
+//! openraft waits only one heartbeat interval for a follower's response, even when the leader confirms its leadership
+//! for a read. For the response to a vote request, openraft waits one election timeout. Both waits can be shorter than
+//! a round trip between continents, and openraft has no separate settings for them.
 
 use std::time::Duration;
 

@@ -34,8 +34,8 @@ pub struct Peers {
 
 type Check = Arc<dyn Fn(&str) -> Result<(), Box<dyn std::error::Error>> + Send + Sync>;
 
-/// A condition on one of the group's `Config` resources, checked before the replica starts. The check also passes if no
-/// reachable replica has that resource.
+/// A check that must pass before the replica starts. The check runs on one of the group's `Config` resources, and is skipped
+/// if no reachable replica has that resource.
 #[derive(Clone)]
 pub struct StartCheck {
     /// The name of the resource.
@@ -62,12 +62,12 @@ pub struct RaftSettings {
     pub listen: Option<SocketAddr>,
     /// The `host:port` at which other replicas reach this replica, if that address differs from `listen`.
     pub advertise: Option<String>,
-    /// The limits for clients that have not presented the certificate of a replica.
+    /// The limits for clients that have not authenticated with a replica certificate.
     pub limits: GateLimits,
     /// How long a client may take for its TLS handshake.
     pub tls_timeout: Duration,
-    /// The group to join. If unset, a replica with a new data directory creates a new group. A replica that is already
-    /// a member uses only the addresses in this setting, to find replicas whose address has changed.
+    /// The group to join. If unset, a replica with a new data directory creates a new group. An existing member does not join
+    /// again. It only uses these addresses to find members whose address has changed.
     pub join: Option<Join>,
     /// Whether to join as a learner that is never automatically promoted to voter.
     pub non_voting: bool,
@@ -80,20 +80,22 @@ pub struct RaftSettings {
     pub certificate_renewal: Duration,
     /// The interval of heartbeats from the leader.
     pub heartbeat: Duration,
-    /// A follower starts an election when it has received no heartbeat for `election_timeout_max` plus a random time
-    /// between `election_timeout_min` and `election_timeout_max`. The first of these two periods is the leader lease,
-    /// during which the follower rejects all candidates. The leader's disk can therefore stall for the sum of both
-    /// settings before the leadership is lost. Both periods grow with the round-trip time between the voters.
+    /// The lower bound of the random delay before an election. The upper bound is `election_timeout_max`.
+    ///
+    /// After each heartbeat, a follower rejects all candidates for `election_timeout_max` (the leader lease). The follower
+    /// then waits for the random delay, and starts an election if no heartbeat has arrived. A leader whose disk stalls
+    /// therefore stays the leader for at least `election_timeout_min + election_timeout_max`. The wait grows with the
+    /// round-trip time between the voters.
     pub election_timeout_min: Duration,
-    /// See `election_timeout_min`.
+    /// The upper bound of the random delay before an election, and also the leader lease. See `election_timeout_min`.
     pub election_timeout_max: Duration,
     /// How long the leader waits for a majority to store a write. Without a leader a write fails after two
     /// seconds, or after three times `election_timeout_max` if that is longer.
     pub commit_timeout: Duration,
     /// A snapshot is written after this many log entries.
     pub snapshot_after_entries: u64,
-    /// A snapshot is also written after this many bytes of log entries. If the last snapshot was larger than this
-    /// value, its size is the threshold instead.
+    /// A snapshot is also written when the log has grown by this many bytes or by the size of the last snapshot, whichever is
+    /// larger.
     pub snapshot_after_bytes: u64,
     /// How many log entries before the snapshot are kept for slow followers.
     pub entries_kept: u64,

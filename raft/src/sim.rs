@@ -1,5 +1,5 @@
-//! Simulates a group of replicas in virtual time. The network and the disks fail at random, and an oracle checks that
-//! the responses to clients were correct.
+//! Simulates a group of replicas in virtual time. The network and the disks fail at random, and an oracle checks that the
+//! responses to clients were correct. Each replica runs on its own simulated host, a `Machine`.
 //!
 //! Time comes from tokio's paused clock. Faults, client operations, delays and election timeouts are all derived from
 //! one seed. With `--cfg tokio_unstable`, which `.cargo/config.toml` sets, the seed also determines tokio's random

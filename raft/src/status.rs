@@ -10,7 +10,7 @@ use crate::storage::data_dir::NON_VOTING;
 /// The role of a replica in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// The elected leader, while a majority responds to it.
+    /// The elected leader. A replica has this role only as long as a majority responds to it.
     Leader,
     /// A follower that votes. An elected leader that has lost its quorum also has this role.
     Voter,
@@ -66,8 +66,8 @@ pub struct Status {
     pub fsync: Percentiles,
 }
 
-/// Whether this replica is in contact with a leader or, if it is the leader itself, with a majority of the voters.
-/// [`crate::election::leadership`] publishes this value.
+/// Whether this replica is in contact with its group. A follower needs contact with a leader, and a leader needs contact with
+/// a majority of the voters. [`crate::election::leadership`] publishes this value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Contact {
     /// The current leader. This replica counts as the leader only while a majority responds to it. Another replica
@@ -130,9 +130,9 @@ pub(crate) fn collect(
     }
 }
 
-/// Whether a replica is in every voter set of the membership. During joint consensus, an election also needs a quorum
-/// of the previous voters. A group that is growing from two voters to three therefore cannot yet tolerate the failure
-/// of either original voter, and must not be reported as having three voters.
+/// Whether a replica is in every voter set of the membership. During joint consensus there are two sets, the old and the new,
+/// and an election needs a quorum of both. For example, a group that is growing from two voters to three still needs both
+/// original voters. Reporting three voters would wrongly suggest that the group can tolerate a failure.
 fn is_voter(group: &Membership<ReplicaId, Replica>, id: ReplicaId) -> bool {
     let voter_sets = group.get_joint_config();
     !voter_sets.is_empty() && voter_sets.iter().all(|voters| voters.contains(&id))

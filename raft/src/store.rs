@@ -49,11 +49,11 @@ pub(crate) struct Inner {
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) contact: watch::Receiver<Contact>,
     pub(crate) granted: LastGrantedVote,
-    /// How long log entries take from proposal to application.
+    /// The time from proposing a log entry to applying it.
     pub(crate) commit: Latency,
     pub(crate) fsync: Latency,
     pub(crate) health: HealthTracker,
-    /// The commit timeout, which also limits most calls to other replicas.
+    /// The commit timeout. Most calls to other replicas use the same timeout.
     pub(crate) timeout: Duration,
     pub(crate) election_timeouts: ElectionTimeouts,
     pub(crate) tls_timeout: Duration,
@@ -66,7 +66,7 @@ pub(crate) struct Inner {
     /// Every proposal holds the read lock, and a leadership transfer holds the write lock. A write during the transfer
     /// would be missing from the log of the intended new leader, which then could not win the election.
     pub(crate) proposal_lock: tokio::sync::RwLock<()>,
-    /// How many consecutive elections this replica has lost as part of a leadership transfer.
+    /// The number of consecutive failed attempts to transfer the leadership to this replica. Each attempt is one election.
     pub(crate) failed_campaigns: AtomicU32,
     /// Stops the listener and the background tasks.
     pub(crate) stop: watch::Sender<bool>,
@@ -211,7 +211,7 @@ impl RaftStore {
         self.inner.expelled.send_replace(Some(why));
     }
 
-    /// Logs the author of a write, on the replica that proposed it.
+    /// Logs the author of a write. Called on the replica that proposed the write.
     pub(crate) fn log_author(&self, author: Option<&str>, revision: Revision) {
         if let Some(author) = author {
             tracing::info!(author, revision = revision.0, "committed");

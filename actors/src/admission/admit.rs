@@ -137,9 +137,9 @@ pub(crate) async fn admit(
     Ok(Admitted { slot, metadata, raw_metadata, grants, dataplane, deferred: deferred.map(Arc::new), token })
 }
 
-/// Checks a standby stream, which an additional Envoy opens during a reload and which writes nothing to the store. The standby
-/// key is compared with the hash in the stored DataplaneInsight, because the proxy's main stream may be connected to another
-/// replica.
+/// Checks a standby stream. During a reload, the additional Envoy opens such a stream, and nothing is written to the store for
+/// it. The stream proves with its standby key that it comes from the same `kuma-dp run` as the proxy's main stream. The
+/// expected key hash is read from the stored DataplaneInsight, because the main stream may be connected to another replica.
 fn check_standby(
     shared: &SharedContext,
     state: &State,
@@ -170,8 +170,8 @@ fn check_standby(
     if own.may_serve(stored) { Ok(own) } else { Err(AdmissionError::ChangedStandby(id.clone())) }
 }
 
-/// Admits the Envoy of a zone ingress to the ingress replica that runs on the same machine. The token is not checked here: the
-/// control plane checks it later, when the replica connects to the control plane.
+/// Admits a local Envoy when this process runs as an ingress replica, next to the Envoy of a zone ingress. The token is not
+/// checked here: the control plane checks the token later, when the ingress replica connects.
 pub(crate) async fn admit_local(
     shared: &Arc<SharedContext>,
     token: Arc<PresentedToken>,

@@ -70,7 +70,8 @@ impl ConnectionSlot {
         &self.publisher
     }
 
-    /// Arranges that the Dataplane is deleted some time after the stream ends, if the proxy has stopped.
+    /// Makes dropping this slot schedule a delayed deletion of the Dataplane. [`deregister_later`] then decides whether the
+    /// proxy has really stopped.
     pub(crate) fn deregister_on_drop(&mut self, grants: Grants, token: Arc<PresentedToken>) {
         self.registered = Some((grants, token));
     }

@@ -10,8 +10,8 @@ use model::kinds::dataplane::{Dataplane, ListenerState};
 use tokio::net::TcpStream;
 use tonic::Status;
 
-/// The timeout for probing a proxy's port. A machine that has not refused the connection within this time may be behind a
-/// firewall, so the proxy counts as offline, not as stopped.
+/// The timeout for probing a proxy's port. Only a refused connection proves that the proxy has stopped. A timeout may be caused
+/// by a firewall, so the proxy then counts only as offline.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How the stream of a proxy ended.
@@ -29,8 +29,8 @@ impl Departure {
     /// the proxy's machine has closed the stream and refuses connections to the ready port. The port is probed only at the
     /// address that the stream came from, so that a proxy cannot make the control plane connect to other machines.
     pub(crate) async fn has_stopped(self, dataplane: &Dataplane) -> bool {
-        // A client-only proxy has no port to probe. Unless it has closed the connection, it may still be calling other
-        // services, and a CA rotation has to wait for it.
+        // A client-only proxy has no port to probe, so it counts as stopped only if it has closed the connection. Otherwise the
+        // proxy may still be calling other services, and a CA rotation must still wait for the proxy.
         if dataplane.inbounds().is_empty() && dataplane.listeners().is_empty() {
             return self.is_closed_by_peer;
         }

@@ -14,7 +14,8 @@ use crate::credentials::{AdmissionError, PresentedToken};
 const MESHES_TRIED: usize = 8;
 
 /// Counts a stream against the stream limit of the proxy `mesh/name`, until the returned guard is dropped. Each token has its
-/// own count, so that the streams of a stolen token cannot lock out a proxy that uses the replacement token.
+/// own count. Otherwise an attacker could use up the limit with a stolen token, and lock the proxy out even after the proxy
+/// gets a new token.
 pub(crate) fn count_stream(streams: &OpenCalls, proxy: &str, token_id: &str) -> Result<OpenCall, AdmissionError> {
     streams.open(&format!("{proxy} {token_id}")).ok_or(AdmissionError::Duplicate)
 }
@@ -29,8 +30,8 @@ pub(crate) enum HeaderToken {
     },
     /// The token belongs to this Kubernetes service account.
     Account(ReviewedAccount),
-    /// The token is invalid. The client is told why only after it has sent its first request, which has a lower size limit than
-    /// usual.
+    /// The token is invalid. The client is told the reason only after it has sent its first request. A reduced size limit
+    /// applies to that request.
     Invalid,
 }
 

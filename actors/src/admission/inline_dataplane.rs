@@ -70,7 +70,7 @@ impl InlineDataplane {
     }
 
     /// Validates the name and the labels as if a user had written them. Also limits the size of the labels and the number of
-    /// inbounds, because other proxies receive a copy of the labels with each endpoint.
+    /// inbounds, because both enlarge the configuration of other proxies: every endpoint carries the labels.
     ///
     /// # Errors
     /// The error lists all violations.

@@ -62,9 +62,9 @@ pub(super) async fn register(
             let dataplane = OwnDataplane::inline(&grants, labels.clone(), spec.clone(), token_ids, since);
             Ok(Registered { grants: grants.clone(), dataplane, deferred })
         };
-        // A stored Dataplane without an owner was created by a user, so its labels count as granted. A proxy that sends
-        // different labels takes the Dataplane over. The Dataplane is then deleted and recreated, because an owner can only be
-        // set on a new resource.
+        // A stored Dataplane without an owner was created by a user, and a proxy may rely on the labels that the user chose. If
+        // the proxy sends different labels, the proxy takes the Dataplane over, and the mesh becomes the owner. An owner can
+        // only be set on a new resource, so the Dataplane is deleted and recreated.
         let takes_over = stored.is_some_and(|stored| stored.meta.owner.is_none() && stored.meta.labels != labels);
         let claimed_labels = grants.claimed_labels(&state, settings, claimant);
         check_name_at_global(&inline.id, &grants, &claimed_labels)?;
@@ -109,9 +109,9 @@ pub(super) async fn register(
     Err(RegistrationError::Contended.into())
 }
 
-/// Chooses the spec to store. Restoring the store from a backup loses the results of health probes. After a restore, an
-/// instance that was already running is therefore stored with the spec that it sent, and keeps receiving calls until its next
-/// health report.
+/// Chooses the spec to store. Normally an inbound with health checks keeps its stored state, or starts as not ready. However,
+/// restoring the store from a backup loses the results of health checks. After a restore, a proxy that was already running is
+/// therefore stored with the spec that it sent. The proxy then keeps receiving calls until its next health report.
 fn choose_spec(
     shared: &SharedContext,
     state: &State,
@@ -125,8 +125,8 @@ fn choose_spec(
     inline.stored_spec(&shared.settings, stored)
 }
 
-/// Returns a registration that can be written later. `None` if the stored Dataplane would give the proxy a different
-/// configuration or different permissions than its inline Dataplane.
+/// Returns a registration whose write can be postponed. Until the write, the proxy runs with the stored Dataplane. Returns
+/// `None` if the stored and the inline Dataplane would give the proxy different configurations or permissions.
 fn defer(
     stored: &Arc<Resource>,
     labels: &Labels,
@@ -142,9 +142,9 @@ fn defer(
     })
 }
 
-/// Rejects a name or a namespace label that could keep the Dataplane from reaching the global control plane. Both values
-/// determine the name of the Dataplane's copy there, so a proxy could hide by choosing values that the global control plane
-/// rejects.
+/// Rejects a name or a namespace label that could prevent the Dataplane from being synced to the global control plane. The
+/// synced Dataplane's name is derived from both values. Without this check, a proxy could hide from the global control plane by
+/// choosing values that make the sync fail.
 fn check_name_at_global(
     id: &ProxyId,
     grants: &Grants,
@@ -186,8 +186,9 @@ fn is_unchanged_user_dataplane(stored: &Resource, spec: &Spec) -> bool {
     stored.meta.owner.is_none() && is_unregistered && stored.spec == *spec
 }
 
-/// Chooses the presence to store. A new `kuma-dp` process, or a process with a changed spec, is pending if it accepts calls:
-/// callers are routed to it only once it has its configuration. A process that merely reconnects keeps its stored presence.
+/// Chooses the presence to store. A `kuma-dp` process that merely reconnects keeps its stored presence. If the process is new
+/// or its spec has changed, a proxy with inbounds or zone proxy listeners starts as `Pending`. Callers are then not routed to
+/// the proxy until it has its configuration.
 fn presence(stored: Option<&Arc<Resource>>, spec: &Spec, agent_id: &str) -> Presence {
     let is_same_agent = |stored: &Resource| stored.status::<Registration>().map_or("", |it| &it.agent_id) == agent_id;
     match stored {
@@ -219,9 +220,9 @@ pub(crate) fn precheck(
     state.get(&inline.id.dataplane()).map_or(Ok(()), |stored| check_replacement(shared, &state, inline, grants, stored))
 }
 
-/// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica, or another proxy has taken the
-/// Dataplane over. If the proxy may still be answering calls and its token has not been revoked, the cleanup is left to the
-/// leader.
+/// Deletes the Dataplane after a delay. The Dataplane is kept if its proxy has reconnected to any replica, or if another proxy
+/// has taken the Dataplane over. Outside Kubernetes, the Dataplane is also kept if the proxy may still be answering calls and
+/// its token has not been revoked. The leader is then responsible for the cleanup.
 pub(crate) async fn deregister_later(
     shared: Arc<SharedContext>,
     id: ProxyId,
@@ -234,8 +235,8 @@ pub(crate) async fn deregister_later(
         () = tokio::time::sleep(shared.settings.deregistration_delay) => {}
         () = shared.draining.cancelled() => return,
     }
-    // If a later stream of the same proxy has also ended, defer to the task of that stream, so that the proxy gets the full
-    // delay to reconnect.
+    // Each ended stream starts its own deregistration task. Only the task of the proxy's last stream continues, so that the
+    // proxy gets the full delay to reconnect.
     let is_last = shared.last_ended_streams().extract_if(&id..=&id, |_, last| *last == stream).count() > 0;
     if !is_last || shared.publisher(&id.mesh).has(&id.name) {
         return;

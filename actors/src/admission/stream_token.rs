@@ -107,8 +107,8 @@ impl StreamToken {
     }
 
     /// Waits until the token has expired and the grace period has passed. The grace period exists because many proxies cannot
-    /// get a new token without a restart. Each proxy gets between half and all of the period, so that proxies that share a
-    /// token do not lose their streams at the same time.
+    /// get a new token without a restart. The wait varies by proxy, from 50% to 100% of the grace period. Proxies that share a
+    /// token therefore do not all lose their streams at the same time.
     async fn wait_for_end_of_grace_period(&self, shared: &SharedContext) {
         let settings = &shared.settings;
         let token = self.token.text.strip_prefix("Bearer ").unwrap_or(&self.token.text);
@@ -125,8 +125,8 @@ impl StreamToken {
             warn!(proxy = %self.id, "the token of a connected proxy has expired: it needs a new one to connect again");
         }
         // The delay depends only on the proxy's id, so the proxy's ADS and HDS streams end together and reconnect with the same
-        // renewed token. The tokens must match, because health checks are sent only to a stream whose token registered the
-        // Dataplane.
+        // renewed token. Both streams need the same token: the HDS stream receives health checks only if it uses the token with
+        // which the ADS stream registered the Dataplane.
         let [high, low, ..] = *blake3::hash(self.id.to_string().as_bytes()).as_bytes();
         let share = 0.5 + 0.5 * f64::from(u16::from_be_bytes([high, low])) / f64::from(u16::MAX);
         tokio::time::sleep(grace_period.mul_f64(share)).await;

@@ -225,8 +225,9 @@ async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected
                 .await;
             store.commit(forwarded).await.unwrap_err();
 
-            // The DataplaneInsight may not show the new connection yet, but the token id in the Dataplane's status does. A
-            // revoked token can delete only a Dataplane that was registered with that same token.
+            // A proxy may have reconnected with another token before its DataplaneInsight shows the new connection. The token
+            // id in the Dataplane's status then prevents the deletion. A revoked token can delete only a Dataplane that was
+            // registered with that same token.
             store.commit(Txn::new().delete(id.insight())).await.unwrap();
             let deletes = async |token_id: &str| {
                 let status =
@@ -305,7 +306,8 @@ async fn a_proxy_does_not_wait_for_the_slot_of_a_dataplane_that_it_may_not_repla
         let world = World::new().await;
         let (of_other, inline) = (InlineDataplane::parse(&egress()).unwrap(), document(&json!([])));
         let (key, labels) = (of_other.id.dataplane(), of_other.stored_labels(&world.shared.settings));
-        // The mesh owns this Dataplane, so its zone egress role is granted only by the token that registered it.
+        // This Dataplane is stored as if another proxy had registered it: the mesh is its owner. Its zone egress role therefore
+        // needs a grant from the token, and the test's token has no such grant.
         let txn = Txn::new().put_owned(key, labels, of_other.spec.clone(), Key::global(MESH, "default"));
         world.shared.store.commit(txn).await.unwrap();
         let _slot = ConnectionSlot::take(&world.shared, of_other.id).await.unwrap();

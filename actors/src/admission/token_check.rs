@@ -18,7 +18,8 @@ use crate::token_status::Lockout;
 /// The answer to a `kuma-dp` that presents its current token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TokenCheck {
-    /// Either the proxy can connect with the token and the token's expiry was recorded, or proxies need no dataplane token.
+    /// The proxy can connect with the token, and the token's expiry time was recorded. Also returned when proxies need no
+    /// dataplane token.
     Accepted,
     /// The token is valid, but the proxy is not connected to this replica.
     NotConnected,
@@ -45,8 +46,8 @@ pub(crate) fn check_token(shared: &SharedContext, headers: &HeaderMap, id: &Prox
     TokenCheck::Accepted
 }
 
-/// Records a rejected stream as a lockout, unless the error is transient. Service account tokens are not recorded:
-/// Kubernetes manages them.
+/// Records why a proxy was rejected (a [`Lockout`]), unless the error is transient. Nothing is recorded for service account
+/// tokens, because Kubernetes manages them.
 pub(crate) fn record_refusal(shared: &SharedContext, token: &PresentedToken, node: &str, error: &AdmissionError) {
     let is_transient = matches!(
         error,
@@ -66,8 +67,9 @@ pub(crate) fn record_refusal(shared: &SharedContext, token: &PresentedToken, nod
     }
 }
 
-/// Records a lockout for a stream whose token is invalid and whose first request could not be read. In a large mesh, the first
-/// request exceeds the size limit for anonymous clients, so the proxy can be identified only from the token's claims.
+/// Records a [`Lockout`] for a stream with an invalid token when the first request could not be read. This happens in a large
+/// mesh, where the first request exceeds the size limit for unauthenticated clients. The node id is then unknown, so the proxy
+/// is identified from the token's claims.
 pub(crate) fn record_unread_refusal(shared: &SharedContext, token: &PresentedToken) {
     let Some(mesh) = claimed_mesh(&token.text) else { return };
     let state = shared.store.snapshot();

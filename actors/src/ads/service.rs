@@ -31,8 +31,8 @@ const OUTGOING_LEN_MAX: usize = 12;
 #[derive(Clone)]
 pub struct AdsService {
     shared: Arc<SharedContext>,
-    /// Set only in an ingress replica. Announces each stream of the local Envoy to the follower, the task that replicates
-    /// resources from the control plane.
+    /// Set only when this process is an ingress replica. Passes each new stream of the local Envoy to the task that replicates
+    /// resources from the control plane (the follower).
     local: Option<EnvoyStreams>,
 }
 

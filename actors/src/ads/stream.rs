@@ -95,8 +95,8 @@ where
             return end(&out, status).await;
         }
     };
-    // Require an up-to-date store: a control plane replica that lags behind the others would overwrite the ingress replica's
-    // state with older state.
+    // Wait until the local store is up to date. Otherwise this control plane could lag behind its Raft peers, and overwrite the
+    // ingress replica's state with older state.
     if matches!(peer, Peer::Replica)
         && !is_anonymous
         && let Err(error) = shared.store.consistent().await
@@ -126,8 +126,9 @@ where
     }
 }
 
-/// Checks the token of a stream. TokenReviews are queued by client address, and a queued review is dropped when `closed`
-/// resolves. A review that has started is not cancelled, because the Kubernetes API server would still process it.
+/// Checks the token of a stream. TokenReviews wait in a queue that is fair among client addresses. A waiting review is dropped
+/// when `closed` resolves. A review that has started is not cancelled, because the Kubernetes API server would still process
+/// it.
 async fn check_token(
     shared: &SharedContext,
     client: &Client,

@@ -46,7 +46,7 @@ pub enum AdmissionError {
     /// The inline Dataplane of the proxy was deleted.
     #[error("the Dataplane {0} was deleted: connect again to register it")]
     Deleted(ProxyId),
-    /// A health report uses a token that names no Dataplane, and the Dataplane was registered with a different token.
+    /// A health report uses a token that is not bound to a Dataplane name, and a different token registered the Dataplane.
     #[error(
         "the Dataplane {0} was not registered with this token: only that token, or one with its name, can report its health"
     )]
@@ -54,7 +54,7 @@ pub enum AdmissionError {
     /// A stop notice comes from a `kuma-dp` process other than the process that registered the Dataplane.
     #[error("another kuma-dp process has registered the Dataplane {0}, so it stays in service")]
     OtherAgent(ProxyId),
-    /// A stop notice concerns a Dataplane that a user has written, or that another token has registered.
+    /// A stop notice is not accepted, because a user wrote the Dataplane or another token registered it.
     #[error(
         "the Dataplane {0} was not registered with this token: only a proxy that has registered it can report that it stops"
     )]
@@ -84,7 +84,7 @@ pub enum AdmissionError {
     /// The proxy is already connected.
     #[error("there is already an active stream from this node, try again later")]
     Duplicate,
-    /// A standby stream comes from a `kuma-dp run` process other than the process that last connected as this proxy.
+    /// A standby stream does not come from the `kuma-dp run` process that last connected as this proxy.
     #[error("this kuma-dp is not the one that has last connected as {0}, so it cannot reload")]
     ForeignStandby(ProxyId),
     /// A standby stream sends a Dataplane that differs from the registered one.

@@ -26,12 +26,12 @@ use crate::authentication::ReviewedAccount;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
-/// The labels that mark a role on which other proxies rely, each with the role's name for error messages. The zone ingress and
-/// zone egress labels are computed from the listeners of a Dataplane.
+/// Pairs of a role label and the role's name for error messages. Other proxies rely on these roles. The zone ingress and zone
+/// egress labels are computed from the listeners of a Dataplane.
 const ROLES: [(&str, &str); 3] =
     [(GATEWAY, "a gateway"), (LISTENER_ZONE_INGRESS, "a zone ingress"), (LISTENER_ZONE_EGRESS, "a zone egress")];
 
-/// A claim that nobody has granted.
+/// The error when a proxy claims a Dataplane, an identity or a role without a grant for it.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotGranted {
     /// The dataplane token was not issued for this Dataplane.
@@ -40,7 +40,7 @@ pub(crate) enum NotGranted {
     /// The service account token was not issued for this Pod.
     #[error("invalid service account token")]
     Account,
-    /// The workload label decides the identity of the proxy, and is not granted.
+    /// The workload label determines the proxy's identity, but neither the token nor a user has granted the label.
     #[error(transparent)]
     Workload(DataplaneRefusal),
     /// The identity of the proxy depends on the listed labels, which are not granted.
@@ -49,7 +49,7 @@ pub(crate) enum NotGranted {
          Dataplane first, with the same labels, and use a token with its name"
     )]
     Labels(String),
-    /// The callers of the proxy's service would accept this SPIFFE ID, which is not granted.
+    /// The Dataplane would make the callers of its service accept this SPIFFE ID, but the proxy has no grant for the ID.
     #[error(
         "MeshIdentity '{identity}' gives the dataplane the SPIFFE ID {id} because of its labels: use a token that names \
          them as tags, or store the Dataplane first, with the same labels, and use a token with its name"
@@ -99,8 +99,8 @@ impl<'a> Claimant<'a> {
 #[derive(Clone, Debug)]
 pub(crate) struct TokenProof {
     pub(crate) claims: Arc<DataplaneClaims>,
-    /// Whether the token was issued to a machine that joined with a join token. Such a machine picks its own name, so the name
-    /// in the token is not a granted label.
+    /// Whether the token was issued to a machine in exchange for a join token. Such a machine picks its own name, so the token
+    /// does not grant the display name label.
     pub(crate) is_from_joining: bool,
     pub(crate) issued: Option<Timestamp>,
 }
@@ -135,7 +135,7 @@ impl Grants {
         Self { proof, trusts_like_kuma: settings.trust_inline_dataplanes, admitted }
     }
 
-    /// Names the holder of the credential: the namespace of a service account, or else the hash of the token.
+    /// Returns the fair-queuing key for this credential: the namespace for a service account, and otherwise the token's hash.
     pub(crate) fn owner(&self, token: TokenHash) -> String {
         match &self.proof {
             Proof::Account(account, _) => account.namespace.clone(),
@@ -184,8 +184,8 @@ impl Grants {
         self.token().is_some_and(|token| token.claims.name.is_empty())
     }
 
-    /// Returns the keys of the Dataplane's labels that are not granted. The keys are recorded because a MeshIdentity that is
-    /// created later may depend on these labels.
+    /// Returns the keys of the labels that the proxy claims without a grant. Registration stores these keys, because a
+    /// MeshIdentity that is created later may depend on the labels.
     pub(crate) fn claimed_labels(
         &self,
         state: &State,
@@ -213,9 +213,9 @@ impl Grants {
         self.check_roles(state, settings, claimant)
     }
 
-    /// Checks that a changed Dataplane still belongs to the connected proxy, and that its roles are granted. A new
-    /// MeshIdentity must not end streams, so the identity is checked only if the labels have changed since admission, or
-    /// the Dataplane has gained or lost its inbounds.
+    /// Checks that a changed Dataplane still belongs to the connected proxy, and that its roles are granted. The identity is
+    /// rechecked only if the labels have changed since admission, or if the Dataplane has gained or lost its inbounds.
+    /// Otherwise, creating a MeshIdentity could disconnect running proxies.
     ///
     /// # Errors
     /// The first claim that is not granted.
@@ -266,9 +266,9 @@ impl Grants {
         Ok(())
     }
 
-    /// Checks the SPIFFE IDs that the Dataplane adds to its service. A service lists the SPIFFE IDs from all MeshIdentities
-    /// that select the service's Dataplanes, and callers accept any listed ID. Every such ID must therefore be granted, even if
-    /// the control plane issues no certificate for that ID.
+    /// Checks the SPIFFE IDs that the Dataplane adds to its service. Every MeshIdentity that selects the Dataplane adds a
+    /// SPIFFE ID to the service's list, and callers accept any listed ID. The proxy's granted labels must therefore be enough
+    /// to produce each such ID, even if the control plane issues no certificate for the ID.
     fn check_listed_ids(
         &self,
         state: &State,
@@ -294,9 +294,9 @@ impl Grants {
         Ok(())
     }
 
-    /// Checks that the identity which the Dataplane claims is granted: the granted labels alone must produce the same SPIFFE ID
-    /// as all labels of the Dataplane. This covers both the labels in a MeshIdentity's templates and the labels in its
-    /// selector.
+    /// Checks that the proxy is entitled to the identity that its Dataplane claims. The SPIFFE ID is computed twice, from all
+    /// labels and from the granted labels alone, and both results must be equal. This check covers the labels in a
+    /// MeshIdentity's templates and in its selector.
     ///
     /// # Errors
     /// The error names the labels that would have to be granted.
@@ -337,9 +337,10 @@ impl Grants {
     }
 }
 
-/// Checks the workload label of a proxy that gets no certificate from the control plane. A proxy can choose its labels so that
-/// it gets none. If any MeshIdentity depends on the workload, such a proxy may join a workload's service only if the workload
-/// label is granted, because the proxy would force the service's callers to keep using plaintext.
+/// Checks the workload label of a proxy that gets no certificate from the control plane. An attacker could choose labels that
+/// yield no certificate, and then join another workload's service. The callers of that service would have to keep using
+/// plaintext. If any MeshIdentity depends on the workload, a proxy with inbounds therefore needs a grant for its workload
+/// label.
 fn check_workload(
     token: &TokenProof,
     state: &State,
@@ -400,7 +401,8 @@ fn find_granted_labels(token: &TokenProof, state: &State, settings: &ActorSettin
     granted
 }
 
-/// The labels that the import from Kuma grants: the labels that the proxy already had with this token before the migration.
+/// Returns the labels granted by the import of a Kuma installation. The proxy already had these labels, with this token, before
+/// the migration.
 fn find_imported_labels(token: &TokenProof, state: &State, claimant: Claimant<'_>) -> Option<Labels> {
     let stored =
         state.spec::<Config>(&ImportedGrant::key(&claimant.id.dataplane())).filter(|_| !token.is_from_joining)?;

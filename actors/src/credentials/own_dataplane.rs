@@ -1,6 +1,6 @@
-//! Decides which stored Dataplane may be used to configure a proxy. Envoy opens the ports that the Dataplane lists, so the
-//! Dataplane must be either the proxy's own inline Dataplane or a Dataplane that a user has written. The check is needed
-//! because another token holder can register a Dataplane with the same name at another replica.
+//! Decides which stored Dataplane may be used to configure a proxy. Envoy opens the ports that the Dataplane lists, so only two
+//! sources are trusted: the proxy's own inline Dataplane, and a Dataplane written by a user. The check is needed because
+//! another proxy with a valid token can connect to another replica and register a Dataplane with the same name.
 
 use model::kinds::dataplane::{Dataplane, registering_token};
 use model::{Labels, Resource, Spec};
@@ -16,8 +16,9 @@ use crate::proxy_id::ProxyId;
 pub(crate) enum OwnDataplane {
     /// The proxy is trusted, so any Dataplane with the proxy's name belongs to the proxy.
     Any,
-    /// The proxy has sent this inline Dataplane, which is in the store as of revision `since`. The stored registration has one
-    /// of `token_ids`: the id of the proxy's token or, if the registration was deferred, the id of the previous token.
+    /// The proxy has sent this inline Dataplane, which is in the store as of revision `since`. The stored Dataplane must have
+    /// been registered with one of `token_ids`. The list contains the id of the proxy's token. If the registration was
+    /// deferred, the list also contains the id of the previous token.
     Inline { labels: Labels, spec: Spec, token_ids: Vec<String>, since: Revision },
     /// The proxy has sent no inline Dataplane. Any registration under the proxy's name therefore comes from another proxy, even
     /// if that registration used the same token.
@@ -59,8 +60,8 @@ impl OwnDataplane {
     }
 }
 
-/// Whether the token may neither change nor delete the Dataplane. This is the case if the token names no Dataplane, and a user
-/// both created the Dataplane and was the last to write it.
+/// Whether the Dataplane is protected against changes and deletion by this token. A Dataplane is protected if a user created it
+/// and was the last to write it, and the token is not bound to a Dataplane name.
 pub(crate) fn is_protected_from(grants: &Grants, stored: &Resource) -> bool {
     grants.is_for_any_name() && stored.meta.owner.is_none() && registering_token(stored).is_none()
 }

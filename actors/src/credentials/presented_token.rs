@@ -21,8 +21,8 @@ use crate::settings::ActorSettings;
 pub(crate) struct PresentedToken {
     /// Empty when the proxy sent none.
     pub(crate) text: String,
-    /// The hash of the standby key, which a standby stream sends to prove that it comes from the same `kuma-dp run` as the
-    /// proxy's main stream.
+    /// The hash of the standby key. During a reload, the additional Envoy opens a standby stream. The key proves that this
+    /// stream comes from the same `kuma-dp run` as the proxy's main stream.
     pub(crate) standby_key_hash: Option<String>,
     /// When the token was presented. The token must be valid at this time.
     presented: Timestamp,
@@ -38,8 +38,8 @@ pub(crate) struct TokenHash([u8; blake3::OUT_LEN]);
 #[derive(Debug)]
 struct Verified {
     mesh: String,
-    /// The store keys of the signing keys and revocation lists that verification looked up, each with the resource found, if
-    /// any.
+    /// The Secrets that the verification looked up: signing keys and revocation lists. Each entry has the store key, and the
+    /// Secret if it existed.
     secrets: Vec<(Key, Option<Arc<Resource>>)>,
     claims: Arc<DataplaneClaims>,
 }

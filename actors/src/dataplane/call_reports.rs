@@ -57,8 +57,8 @@ pub(super) struct CallReports {
     /// Whether the proxy's token is valid for any workload.
     is_unbound: bool,
     requested: Option<ReportRequest>,
-    /// When the proxy last reported calls, used to detect a lost proxy. Always `None` on Kubernetes, where the Dataplane stays
-    /// in the store and already shows that the proxy is offline.
+    /// When the proxy last reported calls. Used to detect a proxy that disappears unexpectedly. Always `None` on Kubernetes,
+    /// where the Dataplane stays in the store and already shows that the proxy is offline.
     last_report: Option<UnixSeconds>,
     is_end_announced: bool,
 }
@@ -112,8 +112,8 @@ impl CallReports {
         self.is_end_announced = true;
     }
 
-    /// Records who has called the proxy. The reported callers cannot be verified, so they are accepted only for the proxy's own
-    /// ports.
+    /// Records who has called the proxy. The reported callers cannot be verified, so a proxy may report callers only for its
+    /// own ports.
     fn record_callers(&self, now: UnixSeconds, view: &MeshView, own: &DataplaneEntry, report: &CallReport) {
         let find_section = |port: &str| {
             if let Some((_, section)) = own.subject.inbounds().find(|(key, _)| port.parse() == Ok(key.port)) {
@@ -166,8 +166,8 @@ impl CallReports {
         let mesh = &self.id.mesh;
         let served = view.list_served_ports(own);
         report.previous_table.into_iter().for_each(|id| self.table.add_previous_table(now, mesh, id));
-        // Outside Kubernetes, a Dataplane is deleted when its proxy goes away, so the report time is needed to detect a lost
-        // proxy. The Dataplane of a Pod stays in the store, and shows that the proxy is offline.
+        // Outside Kubernetes, the Dataplane is deleted when its proxy goes away, so an unexpected disappearance is detected
+        // from the time of the last report. The Dataplane of a Pod stays in the store, and shows that the proxy is offline.
         if !report.targets.is_empty() {
             self.last_report = (!view.settings().kubernetes).then_some(now);
         }

@@ -1,6 +1,8 @@
 //! Finds the stored resources that caused a NACK, and the policies to exclude from the proxy's configuration. The search runs
-//! on a blocking thread, outside the actors. A result is never reused for another proxy, because a malicious proxy could fake a
-//! rejection, and use its Dataplane and its timing to influence which resource is blamed.
+//! on a blocking thread, outside the actors.
+//!
+//! A result is never reused for another proxy, because a malicious proxy can influence which resource is blamed. Such a proxy
+//! could send a fake NACK at a moment of its choice, and could craft its own Dataplane.
 
 use std::sync::Arc;
 

@@ -13,8 +13,9 @@ use crate::propagation::RejectedResource;
 
 type ResourceName = (ResourceType, Arc<str>);
 
-/// The queue in which a rejection waits for its diagnosis. With a single queue, the owner of another service could cause many
-/// rejections, and so delay a permission change from taking effect on this proxy.
+/// The queue in which a rejection waits for its diagnosis. Access control resources have their own queue. Otherwise the owner
+/// of another service could fill the queue by causing many rejections, and a permission change would take effect late on this
+/// proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Queue {
     /// Resources that control access.
@@ -63,7 +64,7 @@ impl Nacks {
             // A resource keeps its place in the queue when the proxy rejects a newer version of the resource.
             let place = waiting.remove(&name).or(is_new.then_some(self.last_place));
             self.unsearched.extend(place.map(|place| (name.clone(), place)));
-            // A version that is rejected again shows its previous causes until the new search ends.
+            // If the proxy rejects the same version again, keep the known causes until the new diagnosis has finished.
             let causes = known.map(|known| known.causes).unwrap_or_default();
             self.resources.insert(name, RejectedResource { rejection: rejection.clone(), causes });
         }

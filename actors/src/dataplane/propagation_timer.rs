@@ -32,8 +32,8 @@ pub(super) struct PropagationTimer {
 }
 
 impl PropagationTimer {
-    /// Records that the configuration for a view was generated; generation began at `started`. If a configuration is generated
-    /// again for the same view, for example after a new certificate, the second one is not recorded.
+    /// Records that the configuration for a view was generated; generation began at `started`. Only the first configuration of
+    /// each view is recorded. Later ones, for example after a certificate renewal, are ignored.
     pub(super) fn record_generation(&mut self, published: &PublishedView, started: Instant, is_changed: bool) {
         if published.revision.0 <= self.newest {
             return;

@@ -193,8 +193,8 @@ async fn exchange(
         let Some(dataplane) = stored.spec::<Dataplane>() else {
             return Err(Status::unknown("the dataplane cannot be read"));
         };
-        // A proxy that has reconnected without restarting may send its stop notice before its first report on this stream. Set
-        // `was_serving` now, so that `store_report` ignores that report.
+        // A running proxy may reconnect, and then send a stop notice before its first health report on the new stream. Set
+        // `was_serving` now, so that `store_report` can detect the notice and ignore the outdated health report.
         if reporter.has_started(&stored) && is_serving(dataplane) {
             (was_serving, start_reports) = (true, 0);
         }
@@ -243,9 +243,10 @@ async fn exchange(
 
 /// Stores a report, and returns whether the Dataplane is serving now.
 ///
-/// The first report after a stop notice is ignored. That report may contain probe results from before the notice. Storing them
-/// would direct callers to the proxy again, and the proxy would exit before a later report could correct that. The notice may
-/// have arrived at another replica, so it is detected by comparing `was_serving` with the stored Dataplane.
+/// The first report after a stop notice is ignored, because the report may contain probe results from before the notice.
+/// Storing these results would send callers to the stopping proxy again, and the proxy would exit before its next report.
+/// Another replica may have received the notice, so this function infers the notice: `was_serving` is true, but the stored
+/// Dataplane is no longer serving.
 async fn store_report(
     shared: &SharedContext,
     reporter: &Reporter<'_>,

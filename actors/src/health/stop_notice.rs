@@ -13,8 +13,8 @@ use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, PresentedToken};
 use crate::proxy_id::ProxyId;
 
-/// Removes the proxy from the endpoints of its services. `kuma-dp` sends a stop notice only if it registers the Dataplane
-/// itself (an inline Dataplane), because the registration at its next start undoes the removal.
+/// Removes the proxy from the endpoints of its services. The proxy becomes an endpoint again only when `kuma-dp` restarts and
+/// registers the Dataplane. `kuma-dp` therefore sends a stop notice only for an inline Dataplane, which it registers itself.
 pub(crate) async fn handle_stop_notice(
     shared: &SharedContext,
     headers: &HeaderMap,

@@ -41,15 +41,15 @@ impl<'a> Reporter<'a> {
         !self.agent_id.is_empty() && registration.is_some_and(|it| it.agent_id != self.agent_id)
     }
 
-    /// Whether the store shows that the reporting process has received its configuration. The stored health then belongs to
-    /// that process.
+    /// Whether the store shows that the reporter's `kuma-dp` process has received its configuration. If so, the health in the
+    /// Dataplane describes this process and not an earlier one.
     pub(super) fn has_started(&self, stored: &Resource) -> bool {
         let own = stored.status::<Registration>().filter(|it| !it.agent_id.is_empty() && it.agent_id == self.agent_id);
         own.is_some_and(|it| it.presence == Presence::Serving)
     }
 
-    /// Whether the reporter's Envoy may run the probes of a Dataplane. If another proxy has registered the Dataplane, that
-    /// proxy has chosen the probes, and could learn from their results which ports are open on the reporter's machine.
+    /// Whether the reporter's Envoy may run the probes of a Dataplane. The proxy that registers a Dataplane chooses its probes.
+    /// Running another proxy's probes could therefore show that proxy which ports are open on the reporter's host.
     pub(super) fn may_probe(&self, stored: &Resource) -> bool {
         !self.grants.is_limited_by_token() || registering_token(stored).is_none_or(|id| id == self.token_id)
     }

@@ -40,7 +40,7 @@ pub(crate) struct AdminCertificate {
 }
 
 impl AdminCertificate {
-    /// Whether no certificate is being issued.
+    /// Returns `false` while a certificate is being issued.
     pub(crate) fn is_settled(&self) -> bool {
         !self.is_issuing
     }

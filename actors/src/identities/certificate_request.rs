@@ -98,9 +98,11 @@ impl IdentityNeed {
     }
 }
 
-/// Whether the view assigns an identity to the proxy. [`IdentityNeed`] is computed from the newest state of the store, which
-/// can be ahead of the view. For example, the Dataplane may be deleted in the store but still be in the view. Generating a
-/// configuration from that view without an identity would open the proxy's inbounds to everybody.
+/// Whether the view assigns an identity to the proxy.
+///
+/// [`IdentityNeed`] alone is not enough, because it is computed from the newest state of the store, and the view can lag
+/// behind. For example, a deleted Dataplane needs no identity, but may still be in the view. A configuration that is generated
+/// from that view without an identity would open the proxy's inbounds to everybody.
 pub(crate) fn has_identity(view: &MeshView, proxy: &str) -> bool {
     view.dataplane(proxy).and_then(|entry| view.identity_of(entry)).is_some_and(|identity| has_provider(identity))
 }
@@ -152,8 +154,8 @@ pub(super) fn key_hash(ca: &CertificatePair) -> ContentHash {
     ContentHash::from_content(&authority_key(&ca.certificate_pem).unwrap_or_default())
 }
 
-/// The key type of a workload's certificate: P-256, unless the configured TLS ciphers only work with RSA. RSA keys are slow to
-/// generate, so a MeshTLS policy of a namespace affects the key type only for the proxies in that namespace.
+/// The key type of a workload's certificate: P-256, unless the TLS ciphers in MeshTLS policies only work with RSA. RSA keys are
+/// slow to generate, so a namespace's MeshTLS policy can force RSA keys only on the proxies in that namespace.
 fn leaf_key(state: &State, dataplane: &Resource) -> KeyAlgorithm {
     let counts = |policy: &Resource| {
         let is_of_operator = policy.label(POLICY_ROLE).is_none_or(|role| role == "system");

@@ -25,8 +25,8 @@ pub(crate) struct CertificateState {
     current: Option<Arc<IssuedCertificate>>,
     /// The identity from the proxy's SPIRE agent.
     spire: Option<Arc<WorkloadIdentity>>,
-    /// A placeholder for a certificate that Envoy already has, but whose content the actor does not have. The certificate may
-    /// have expired, or may have been sent on an earlier stream.
+    /// A placeholder for a certificate that only Envoy still has. Either the actor has dropped the certificate because it
+    /// expired, or Envoy received the certificate on an earlier stream.
     kept: Option<Arc<WorkloadIdentity>>,
     /// Why no certificate can be issued.
     obstacle: Option<String>,
@@ -151,7 +151,8 @@ impl CertificateState {
         }
     }
 
-    /// Records a certificate that was issued immediately after [`Self::step`], and is therefore still the needed one.
+    /// Records a certificate that was issued immediately after [`Self::step`] requested it. The needed identity cannot have
+    /// changed in between, so the certificate is not checked again.
     pub(crate) fn accept(&mut self, issued: Arc<IssuedCertificate>) -> CertificateAction {
         self.issued(Some(issued));
         self.complete = true;

@@ -20,7 +20,8 @@ use crate::settings::ActorSettings;
 /// Maximum number of cached CAs. Normally there is one CA per MeshIdentity.
 const CACHED_CAS_MAX: usize = 64;
 
-/// The certificates of disconnected proxies are dropped whenever the cache reaches a multiple of this length.
+/// Whenever the number of cached certificates reaches a multiple of this value, the certificates of disconnected proxies are
+/// evicted.
 pub(super) const KEPT_SWEEP_LEN: usize = 20_000;
 
 /// The hash of the token for which a certificate was issued, and the certificate.
@@ -205,8 +206,8 @@ fn sign_certificate(
     previous: Option<&IssuedCertificate>,
 ) -> Result<Arc<IssuedCertificate>, X509Error> {
     let signed_at @ (now, _) = (Timestamp::now(), Instant::now());
-    // A jump of the system clock may have made the clock either right or wrong. The first certificate after a jump is therefore
-    // valid according to both the old and the new clock.
+    // After the system clock has jumped, it is unknown whether the old or the new time is correct. The first certificate after
+    // a jump therefore gets a validity period that covers both times.
     let has_jumped = |other: &Timestamp| now.duration_since(*other).unsigned_abs() >= CLOCK_JUMP_MIN;
     let other = previous.map(IssuedCertificate::now_by_its_clock).filter(has_jumped).unwrap_or(now);
     let validity = wanted.validity.saturating_add(now.duration_since(other).abs());

@@ -1,4 +1,4 @@
-//! An entry of the log of an ingress replica. An entry has the same JSON on the wire and on disk.
+//! A log entry of an ingress replica. An entry has the same JSON encoding on the wire and on disk.
 
 use std::sync::Arc;
 

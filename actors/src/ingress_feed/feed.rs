@@ -32,7 +32,7 @@ pub(crate) struct ReplicaFeed {
     /// Revisions of the last entries, newest first.
     revisions: VecDeque<u64>,
     report: ProgressReport,
-    /// The rejections in the last report, until the dataplane actor takes them.
+    /// The rejections in the last report. `None` once the dataplane actor has taken them.
     pub(crate) rejections: Option<Arc<[RejectedResource]>>,
 }
 
@@ -103,7 +103,7 @@ impl ReplicaFeed {
         Ok(&self.report)
     }
 
-    /// The newest revision that Envoy has fully answered.
+    /// The newest revision for which Envoy has answered every xDS response with an ACK or NACK.
     pub(crate) fn answered(&self) -> Option<u64> {
         Some(self.revision_of(self.report.answered)).filter(|revision| *revision > 0)
     }

@@ -32,7 +32,7 @@ pub(crate) type EnvoyStreams = watch::Sender<Option<EnvoyStream>>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ProgressReport {
-    /// The last entry that Envoy has fully answered.
+    /// The index of the last entry for which Envoy has answered every xDS response with an ACK or NACK.
     pub(crate) answered: u64,
     pub(crate) log: ExchangeLog,
     /// Whether Envoy has accepted its listeners and secrets.
@@ -68,8 +68,9 @@ impl ProgressReport {
         self.rejections = rejected.iter().take(REJECTIONS_MAX).map(reported).collect();
     }
 
-    /// Converts the replica's local positions in this report into entry indexes of the current replication stream. `start` is
-    /// the local position at which that stream began.
+    /// Converts the positions in this report into entry indexes. A position counts all entries that the replica process has
+    /// applied, whereas an index counts only within the current replication stream. `start` is the position at which that
+    /// stream began.
     pub(crate) fn since(mut self, start: u64) -> Self {
         let spans = self.rejections.iter_mut().flat_map(|rejection| &mut rejection.spans).flatten();
         spans.chain([&mut self.answered]).for_each(|position| *position = position.saturating_sub(start));

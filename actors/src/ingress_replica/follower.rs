@@ -128,8 +128,8 @@ impl IngressReplica {
         AdsService::for_replica(Arc::clone(&self.shared), self.envoys.clone())
     }
 
-    /// Follows the control plane, but only while Envoy is connected, so that a dead proxy never appears online. The future
-    /// blocks its thread during disk writes.
+    /// Replicates from the control plane. Replication runs only while Envoy is connected to this replica, because an open
+    /// replication stream would make a dead proxy appear online. The future blocks its thread during disk writes.
     pub async fn follow(mut self, dialer: &dyn GroupDialer) -> IngressReplicaError {
         let mut envoys = WatchStream::new(self.envoys.subscribe());
         loop {
@@ -218,8 +218,8 @@ impl IngressReplica {
     }
 }
 
-/// Opens a replication stream to the control plane. The stream identifies itself with the xDS node that Envoy has sent to the
-/// replica.
+/// Opens a replication stream to the control plane. The replica identifies itself with the xDS `Node` message that it has
+/// received from its Envoy.
 async fn open_stream(
     dialer: &dyn GroupDialer,
     envoy: &EnvoyStream,

@@ -1,5 +1,5 @@
-//! The non-voting replica on the machine of a zone ingress. The module `ingress_feed` contains the protocol, and the part of
-//! the control plane that feeds the replica.
+//! The non-voting replica that runs on the host of a zone ingress. The module `ingress_feed` contains the replication protocol
+//! and the control plane's side of that protocol.
 //!
 //! ```text
 //! control plane                                 machine of the ingress

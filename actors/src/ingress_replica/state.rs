@@ -56,8 +56,8 @@ impl AppliedState {
         serde_json::to_vec(&LogEntry { put, ..self.last.clone() })
     }
 
-    /// Publishes the view for the local Envoy. The xDS session uses the replica's local positions as revisions, because the
-    /// control plane's revisions decrease when its store is restored from a backup.
+    /// Publishes the view for the local Envoy. The view's revision is `position`, the replica's own count of applied entries.
+    /// The control plane's revision is not used, because it decreases when the store is restored from a backup.
     pub(super) fn publish(&self, shared: &SharedContext, position: u64) {
         let revision = Revision(position);
         let mut changes = ViewChanges::new(revision);

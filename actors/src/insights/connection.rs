@@ -33,7 +33,7 @@ pub(crate) struct OpenedStream<'a> {
     pub(crate) is_resumed: bool,
 }
 
-/// The state of a stream that is written to the DataplaneInsight of its proxy.
+/// The state of one xDS stream. The insight writer stores this state in the proxy's DataplaneInsight.
 #[derive(Clone, Debug)]
 pub(crate) struct StreamInsight {
     pub(super) id: ProxyId,
@@ -81,7 +81,7 @@ impl StreamInsight {
         }
     }
 
-    /// Writes the stream into an insight.
+    /// Adds or updates this stream's subscription in a DataplaneInsight.
     pub(super) fn merge_into(&self, insight: &mut DataplaneInsight) {
         let subscription = DiscoverySubscription {
             disconnect_time: self.disconnect_time.map(Into::into),
@@ -94,8 +94,8 @@ impl StreamInsight {
         let is_outdated = self.disconnect_time.is_some() && insight.subscriptions.iter().any(is_newer);
         match insight.subscriptions.iter_mut().find(|known| known.id == subscription.id) {
             Some(known) => *known = subscription,
-            // After a network partition, a replica may write an ended stream late. That write must not close the newer
-            // subscription that the proxy has opened at another replica.
+            // After a network partition, this replica may record a stream long after the stream has ended. Skip the stream,
+            // because adding it would close the newer subscription that the proxy has opened at another replica.
             None if is_outdated => return,
             None => {
                 for older in insight.subscriptions.iter_mut().filter(|older| older.disconnect_time.is_none()) {

@@ -8,8 +8,8 @@ use xds::session::RequestKind;
 /// Message counts of one stream, by type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct ExchangeLog {
-    /// The counts for each xDS type. The array has six elements because ingress replicas of all releases report that many. The
-    /// runtime type therefore shares the last element with `ExtensionConfig`.
+    /// The counts for each xDS type. The array must keep six elements, because ingress replicas of every release send six in
+    /// their reports. Runtime (RTDS) messages therefore share the last element with `ExtensionConfig`.
     stats: [DiscoveryServiceStats; 6],
     #[serde(skip)]
     last: Option<Timestamp>,

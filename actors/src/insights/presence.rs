@@ -28,8 +28,8 @@ pub(super) fn change(
     let presence = match previous {
         _ if stream.is_configured || !dataplane.is_callable() => Presence::Serving,
         Presence::Serving | Presence::Offline(_) if stream.is_resumed => Presence::Serving,
-        // During the reconnect period after a restore, running proxies are sent no configuration. The proxy therefore has
-        // nothing to acknowledge, and would otherwise stay pending until the period ends.
+        // After the store is restored from a backup, running proxies get no configuration until the `ReconnectPeriod` ends.
+        // Such a proxy has nothing to acknowledge, so it would otherwise stay pending for the whole period.
         Presence::Pending if stream.is_resumed && ReconnectPeriod::find(state).is_some() => Presence::Serving,
         Presence::Serving | Presence::Offline(_) | Presence::Pending => Presence::Pending,
     };
@@ -44,9 +44,9 @@ pub(super) fn change(
     {
         return None;
     }
-    // After a proxy restarts, the stored probe results belong to its previous process, so they are reset. They are not reset if
-    // this write was delayed by a missing quorum: the instance has been serving calls for a while by then, and a reset would
-    // take it out of service.
+    // Reset the stored probe results after a proxy restarts, because they describe its previous process. Skip the reset if this
+    // write is late because the store had no quorum. The instance is already serving calls by then, and a reset would take it
+    // out of service.
     let is_late = deferred.is_some() && stream.is_configured;
     let has_restarted = !is_known && !stream.is_resumed && !is_late && settings.health.is_some();
     let unprobed = has_restarted.then(|| xds::health::brought(dataplane.clone(), None)).filter(|it| it != dataplane);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::StreamInsight;
 
-/// How soon a stream must be written.
+/// How soon a stream's changes must be written to its DataplaneInsight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Urgency {
     /// The stream has no unwritten changes.
@@ -15,15 +15,16 @@ pub(super) enum Urgency {
     Soon,
 }
 
-/// Number of streams whose insights are rewritten as the heartbeat of this control plane. One stream would be enough, but the
-/// heartbeat would be lost if that stream's Dataplane were deleted.
+/// The control plane shows that it is alive (its heartbeat) by rewriting the insights of this many streams. One stream would be
+/// enough, but the heartbeat would be lost if that stream's Dataplane were deleted.
 const HEARTBEAT_STREAMS_MAX: usize = 4;
 
 /// All streams of this process with their current state.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     streams: BTreeMap<u64, QueuedStream>,
-    /// The numbers of the streams to write, for each urgency. Entries of streams that were already written are skipped.
+    /// `soon` and `later` list the streams with unwritten changes, by stream number. An entry is skipped if the stream's
+    /// changes were already written.
     soon: VecDeque<u64>,
     later: VecDeque<u64>,
 }
@@ -59,7 +60,7 @@ impl Queue {
         self.raise(number, due);
     }
 
-    /// Sends a heartbeat: increases the generation of a few open streams.
+    /// Sends a heartbeat: increments the `generation` counter of a few open streams, so that their insights are written again.
     pub(super) fn send_heartbeat(&mut self) {
         let open = self.streams.iter_mut().filter(|(_, queued)| queued.connection.disconnect_time.is_none());
         for (number, queued) in open.take(HEARTBEAT_STREAMS_MAX) {

@@ -16,7 +16,7 @@ use super::queue::{Queue, Urgency};
 #[derive(Debug, Default)]
 pub(crate) struct InsightRecorder {
     queue: Mutex<Queue>,
-    /// Notified when the queue's highest urgency rises, which includes an empty queue getting an entry.
+    /// Notified when the queue stops being empty, or when its highest urgency rises.
     pub(super) wake: Notify,
     /// Cancelled at shutdown, when no further changes will be recorded. The writer then writes the remaining insights.
     pub(super) last_write: CancellationToken,

@@ -42,8 +42,9 @@ pub(super) fn build_transaction(settings: &ActorSettings, state: &State, batch: 
             continue;
         }
         let mut labels = stored.map(|stored| stored.meta.labels.clone()).unwrap_or_default();
-        // Copy the Dataplane's namespace label to the insight. The global control plane pairs its copies of an insight and a
-        // Dataplane by name, and the names of these copies depend on that label.
+        // Copy the Dataplane's namespace label to the insight. When a resource is synced to the global control plane, its name
+        // there depends on this label. The insight and the Dataplane must get the same name, because the global control plane
+        // pairs them by name.
         match state.get(&connection.id.dataplane()).and_then(|dataplane| dataplane.label(NAMESPACE)) {
             Some(namespace) => labels.insert(NAMESPACE.to_owned(), namespace.to_owned()),
             None => labels.remove(NAMESPACE),

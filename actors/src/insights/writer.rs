@@ -23,15 +23,15 @@ const SOON: Duration = Duration::from_secs(1);
 /// Delay of urgent writes when there are few, so that users see a new proxy immediately.
 const AT_ONCE: Duration = Duration::from_millis(30);
 
-/// Up to this many urgent writes per second count as few.
+/// The writer uses the delay [`AT_ONCE`] for up to this many urgent writes per second, and [`SOON`] beyond that.
 const FEW: usize = 16;
 
-/// The pause per insight after a batch that only updates message counts. The pause limits such updates to a hundred insights
-/// per second, however many proxies there are.
+/// After a batch that only updates message counts, the writer pauses this long for each insight in the batch. This limits such
+/// updates to a hundred insights per second, however many proxies there are.
 const PACE: Duration = Duration::from_millis(10);
 
-/// For rate limiting, every this many bytes of a batch count as one additional insight, because a proxy can make its own
-/// insight large.
+/// The rate limit counts one extra insight for each `INSIGHT_BYTES` bytes in a batch. Size must count, because a proxy can make
+/// its own insight large.
 const INSIGHT_BYTES: usize = 16 << 10;
 
 /// Pause after a failed write.
@@ -121,12 +121,13 @@ impl InsightWriter<'_> {
         Written::default()
     }
 
-    /// Writes these streams in one transaction. After an error they must be written again.
+    /// Writes the insights of these streams in one transaction. After an error, the caller must retry the write.
     async fn commit(&self, batch: &[StreamInsight], written: &mut Written) -> Result<(), CommitError> {
         let mut txn = build_transaction(self.settings, &self.store.snapshot(), batch);
-        // Writing a Dataplane resets the health of a restarted instance. A leader that has just lost its quorum would keep that
-        // write in its Raft log and commit it when the quorum returns, which would take the instance out of service. So check
-        // the quorum first with a read, because a failed read leaves nothing in the log.
+        // A Dataplane write resets the health of a restarted instance, so the write must not commit late: a late reset would
+        // take a serving instance out of service. A leader that has just lost its quorum would keep the write in its Raft log,
+        // and commit it when the quorum returns. So check the quorum first with a read, which leaves nothing in the log if it
+        // fails.
         if txn.ops.iter().any(|op| matches!(op, Op::Put(put) if put.key.kind == DATAPLANE)) {
             let state = self.store.caught_up().await.map_err(|error| CommitError::Unavailable(error.to_string()))?;
             txn = build_transaction(self.settings, &state, batch);

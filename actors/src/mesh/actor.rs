@@ -168,16 +168,17 @@ impl MeshActor {
         let view = self.view.insert(Arc::new(view));
         let causes = batch.changes.iter().filter(|change| !view::is_dataplane_status(change));
         let changed = causes.map(|change| &change.key).filter(|key| MeshView::holds(&self.mesh, key));
-        // If a rollout has changed, a NACK must be blamed on its staged policies, not on the rollout itself.
+        // If a MeshRollout has changed, list the policies that it stages instead. A NACK must be blamed on these policies, not
+        // on the MeshRollout.
         let (rollouts, mut changed): (Vec<_>, Vec<_>) = changed.cloned().partition(|key| key.kind == MESH_ROLLOUT);
         let staged = view.staged().filter(|staged| rollouts.contains(&staged.rollout.key));
         changed.extend(staged.into_iter().flat_map(|staged| staged.changes.iter().map(|change| change.key.clone())));
         Some(RevisionEffect { first, revision: batch.revision, touched, changed: changed.into() })
     }
 
-    /// Builds the view from a snapshot of the store. If a view exists already, it is updated instead of rebuilt. An actor gets
-    /// a snapshot when it has fallen behind the change feed, and would fall behind again while building a large view from
-    /// scratch.
+    /// Builds the view from a snapshot of the store. If a view exists already, the actor has received the snapshot because it
+    /// fell behind the change feed. The existing view is then updated, because rebuilding a large view is slow and would make
+    /// the actor fall behind again.
     fn build(&self, state: &State) -> MeshView {
         let own = state.iter().filter(|resource| MeshView::holds(&self.mesh, &resource.key));
         let resolved: Vec<_> = own.filter_map(|resource| self.addresses.resolved(resource)).collect();
@@ -228,7 +229,8 @@ impl MeshActor {
         }));
     }
 
-    /// Publishes a new view if host names have resolved to new addresses, or the set of failing names has changed.
+    /// Publishes a new view if host names have resolved to new addresses, or if the set of names with failed lookups has
+    /// changed.
     fn publish_address_changes(&mut self, moved: &[Change]) {
         let is_current = |newest: Arc<PublishedView>| newest.failing_names == *self.addresses.failing();
         let has_changed = !moved.is_empty() || !self.publisher.newest().is_some_and(is_current);
@@ -304,9 +306,9 @@ impl MeshActor {
 /// The view update that results from one burst of store events.
 struct Folded {
     changes: ViewChanges,
-    /// When the oldest revision of the update was proposed.
+    /// The approximate commit time: when the oldest revision of the update was proposed to the store.
     committed_at: Timestamp,
-    /// Seconds from that proposal until the events arrived here.
+    /// Seconds from `committed_at` until the events reached the mesh actor.
     commit_s: f64,
     /// When the update began.
     began_at: Instant,

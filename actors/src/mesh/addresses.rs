@@ -71,8 +71,8 @@ impl ResolvedNames {
     pub(super) fn load(&mut self, stored: HostAddresses) -> Vec<Change> {
         let previous = std::mem::replace(&mut self.stored, stored);
         self.needs_comparison = true;
-        // Keep using addresses that have disappeared from the store, because restoring a backup removes the names that were
-        // added after the backup was taken.
+        // Keep using the addresses of host names that have disappeared from the store. A name can disappear while it is still
+        // in use, when the store is restored from a backup that is older than the name.
         for (name, ips) in previous.iter().filter(|(name, _)| !self.stored.contains_key(*name)) {
             self.known.entry(Arc::clone(name)).or_insert_with(|| ips.clone());
             self.has_changed = true;

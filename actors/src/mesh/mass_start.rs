@@ -37,7 +37,7 @@ const QUIET_CHANGES: usize = 16;
 #[derive(Debug, Default)]
 pub(super) struct MassStart {
     batches: Vec<Arc<ChangeBatch>>,
-    /// When the changes of starting instances arrived, within the last [`WINDOW`].
+    /// The arrival time of each Dataplane change that a starting instance caused within the last [`WINDOW`].
     arrivals: VecDeque<Instant>,
     /// The number of changes that starting instances caused in each of the last rounds, newest first. `None` outside a mass
     /// start.
@@ -90,7 +90,8 @@ impl MassStart {
         self.take()
     }
 
-    /// Merges the collected batches into one, with the time of the first and the revision of the last.
+    /// Merges the collected batches into one. The result has the timestamp of the first batch and the revision of the last
+    /// batch.
     fn take(&mut self) -> Option<Event> {
         let batches = std::mem::take(&mut self.batches);
         let mut changes = BTreeMap::<&Key, Change>::new();
@@ -111,8 +112,8 @@ pub(super) struct ViewUpdate {
     pub(super) urgent: Touched,
 }
 
-/// Applies `changes` to the view. With `may_defer`, a proxy is not marked as urgent if the only changes that affect it are
-/// additional starting instances of a service.
+/// Applies `changes` to the view. With `may_defer`, the start of additional instances of a service does not mark the service's
+/// callers as urgent. All other changes mark the affected proxies as urgent.
 pub(super) fn fold(before: &MeshView, changes: &[Change], may_defer: bool) -> ViewUpdate {
     let is_start = |change: &Change| change.key.kind == DATAPLANE && is_caused_by_start(change);
     if !may_defer || !changes.iter().any(is_start) {

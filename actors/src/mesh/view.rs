@@ -42,7 +42,7 @@ pub(crate) fn decides_identities(batch: &ChangeBatch) -> bool {
     batch.changes.iter().any(|change| KINDS.contains(&change.key.kind))
 }
 
-/// Whether only the status of a Dataplane has changed. Such a change must not be blamed for a NACK that happens at the same time.
+/// Whether only the status of a Dataplane has changed. The NACK diagnosis must not consider such a change as a possible cause.
 pub(crate) fn is_dataplane_status(change: &Change) -> bool {
     change.key.kind == DATAPLANE && !change.alters_content()
 }

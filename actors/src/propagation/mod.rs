@@ -1,4 +1,5 @@
-//! Propagation: which proxies a revision affects, which of them run it, and which rejected it.
+//! Tracks how each store revision reaches the proxies: which proxies the revision affects, which of them have accepted it, and
+//! which have rejected it.
 //!
 //! [`Subscribers`] tracks this state for one mesh. Each affected proxy is in one of three states: it has not answered yet, it
 //! runs the revision, or it rejects a resource from the revision. A revision also affects proxies that connect later, because

@@ -14,8 +14,8 @@ use crate::proxy_id::ProxyId;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectedProxy {
     pub id: ProxyId,
-    /// The newest revision that affects the proxy and for which the proxy has answered all responses with an ACK or NACK.
-    /// `None` until the proxy has answered its initial configuration.
+    /// The newest revision for which the proxy has answered every xDS response with an ACK or NACK. Only revisions that affect
+    /// the proxy count. `None` until the proxy has answered its initial configuration.
     pub answered: Option<Revision>,
     /// Resources that the proxy rejected, with its error messages and the causes.
     pub rejections: Arc<[RejectedResource]>,
@@ -49,8 +49,8 @@ pub struct AcknowledgedProxies {
     pub mesh: Arc<str>,
     /// The proxies whose configuration was changed by the revision.
     pub altered: Vec<Arc<str>>,
-    /// The proxies whose configuration may or may not have been changed by the revision. Either the proxy connected after the
-    /// revision, or the revision is too old to tell.
+    /// The proxies for which it is unknown whether the revision changed their configuration. Either the proxy connected after
+    /// the revision, or the revision is too old to tell.
     pub undetermined: Vec<Arc<str>>,
 }
 

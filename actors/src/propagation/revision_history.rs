@@ -18,8 +18,8 @@ const NAMES_LEN_MAX: usize = 1 << 17;
 /// The effect of one revision on a mesh.
 #[derive(Clone, Debug)]
 pub(crate) struct RevisionEffect {
-    /// If several revisions were applied together, the first revision of that range; otherwise equal to `revision`. Each
-    /// revision in the range counts as affecting every proxy in `touched`.
+    /// The start of the revision range `first..=revision`. The range is longer than one revision only if several revisions
+    /// were applied together. Each revision in the range counts as affecting every proxy in `touched`.
     pub(crate) first: Revision,
     pub(crate) revision: Revision,
     /// The affected proxies.
@@ -51,7 +51,7 @@ pub(crate) enum KnownEffect<'a> {
 
 #[derive(Debug, Default)]
 pub(crate) struct RevisionHistory {
-    /// The revisions that affected a proxy, oldest first, with the time when each was published.
+    /// The revisions that affected at least one proxy, oldest first, each with its publication time.
     steps: VecDeque<(RevisionEffect, Instant)>,
     names_len: usize,
     /// The history has no information about revisions up to and including this revision.
@@ -89,8 +89,8 @@ impl RevisionHistory {
         }
     }
 
-    /// Returns the resources changed by the revisions that both affected `proxy` and satisfy `covers`. Returns `None` if
-    /// `covers` selects revisions that are no longer in the history.
+    /// Returns the changed resources of the revisions that the filter `covers` selects. Skips revisions that did not affect
+    /// `proxy`. Returns `None` if a selected revision is no longer in the history.
     pub(crate) fn changed(&self, proxy: &str, covers: impl Fn(u64) -> bool) -> Option<BTreeSet<Key>> {
         if self.forgotten.0 > 0 && covers(self.forgotten.0) {
             return None;

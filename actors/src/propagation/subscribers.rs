@@ -29,7 +29,8 @@ pub(crate) struct Subscriber<T> {
     notified: Revision,
     /// When the proxy was notified of its oldest unanswered view.
     behind_since: Instant,
-    /// When a view was first delivered to the proxy's actor without waking the actor; `None` if no wake-up is outstanding.
+    /// Since when the wake-up of the proxy's actor has been deferred; `None` if no wake-up is pending. A non-urgent view is
+    /// delivered to the actor immediately, but the actor is woken later.
     deferred_since: Option<Instant>,
     answered: Option<Revision>,
     rejections: Arc<[RejectedResource]>,
@@ -39,7 +40,7 @@ pub(crate) struct Subscriber<T> {
     unaltered: UnalteredRevisions,
 }
 
-/// How a proxy has answered a revision that affects the proxy.
+/// A proxy's ACK state for a revision that affects the proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum AckState {
     Pending { since: Instant },
@@ -48,7 +49,7 @@ enum AckState {
 }
 
 impl<T> Subscriber<T> {
-    /// The faults of the resources that could not be applied to the proxy's configuration.
+    /// Faults that explain why some resources could not be applied to the proxy's configuration.
     pub(crate) fn unapplied(&self) -> &Arc<[Fault]> {
         &self.unapplied
     }
@@ -76,7 +77,7 @@ impl<T> Subscriber<T> {
     }
 }
 
-/// The changes that lead to a new view.
+/// The changes between the previous view of a mesh and a new view.
 #[derive(Clone, Debug)]
 pub(crate) struct ViewChanges {
     /// If the whole mesh was reloaded from a snapshot of the store, the revision of that snapshot.
@@ -85,7 +86,8 @@ pub(crate) struct ViewChanges {
     pub(crate) steps: Vec<RevisionEffect>,
     /// The proxies affected by changes that have no revision, such as a host name that resolves to a new address.
     pub(crate) touched_otherwise: Touched,
-    /// The proxies to wake at once. The other affected proxies count as pending, but wait for [`Subscribers::take_deferred`].
+    /// The proxies whose actors are woken at once. The other affected proxies are also reported as pending, but their actors
+    /// are woken later, see [`Subscribers::take_deferred`].
     pub(crate) urgent: Touched,
     /// Revision of the view.
     pub(crate) revision: Revision,
@@ -254,7 +256,7 @@ impl<T> Subscribers<T> {
         }
     }
 
-    /// Records the faults of the resources that could not be applied to the proxy's configuration.
+    /// Records why some resources could not be applied to the proxy's configuration.
     pub(crate) fn unapplied(&mut self, name: &str, stream: u64, unapplied: &[Fault]) {
         let subscriber = self.by_name.get_mut(name).filter(|subscriber| subscriber.stream == stream);
         if let Some(subscriber) = subscriber.filter(|subscriber| *subscriber.unapplied != *unapplied) {
@@ -262,8 +264,8 @@ impl<T> Subscribers<T> {
         }
     }
 
-    /// Returns the resources changed by the revisions that both affected the proxy and satisfy `covers`. Returns `None` if
-    /// the proxy is not connected, or if the changes of some selected revisions are unknown.
+    /// Returns the changed resources of the revisions that the filter `covers` selects. Skips revisions that did not affect
+    /// the proxy. Returns `None` if the proxy is not connected, or if the changes of a selected revision are unknown.
     pub(crate) fn changed(&self, name: &str, covers: impl Fn(u64) -> bool) -> Option<Vec<Key>> {
         let subscriber = self.by_name.get(name)?;
         // Revisions up to `joined` are part of the proxy's initial configuration, so their changes are not tracked individually.
@@ -273,7 +275,8 @@ impl<T> Subscribers<T> {
         self.history.changed(name, covers).map(|keys| keys.into_iter().collect())
     }
 
-    /// Adds the ACK state of this mesh's proxies for `query` to the report `total`.
+    /// Determines which proxies of this mesh have ACKed, rejected or not yet answered the queried revisions. Adds the result
+    /// to the report `total`.
     pub(crate) fn propagation(&self, mesh: &Arc<str>, query: RevisionQuery, now: Instant, total: &mut Propagation) {
         total.folded &= self.folded >= query.revision();
         let mut acked = AcknowledgedProxies { mesh: Arc::clone(mesh), ..AcknowledgedProxies::default() };
@@ -316,8 +319,8 @@ impl<T> Subscribers<T> {
                 || !all.any(|(_, _, ack_state)| matches!(ack_state, AckState::Pending { .. })))
     }
 
-    /// Yields the ACK state of each proxy that passes the filter `of` and is affected by the queried revisions. A revision
-    /// that is no longer in the history counts as affecting every proxy.
+    /// Yields the ACK state of each proxy that the queried revisions affect. The predicate `of` filters the proxies. If a
+    /// revision is no longer in the history, every proxy counts as affected.
     fn list_ack_states(
         &self,
         query: RevisionQuery,
@@ -340,9 +343,9 @@ impl<T> Subscribers<T> {
                     };
                     let view = if revision <= subscriber.joined { subscriber.first_view } else { subscriber.notified };
                     let has_it = subscriber.answered.is_some_and(|answered| answered >= revision.min(view));
-                    // Even if this revision did not change the proxy's configuration, the proxy counts as affected until it
-                    // has answered. An earlier revision may have made the same change, and that change may still be in
-                    // flight.
+                    // A proxy whose configuration this revision did not change is omitted, but only after the proxy has
+                    // answered. An earlier revision may have made the same change, and the proxy may not have ACKed that
+                    // change yet.
                     if has_it && !is_refused && subscriber.unaltered.contains(revision.0) {
                         return None;
                     }

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use xds::session::RevisionRange;
 
-/// Maximum number of remembered ranges, which limits the list to 512 bytes per proxy. Revisions in evicted ranges are no
-/// longer known to have left the configuration unchanged.
+/// Maximum number of remembered ranges, which limits the list to 512 bytes per proxy. After a range is evicted, it is unknown
+/// whether its revisions changed the configuration.
 const RANGES_LEN_MAX: usize = 32;
 
 /// The ranges of revisions that did not change the proxy's configuration, oldest first.

@@ -31,7 +31,7 @@ pub(crate) struct MeshPublisher {
     pub(crate) slot_freed: Notify,
     /// A cache for [`Self::list_unapplied`]: the last view that was checked, and its result.
     checked: Mutex<Option<(Arc<MeshView>, Vec<Fault>)>>,
-    /// Notified when the propagation of a revision may have changed.
+    /// Wakes the tasks that wait for proxies to ACK a revision. Notified whenever the ACK state may have changed.
     propagation_changed: Arc<Notify>,
     /// The policies that are excluded from each proxy's configuration because the proxy rejected them. Exclusions outlive
     /// the proxy's stream, because a proxy that restarts needs a working configuration.
@@ -44,8 +44,9 @@ struct Standby {
     offers: watch::Sender<Option<Arc<PublishedView>>>,
 }
 
-/// The policies that a proxy has rejected. The exclusions apply only to connections with the same token, because a
-/// different proxy that takes over the name must get all policies.
+/// The policies that are excluded from a proxy's configuration because the proxy rejected them. The exclusions apply only
+/// while the proxy connects with the same token. A different token may belong to another proxy that reuses the name, and that
+/// proxy must get all policies.
 #[derive(Debug)]
 struct Exclusions {
     token: TokenHash,
@@ -157,7 +158,7 @@ impl MeshPublisher {
         self.propagation_changed.notify_waiters();
     }
 
-    /// Wakes the tasks that wait for propagation, because the mesh was deleted.
+    /// Called when the mesh is deleted. Wakes the tasks that wait for proxies to ACK a revision.
     pub(crate) fn notify_deleted(&self) {
         self.propagation_changed.notify_waiters();
     }
@@ -212,12 +213,13 @@ impl MeshPublisher {
         }
     }
 
-    /// Records the faults of the resources that could not be applied to the proxy's configuration.
+    /// Records why some resources could not be applied to the proxy's configuration.
     pub(crate) fn record_unapplied(&self, proxy: &str, stream: u64, unapplied: &[Fault]) {
         self.subscribers().unapplied(proxy, stream, unapplied);
     }
 
-    /// Adds the ACK state of this mesh's proxies for `query` to the report `total`.
+    /// Determines which proxies of this mesh have ACKed, rejected or not yet answered the queried revisions. Adds the result
+    /// to the report `total`.
     pub(crate) fn propagation(&self, query: RevisionQuery, total: &mut Propagation) {
         self.subscribers().propagation(&self.mesh, query, Instant::now(), total);
     }

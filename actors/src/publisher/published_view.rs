@@ -11,7 +11,8 @@ use xds::{MeshView, Touched};
 
 use crate::dns_resolver::host_name_of;
 
-/// The values that an ingress replica receives from the control plane instead of computing them.
+/// Values that the control plane computes and sends to an ingress replica (the non-voting replica that runs next to a zone
+/// ingress).
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Expected {
     pub(crate) identity: Option<Arc<xds::WorkloadIdentity>>,
@@ -23,7 +24,8 @@ pub(crate) struct Expected {
 #[derive(Debug)]
 pub(crate) struct PublishedView {
     pub(crate) view: Arc<MeshView>,
-    /// The original, stored versions of the resources whose host name is replaced by an IP address in the view.
+    /// The stored versions of the resources that have a host name as their address. The view itself contains the resolved IP
+    /// addresses instead.
     pub(crate) with_host_names: OrdMap<Key, Arc<Resource>>,
     /// The host names whose last lookup has failed.
     pub(crate) failing_names: OrdSet<Arc<str>>,
@@ -35,7 +37,8 @@ pub(crate) struct PublishedView {
     pub(crate) revision: Revision,
     /// The affected proxies.
     pub(crate) touched: Touched,
-    /// When the oldest of the revisions that are new in this view was proposed.
+    /// The start time for measuring commit-to-ACK latency: the timestamp of the first revision that this view adds. The
+    /// leader assigns the timestamp when it proposes the revision.
     pub(crate) committed_at: Timestamp,
     /// Increases whenever the certificates that proxies need may have changed.
     pub(crate) identity_epoch: u64,
@@ -44,7 +47,7 @@ pub(crate) struct PublishedView {
     /// The histogram for the time from commit to ACK. The histogram's label is the kind of the changed resource, or `Mesh`
     /// if the whole mesh was reloaded.
     pub(crate) propagation: metrics::Histogram,
-    /// Only set in an ingress replica.
+    /// The values received from the control plane. Set only in an ingress replica.
     pub(crate) expected: Option<Expected>,
 }
 

@@ -17,10 +17,11 @@ use crate::proxy_id::ProxyId;
 /// A client that has not retried for this long is assumed to have stopped. Envoy and Kuma zones wait at most a minute
 /// between connection attempts.
 const FORGET_AFTER: Duration = Duration::from_secs(70);
-/// A duplicate is reported only after it has been retrying for this long. A machine that reconnects from a new address
-/// looks like a duplicate until its previous connection has timed out.
+/// A proxy that uses the name of another connected proxy is reported only after it has been retrying for this long. The delay
+/// avoids false alarms: a proxy that reconnects from a new address looks like a duplicate until its old connection times out.
 const DUPLICATE_AFTER: Duration = Duration::from_secs(40);
-/// Maximum number of entries for each reason, because clients can choose any number of names. Further rejections are only logged.
+/// Maximum number of entries for each rejection reason. The limit is needed because clients can claim any number of names.
+/// Further rejections are only logged.
 const ENTRIES_MAX: usize = 500;
 /// The maximum length of a resource name. Rejections of clients that claim a longer name are not recorded.
 const NAME_LEN_MAX: usize = 253;
@@ -28,7 +29,7 @@ const NAME_LEN_MAX: usize = 253;
 /// Why a client is rejected, and how far its token can be trusted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Lockout {
-    /// This control plane has signed the client's token, so the message may quote its claims.
+    /// This control plane has signed the client's token, so the error message may quote the token's claims.
     #[error("{0}")]
     Authentic(String),
     /// The token is authentic but revoked, so the operator may have locked the client out on purpose.
@@ -83,9 +84,9 @@ struct Entry {
 }
 
 impl Lockouts {
-    /// Records a rejection. An anonymous client causes at most a warning, which is attached to an existing Dataplane, Zone
-    /// or Mesh. A revoked token causes an error while the client's Dataplane or Zone exists, and only a warning after that
-    /// resource is deleted.
+    /// Records a rejection, to be reported as a warning or an error. An unauthenticated client causes at most a warning,
+    /// which is attached to an existing Dataplane, Zone or Mesh. A client with a revoked token causes an error if its
+    /// Dataplane or Zone still exists, and otherwise a warning.
     pub fn record(&self, state: &State, key: Key, lockout: &Lockout) {
         let mesh = Key::global(MESH, &key.mesh);
         let (reason, key) = match (lockout, state.get(&key).is_some()) {
@@ -110,7 +111,8 @@ impl Lockouts {
         }
     }
 
-    /// Records a duplicate if a proxy with this name is online at another address, at any replica.
+    /// Records the proxy as a duplicate if another proxy has the same name, has a different address, and is connected to any
+    /// replica.
     pub(crate) fn record_duplicate(&self, state: &State, id: &ProxyId, spec: &Spec) {
         let both = [state.spec::<Dataplane>(&id.dataplane()), spec.get()];
         if let [Some(stored), Some(own)] = both.map(|it| Some(&it?.networking.as_ref()?.address))

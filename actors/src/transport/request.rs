@@ -13,8 +13,8 @@ use xds::{ContentHash, ResourceType};
 const METADATA_LEN_MAX: usize = 320 << 10;
 /// Maximum memory that the metadata may need as parsed JSON, in bytes.
 const METADATA_PARSED_MAX: usize = 512 << 10;
-/// Maximum number of buffer reads while decoding the metadata. Metadata that needs more reads has too many fields to fit
-/// into [`METADATA_PARSED_MAX`].
+/// Limits the number of metadata fields during decoding, by counting the decoder's reads from its input buffer. Metadata that
+/// needs more reads would exceed [`METADATA_PARSED_MAX`] anyway.
 const METADATA_READS_MAX: usize = METADATA_PARSED_MAX / 8;
 
 /// The fields of `DeltaDiscoveryRequest` that the control plane uses. Other fields are skipped to save memory: in a
@@ -29,7 +29,7 @@ pub(crate) struct WireRequest {
     resource_names_subscribe: Vec<String>,
     #[prost(string, repeated, tag = "4")]
     resource_names_unsubscribe: Vec<String>,
-    /// A protobuf map, decoded as the list of entries that it is on the wire. The entries are then sorted only once, when
+    /// A protobuf map field, decoded in its wire form as a list of entries. This way the entries are sorted only once, when
     /// [`delta_request`] builds the map.
     #[prost(message, repeated, tag = "5")]
     initial_resource_versions: Vec<WireVersion>,
@@ -37,7 +37,7 @@ pub(crate) struct WireRequest {
     response_nonce: String,
     #[prost(message, optional, tag = "7")]
     error_detail: Option<WireStatus>,
-    /// An extension to Envoy's message: the report of an ingress replica, as JSON.
+    /// An extension to Envoy's message: the progress report that an ingress replica sends, as JSON.
     #[prost(bytes = "vec", tag = "1000")]
     pub(crate) replica_report: Vec<u8>,
     /// An extension to Envoy's message: a report of call statistics, see [`call_stats::ReportEnvelope`]. The report is

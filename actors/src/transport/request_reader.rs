@@ -1,5 +1,6 @@
-//! Reads the requests of a stream without keeping a buffer between requests. Tonic's reader would retain a buffer as large
-//! as the longest request, and that request lists the names of all of the proxy's resources.
+//! Reads the requests of a stream without keeping a buffer between requests. Tonic's reader would keep a buffer as large as
+//! the longest request so far. That buffer would be large, because a request can list the names of all of a proxy's
+//! resources.
 //!
 //! The format is "Length-Prefixed-Message" of gRPC over HTTP/2: a flag for compression, four bytes of length, and the message.
 

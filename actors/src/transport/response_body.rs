@@ -24,8 +24,8 @@ pub(crate) fn short_status(status: Status) -> Status {
     if message == status.message() { status } else { Status::new(status.code(), message) }
 }
 
-/// The gRPC status for a client whose first message was not read, either because the read timed out or because the client
-/// was evicted to make room for newer anonymous clients.
+/// The gRPC status for a client that did not deliver its first message. Either the read timed out, or the server evicted the
+/// client to make room for newer unauthenticated clients.
 pub(crate) fn unauthenticated(why: FirstMessageError) -> Status {
     match why {
         FirstMessageError::Timeout(_) => Status::deadline_exceeded(why.to_string()),

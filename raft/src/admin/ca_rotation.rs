@@ -189,7 +189,7 @@ fn remaining_stages(
     Ok(if only_last_step_remains { &ALL_STAGES[2..] } else { &ALL_STAGES })
 }
 
-/// Describes the state of the group after the replica `id` has missed a step.
+/// Describes the state of the Raft group after replica `id` has failed to confirm a rotation step.
 fn describe_missed(stage: Stage, id: ReplicaId) -> String {
     match stage {
         Stage::TrustNew => {

@@ -167,8 +167,8 @@ impl RaftStore {
                     Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
                         ChangeMembershipError::InProgress(_),
                     ))) => {
-                        // A previous leader started the change that is in progress. That change ends with a log entry,
-                        // which updates the metrics.
+                        // A membership change by a previous leader is still in progress. Retry after the next metrics update:
+                        // the final log entry of that change triggers one.
                         if metrics.changed().await.is_err() {
                             return Reply::Unknown;
                         }
@@ -261,8 +261,8 @@ impl RaftStore {
                     .nodes()
                     .map(|(id, _)| *id)
                     .filter(|id| id & NON_VOTING == 0 && !voters.contains(id) && is_close(id))
-                    // Prefer IDs greater than that of the last failed promotion, so that an unreachable learner does not
-                    // block the other learners.
+                    // After a failed promotion, try the learners with higher IDs first. Otherwise one unreachable learner
+                    // would block the promotion of all others.
                     .min_by_key(|id| Some(*id) <= last_failed);
                 learner.filter(|_| voters.len() < VOTERS_MAX)
             };

@@ -18,8 +18,8 @@ use crate::settings::RaftSettings;
 use crate::storage::data_dir::{DataDir, random_id};
 use crate::storage::snapshot;
 
-/// The minimum number of revisions that a restored group skips. Writes made after the backup are lost, but clients may
-/// still remember the revisions and resource versions of those writes, so these numbers must not be reused.
+/// A restore advances the revision counter by at least this much. Writes made after the backup are lost, but clients may
+/// still remember their revisions and resource versions. The gap keeps the restored group from reusing those numbers.
 const REVISIONS_SKIPPED: u64 = 1 << 24;
 
 /// Creates a data directory from a backup. The result is a single-replica group that other replicas can join. The key file

@@ -15,8 +15,8 @@ use crate::rpc::message::Change;
 pub(super) struct UnsafeChange(Vec<String>);
 
 impl RaftStore {
-    /// Checks the health of the replicas on which the group would depend after the change: the new leader for a leadership
-    /// transfer, or a majority of the new voters for a removal or promotion.
+    /// Checks that the group can still commit writes after the change. For a leadership transfer, the new leader must be
+    /// healthy. For a removal or promotion, a majority of the new voters must be healthy.
     pub(super) async fn check_change(&self, change: &Change) -> Result<(), UnsafeChange> {
         let mut voters = self.voters();
         match *change {

@@ -34,8 +34,9 @@ pub struct Restored {
     pub deleted: usize,
     /// Secrets, MeshTrusts and MeshIdentities that differ from the backup, and were left as they are.
     pub kept_secrets: Vec<Key>,
-    /// The meshes in which the trusted CAs, or a MeshIdentity with a user-provided CA, have changed since the backup. Only
-    /// the administrator knows whether such a change was intended or made by an attacker.
+    /// The meshes whose CAs have changed since the backup: either the mesh trusts different CAs, or a MeshIdentity with a
+    /// user-provided CA has changed. Only the administrator can tell whether such a change was intended or made by an
+    /// attacker.
     pub changed_authorities: Vec<String>,
 }
 
@@ -108,21 +109,22 @@ fn is_credential(key: &Key) -> bool {
     is_secret(key.kind) || key.kind == registry::MESH_TRUST
 }
 
-/// Whether `state` contains the owner of `resource`. For a resource without an owner, its mesh counts as the owner. Returns
-/// `true` for a resource that has neither an owner nor a mesh.
+/// Whether `state` contains the owner of `resource`. If the resource has no explicit owner, its mesh counts as the owner.
+/// Returns `true` if the resource has neither an owner nor a mesh.
 fn has_owner(state: &State, resource: &Resource) -> bool {
     let mesh = (!resource.key.mesh.is_empty()).then(|| Key::global(registry::MESH, &resource.key.mesh));
     resource.meta.owner.clone().or(mesh).is_none_or(|owner| state.get(&owner).is_some())
 }
 
-/// Returns the backup, with the resources synced from other control planes replaced by their current versions. If older
-/// versions were restored, those control planes would not notice, and so would not send the current versions again.
+/// Returns the backup, but with the current version of every resource that is synced from another control plane. Synced
+/// resources must not be rolled back: the other control plane would not notice, and so would never resend the current
+/// version.
 fn with_current_copies(backup: &State, current: &State, is_foreign: &impl Fn(&Resource) -> bool) -> State {
     let is_own = |old: &&Arc<Resource>| !is_foreign(old) && !current.get(&old.key).is_some_and(|new| is_foreign(new));
     let both = backup.iter().filter(is_own).chain(current.iter().filter(|new| is_foreign(new)));
     let mut state = State::restore(backup.revision(), both.map(|resource| Resource::clone(resource)));
-    // A synced resource can arrive before its mesh. So a synced resource is not an orphan if its owner is also missing from
-    // the current state.
+    // An orphan is a resource whose owner is missing. Exception: a synced resource can arrive before its mesh. So keep a
+    // synced resource if its owner is missing from the current state too.
     let is_orphan = |state: &State, resource: &Resource| {
         !has_owner(state, resource) && (!is_foreign(resource) || has_owner(current, resource))
     };
@@ -147,8 +149,8 @@ fn with_current_secrets(state: &State, backup: &State, current: &State) -> State
     let from_backup = state.iter().filter(|old| !is_kept(&old.key));
     let from_current =
         current.iter().filter(|new| is_kept(&new.key) && (has_owner(state, new) || !has_owner(current, new)));
-    // Because the current CAs are kept, also keep the current labels that request a CA rotation. A zone that is offline has
-    // not seen the request yet.
+    // The restore keeps the current CAs, so it must also keep the current labels that request a CA rotation. Otherwise a zone
+    // that is offline now would never see the request.
     let with_rotation = |resource: &Arc<Resource>| {
         let mut resource = Resource::clone(resource);
         if let Some(stored) = current.get(&resource.key) {
@@ -191,9 +193,9 @@ fn meshes_with_changed_authorities(backup: &State, current: &State) -> Vec<Strin
     meshes.into_iter().map(str::to_owned).collect()
 }
 
-/// Whether a restored MeshIdentity would load its CA from Secrets that the identity does not own, and that were created or
-/// changed since the backup. Such Secrets were not meant for this identity, and a global control plane would send them to
-/// all zones.
+/// Whether restoring this MeshIdentity would make it load its CA from unrelated Secrets. A Secret is unrelated if the
+/// identity does not own it and it was created or changed since the backup. Such a restore is unsafe, because a global
+/// control plane would send these Secrets to all zones.
 fn would_take_secrets(key: &Key, backup: &State, current: &State) -> bool {
     if key.kind != registry::MESH_IDENTITY {
         return false;
@@ -222,8 +224,8 @@ fn differing_secrets(a: &State, b: &State) -> Vec<Key> {
 fn difference(current: &State, wanted: &State, is_kept_on_restore: &impl Fn(&Key, &State) -> bool) -> (Txn, Restored) {
     let mut txn = Txn::new();
     let mut restored = Restored::default();
-    // Collect the deletions first. A deletion cascades to owned resources, so the deletions determine which resources must
-    // be written again.
+    // Collect the deletions first, because deleting a resource also deletes the resources that it owns. If the wanted state
+    // contains any of those owned resources, they must be recreated.
     for resource in current.iter().filter(|resource| !is_kept_on_restore(&resource.key, wanted)) {
         let is_same = |other: &Resource| other.meta.owner == resource.meta.owner;
         if !wanted.get(&resource.key).is_some_and(|other| is_same(other)) {
@@ -264,7 +266,7 @@ fn guarded(txn: Txn, stored: &Resource) -> Txn {
     txn.require_version(stored.key.clone(), stored.meta.version)
 }
 
-/// Whether a resource of the backup must be written, given the state that is `remaining` after the deletions.
+/// Whether a resource of the backup must be written. `remaining` is the current state after the restore's deletions.
 fn differs(
     remaining: &State,
     resource: &Resource,

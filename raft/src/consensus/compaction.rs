@@ -25,9 +25,9 @@ impl Growth {
     }
 }
 
-/// Takes a snapshot after every `step` bytes of log entries. The log is purged only up to the previous such snapshot, so
-/// that slow followers can still catch up from the log. If the last snapshot is larger than `step`, its size is used as the
-/// interval instead, so that a large store is not rewritten constantly.
+/// Takes a snapshot after every `step` bytes of log entries. If the last snapshot is larger than `step`, the snapshot's size
+/// becomes the interval, so that a large store is not rewritten constantly. Each round purges the log only up to the snapshot
+/// of the previous round, so that slow followers can still catch up from the log.
 pub(crate) async fn compact_by_size(raft: Raft, mut growth: watch::Receiver<Growth>, step: u64) {
     let mut previous = Growth::default();
     loop {

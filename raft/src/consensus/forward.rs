@@ -186,8 +186,8 @@ impl RaftStore {
     }
 }
 
-/// Waits until there is a leader or `stops` resolves. Returns `false` at `deadline`, or once the group has had no leader
-/// for `timeout`. If the group has already been leaderless for `timeout`, the wait lasts only [`WAIT_MIN`].
+/// Waits until there is a leader or the future `stops` resolves. Gives up and returns `false` once the group has been
+/// leaderless for `timeout`, but waits at least [`WAIT_MIN`]. Never waits beyond `deadline`.
 async fn wait_for_leader(
     contact: &mut watch::Receiver<Contact>,
     stops: impl Future<Output = ()>,
@@ -243,8 +243,8 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(2);
 
-    /// Calls `wait_for_leader` after the group has been leaderless for `alone`. A leader is elected `comes` after the call,
-    /// or never if `comes` is `None`. Returns the result and the elapsed virtual time.
+    /// Calls `wait_for_leader`, and returns its result and the elapsed virtual time. `alone` is how long the group has been
+    /// leaderless before the call. `comes` is the delay from the call until a leader is elected; `None` means never.
     async fn waited(alone: Duration, comes: Option<Duration>, deadline: Duration) -> (bool, Duration) {
         let (sender, mut contact) = watch::channel(Contact::none());
         tokio::time::advance(alone).await;

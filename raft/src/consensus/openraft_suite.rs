@@ -39,7 +39,8 @@ fn storage_passes_openrafts_suite() {
     Suite::test_all(Builder).unwrap();
 }
 
-/// A deposed leader may still be reading log entries to replicate to a follower while the new leader overwrites those entries.
+/// A deposed leader's replication task may still read log entries after the new leader has made the replica truncate them.
+/// Such a read must not fail.
 #[tokio::test]
 async fn reading_truncated_entries_is_not_an_error() {
     let at = |index| -> LogId { log_id(LogIdRecord { term: 1, replica: 1, index }) };

@@ -123,8 +123,8 @@ impl Proposer {
 
     async fn write(&self, command: Command) -> Result<Vec<Outcome>, ProposeError> {
         let mut contact = self.contact.clone();
-        // The `contact` channel closes when the replica stops. `client_write` reports the stop as an error, so this future
-        // stays pending in that case.
+        // This future resolves only when the leader loses its quorum. If the replica stops instead, the `contact` channel
+        // closes and the future stays pending, because `client_write` already reports the stop as an error.
         let quorum_loss = async {
             if contact.wait_for(|now| now.lost_quorum).await.is_err() {
                 std::future::pending::<()>().await;

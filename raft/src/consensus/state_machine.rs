@@ -1,4 +1,4 @@
-//! Applies committed log entries to the state, and publishes the new state to the feed.
+//! Applies committed log entries to the state, and publishes the new state to watchers through the change feed.
 //!
 //! Applying entries must not block or do I/O: openraft applies all entries in one task, and every writer waits for that
 //! task. Snapshots are written from a clone of the state, which is cheap because the clone shares data with the original.

@@ -14,13 +14,14 @@ use crate::health::STALLED_AFTER;
 use crate::pipeline::AppendNotifier;
 use crate::status::Contact;
 
-/// When the quorum loss timeout expires, the leader gets a grace period of that timeout divided by this number. If the
-/// timeout expired only because the leader's own process was paused, the grace period lets the leader reach its followers
-/// again.
+/// The leader's grace period is the quorum loss timeout divided by this number, and starts when that timeout expires. The
+/// timeout may have expired only because the leader's own process was paused. The grace period gives such a leader time to
+/// reach its followers again.
 const GRACE_DIVISOR: u32 = 4;
 
-/// After losing its quorum, the leader contacts its followers only once per this many quorum loss timeouts. This interval
-/// is longer than the election timeout, so even followers that still receive the leader's messages elect a new leader.
+/// A leader that has lost its quorum pauses between messages to a follower. The pause is the quorum loss timeout multiplied
+/// by this number, which is longer than the election timeout. So the followers time out and elect a new leader, even if they
+/// can still receive the old leader's messages.
 const PROBE_FACTOR: u32 = 2;
 
 /// The watch channels that publish whether this replica is the leader, and which leader it is in contact with.

@@ -42,7 +42,7 @@ pub(crate) async fn would_vote(raft: &Raft, lease: Duration, last: Option<LogId>
     is_running && !hears_leader && !leads_quorum && last >= own.last_log
 }
 
-/// The vote for the current leader, if the leader lease has not expired.
+/// Returns the Raft vote (term and replica ID) of the current leader; `None` if there is no unexpired leader lease.
 async fn leased_vote(raft: &Raft, lease: Duration) -> Option<Vote> {
     let vote = raft.with_raft_state(move |state| {
         let is_recent = state.vote_last_modified().is_some_and(|at| at.elapsed() <= lease);
@@ -61,8 +61,8 @@ impl RaftStore {
         matches!(self.call_replica(id, &address, &request, self.timeout()).await, Ok(Reply::Done))
     }
 
-    /// While the lease of this follower's leader is valid, returns the rejection to send to any candidate. openraft has its
-    /// own leader lease, but that lease has a fixed length and would expire between two heartbeats of a distant leader.
+    /// Returns a vote rejection if this replica is a follower and its leader's lease is still valid. openraft's own leader
+    /// lease is not enough: its length is fixed, so it would expire between two heartbeats of a distant leader.
     pub(crate) async fn reject_during_lease(&self) -> Option<Reply> {
         let vote = leased_vote(self.raft(), self.inner().election_timeouts.lease()).await?;
         let last_log_id = self.raft().data_metrics().borrow().last_log;

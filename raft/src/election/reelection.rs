@@ -29,9 +29,9 @@ impl LastGrantedVote {
     }
 }
 
-/// Starts an election when this replica loses the leadership although a majority responded to it within the lease period.
-/// No election starts if this replica voted for another candidate in the new term, or while `is_transferring` reports a
-/// leadership transfer. Runs until the replica stops.
+/// Starts an election when this replica is deposed while it still has a quorum. Having a quorum means that a majority
+/// responded within the last lease period. No election starts if this replica voted for another candidate in the new term, or
+/// while `is_transferring` reports a leadership transfer. Runs until the replica stops.
 pub(crate) async fn campaign_when_deposed(
     raft: Raft,
     granted: LastGrantedVote,

@@ -15,12 +15,12 @@ use crate::format::raft_types::ReplicaId;
 use crate::rpc::gossip::ReplicaReport;
 use crate::status::Contact;
 
-/// How long the notification of the follower with the highest ID is delayed, to give the other followers a head start.
+/// The delay before the follower with the highest ID is notified. See [`on_quorum_loss`] for the reason.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Calls `notify` for every follower each time this leader loses its quorum. A notified follower starts an election, and
-/// from then on no longer rejects other candidates. Of two candidates in the same term, the candidate with the higher ID
-/// wins. So the follower with the highest ID is notified last, when the other followers are ready to vote for it.
+/// stops rejecting other candidates. The follower with the highest ID is notified last, because the higher ID wins among
+/// candidates of the same term. By the time that follower asks for votes, the other followers are ready to grant them.
 pub(crate) async fn on_quorum_loss<F: Future<Output = ()>>(
     mut contact: watch::Receiver<Contact>,
     others: impl Fn() -> Vec<ReplicaId>,
@@ -50,7 +50,8 @@ impl RaftStore {
             let store = self.clone();
             async move {
                 let Some(address) = store.members().remove(&id) else { return };
-                // The report may have arrived even if there is no response.
+                // The status report tells the follower about the quorum loss. The follower may have received the report even
+                // if no response arrives.
                 let answer = store.exchange_reports(id, &address).await.map(drop);
                 tracing::info!(replica = id, ?answer, "lost quorum, asked another replica to start an election");
             }

@@ -59,14 +59,15 @@ impl ElectionTimeouts {
         self.max + self.round_trip() * 6
     }
 
-    /// A random delay before an election. The delay is a whole number of milliseconds, so that simulation tests can make it
-    /// deterministic by configuring a range of one millisecond.
+    /// A random delay before an election, rounded to whole milliseconds. Simulation tests rely on the rounding: they
+    /// configure a range that is one millisecond wide, and so always get the same delay.
     pub(crate) fn random(&self) -> Duration {
         let spread = u32::try_from(self.max.saturating_sub(self.min).as_millis()).unwrap_or(u32::MAX);
         self.min + Duration::from_millis(rand::rng().random_range(0..spread.max(1)).into())
     }
 
-    /// Extra time for an election, so that its votes can arrive before the next election starts.
+    /// Extra time added to the election timeout, so that the votes of one election can arrive before the next election
+    /// starts.
     pub(crate) fn vote_delay(&self) -> Duration {
         self.round_trip() * 2
     }

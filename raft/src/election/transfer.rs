@@ -9,22 +9,24 @@ use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
 use crate::rpc::message::{Reply, Request};
 
-/// The timeout of an election on a local network. The timeout doubles after each failed election, at most
-/// [`ELECTION_WAIT_DOUBLINGS`] times.
+/// How long a candidate waits to win an election, on a local network. The wait doubles after each failed election, up
+/// to [`ELECTION_WAIT_DOUBLINGS`] times.
 const ELECTION_WAIT: Duration = Duration::from_millis(40);
 const ELECTION_WAIT_DOUBLINGS: u32 = 5;
 
-/// How long the future leader may take to catch up with the log before a leadership transfer, on a local network.
+/// How long the target of a leadership transfer may take to catch up with the leader's log, on a local network.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
 impl RaftStore {
     /// Transfers the leadership from this replica to `target`.
     ///
-    /// openraft 0.9 has no command for a leadership transfer, and voters reject candidates while the leader lease is
-    /// valid. However, a voter that becomes a candidate gives up its lease, and a leader steps down when it learns of a
-    /// candidate. The transfer therefore makes the target start an election, together with as many other voters as are
-    /// needed for a majority. None of these candidates wins, but they are now free to vote, and the target starts a
-    /// second election.
+    /// openraft 0.9 has no command for a leadership transfer. A single election is not enough either, because voters
+    /// reject candidates while the leader lease is valid. However, a voter gives up that lease when it becomes a
+    /// candidate, and a leader steps down when it learns of a candidate. The transfer therefore has two rounds.
+    ///
+    /// In the first round, the target and some other voters become candidates. Together with this replica, they form a
+    /// majority. No candidate wins, but the lease no longer stops this majority from voting. In the second round, the
+    /// target starts another election, which it can now win.
     ///
     /// All steps are ordinary elections, so no committed write can be lost. Writes and membership changes wait during
     /// the transfer, because a voter with a newer log entry would reject the target.
@@ -77,7 +79,7 @@ impl RaftStore {
     }
 
     /// Starts an election, and replies with [`Reply::Done`] if this replica wins in time. The timeout doubles after
-    /// each failure, so that on a slow machine a new election does not start before the previous one can finish.
+    /// each failure. Otherwise, on a slow host, each new election could interrupt the previous one.
     pub(crate) async fn campaign(&self) -> Reply {
         let mut metrics = self.raft().metrics();
         let leads = metrics.borrow_and_update().state == ServerState::Leader;

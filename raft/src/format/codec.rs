@@ -10,8 +10,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The version of the record format that this build reads and writes. Replicas announce this version in their reports,
-/// so that a later release can delay writing a new format until all members can read that format.
+/// The version of the record format that this build reads and writes. Replicas announce this version in their status
+/// reports. A later release can therefore wait until all members can read a new format before it writes that format.
 pub(crate) const FORMAT: u8 = 1;
 
 const NEWER: &str = "written by a newer version";
@@ -36,7 +36,8 @@ pub(crate) enum CodecError {
     /// A resource kind that this version does not know.
     #[error("{NEWER} (unknown resource kind {0})")]
     UnknownKind(String),
-    /// This replica lacks the encryption key with this ID: another replica created the key, or the key file was lost.
+    /// This replica does not have the encryption key with this ID. Either the key was created on another replica and
+    /// has not arrived here, or the key file was lost.
     #[error("sealed with key {0}, which this replica does not have")]
     MissingKey(u32),
     #[error("corrupted: {0}")]

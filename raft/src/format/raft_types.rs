@@ -49,8 +49,8 @@ pub(crate) struct Replica {
     pub(crate) address: String,
 }
 
-/// The encoded transactions of one log entry. The replica that proposed the entry also keeps the decoded transactions,
-/// to avoid decoding them again.
+/// The encoded transactions of one log entry. On the replica that proposed the entry, the command also caches the
+/// original transactions, so that this replica does not have to decode them.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Command {
     bytes: Bytes,

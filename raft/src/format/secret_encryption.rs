@@ -51,8 +51,8 @@ impl Keyring {
 
     /// Adds a random key and returns its ID. The new key is not activated.
     pub(crate) fn add(&mut self) -> u32 {
-        // Use the lowest free ID. The highest ID plus one could overflow, because an attacker may have added a key with
-        // the ID `u32::MAX`.
+        // Use the lowest free ID instead of the highest ID plus one. That addition would overflow if an attacker had
+        // added a key with the ID `u32::MAX`.
         let mut id = 1;
         while self.keys.contains_key(&id) {
             id += 1;

@@ -1,7 +1,7 @@
 //! Handles replicas that restart with a different address.
 //!
-//! The addresses of the members are stored in the log, so only a leader can change an address. Until a leader is
-//! elected, each replica is called at the address that it announces in its status reports.
+//! The addresses of the members are stored in the log, so only a leader can change an address. While there is no
+//! leader, the replicas reach each other at the addresses in their status reports instead.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::RaftStore;
 use crate::rpc::gossip::{self, ReplicaReport};
 use crate::rpc::message::{Change, Reply, Request};
 
-/// The timeout for announcing this replica's new address to one member, and the pause between rounds of announcements.
+/// The timeout for announcing this replica's new address to one member.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(2);
 const ANNOUNCE_PAUSE: Duration = Duration::from_millis(200);
 
@@ -28,8 +28,9 @@ impl RaftStore {
         }
     }
 
-    /// Redirects calls for the sender of `report` to the address in the report, if there is no leader that could store
-    /// the new address in the log. Also undoes the redirect when the sender is back at its stored address.
+    /// Sends future calls to the sender of `report` at the address given in the report. This redirect is set only while
+    /// no leader is known, because a leader would store the new address in the log. The redirect is undone when the
+    /// sender is back at its stored address.
     pub(crate) fn follow_address(&self, report: &ReplicaReport) {
         let (Some(stored), Ok(peers)) = (self.members().remove(&report.id), self.peers()) else { return };
         if !report.address.is_empty() && (self.leader().is_none() || report.address == stored) {
@@ -37,9 +38,9 @@ impl RaftStore {
         }
     }
 
-    /// Asks the leader to store this replica's address, if the address has changed. The request goes to every member,
-    /// because this replica may not know who the leader is: the leader still sends its heartbeats to the previous
-    /// address.
+    /// Asks the leader to store this replica's address, if the address has changed. The leader still sends its
+    /// heartbeats to the previous address, so this replica may not know who the leader is. The request therefore goes
+    /// to every member.
     pub(crate) async fn announce_address(self, address: String) {
         let id = self.id();
         loop {

@@ -29,7 +29,7 @@ use crate::rpc::server::{ANONYMOUS_CALLS_MAX, grpc_server};
 use crate::security::trust::Pki;
 use crate::settings::{Peers, RaftSettings};
 
-/// How long a peer may take to answer, and the pause between rounds.
+/// How long a peer may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -81,8 +81,10 @@ pub(crate) fn others(peers: &Peers) -> Result<Vec<String>, OpenError> {
 const SECRET_LEN_MIN: usize = 16;
 
 /// Waits until this replica can decide whether to create a group or to join one. In the meantime, a temporary server
-/// tells the peers that this replica is waiting. A peer that uses a CA other than the one in `pki` counts as a member
-/// of an existing group if that peer accepts the join token `other_token`.
+/// tells the peers that this replica is waiting.
+///
+/// A peer may use a different CA from the one in `pki`, for example after a CA rotation. This replica then presents the
+/// join token `other_token` to the peer. If the peer accepts the token, the peer is already in a group.
 pub(crate) async fn wait_for_peers(
     settings: &RaftSettings,
     peers: &Peers,
@@ -150,9 +152,10 @@ async fn probe_peer(connections: &client::Peers, client: &JoinClient, address: &
     client.join(address).await.map(|_| Presence::Member).map_err(|_| ProbeError::OtherCa)
 }
 
-/// Repeats the presence request with a target ID, so that only the peer that is configured with `address` answers.
-/// Otherwise a network attacker could redirect the request to another waiting replica, or back to this replica. This
-/// replica would then wrongly conclude that all peers are waiting, and create a second group.
+/// Asks the peer again whether it is in a group, this time with a recipient ID derived from `address`. Any other
+/// replica rejects the request. Without the ID, a network attacker could redirect the request to another waiting
+/// replica, or back to this replica. This replica would then wrongly conclude that all peers are waiting, and create a
+/// second group.
 async fn confirm_waiting(connections: &client::Peers, address: &str) -> Result<Presence, ProbeError> {
     match connections.call(Some(waiting_id(address)), address, &Request::Presence, ANSWER_MAX).await {
         Ok(Reply::Presence(presence)) => Ok(presence),
@@ -160,7 +163,7 @@ async fn confirm_waiting(connections: &client::Peers, address: &str) -> Result<P
     }
 }
 
-/// Returns the target ID for calls to a waiting peer. Such a peer has no replica ID yet, so a hash of its address is
+/// Returns the recipient ID for calls to a waiting peer. Such a peer has no replica ID yet, so a hash of its address is
 /// used.
 fn waiting_id(address: &str) -> ReplicaId {
     Sha256::digest(address).into_iter().take(8).fold(0, |id, byte| id << 8 | ReplicaId::from(byte))

@@ -107,7 +107,7 @@ pub(crate) async fn request_admission(
     Err(OpenError::Start(format!("the group did not add this replica: {why}")))
 }
 
-/// Builds the error for the case that no replica's certificate is signed by the CA in the join token.
+/// Builds the error that is returned when no replica uses the join token's CA.
 fn unknown_ca_error(why: &str) -> OpenError {
     let reason =
         "the join token belongs to another group, or is older than the last rotation of its certificate authority";

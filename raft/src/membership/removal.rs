@@ -21,8 +21,9 @@ impl RaftStore {
         }
     }
 
-    /// Stops this replica as soon as a peer rejects a call on the grounds that this replica was removed from the group.
-    /// A removed replica gets such a rejection at the latest in the next exchange of reports.
+    /// Stops this replica when it learns from a peer that it was removed from the group. Peers reject calls from a
+    /// removed replica and state the reason, so this replica finds out no later than the next exchange of status
+    /// reports.
     pub(crate) async fn stop_when_removed(self) {
         let Some(mut removed) = self.removed_by_peer() else { return };
         if removed.wait_for(|removed| *removed).await.is_ok() {

@@ -1,4 +1,5 @@
-//! Runs the [`StartCheck`], with which the control plane can refuse to start before its replica joins, votes or leads.
+//! Runs the [`StartCheck`]. The check lets the control plane abort its startup before the replica joins a group, votes
+//! or becomes the leader.
 
 use model::kinds::config::Config;
 use model::{Key, registry};
@@ -11,14 +12,14 @@ use crate::rpc::message::{Reply, Request};
 use crate::settings::StartCheck;
 
 impl RaftStore {
-    /// Runs `check` on the newest copy of its `Config` resource that any reachable replica has, because the resource
-    /// may have changed while this replica was down. No leader is needed. For a new replica, `joined` contains the
-    /// addresses of the members of the group being joined.
+    /// Runs `check` on the newest version of the `Config` resource that `check` names. The resource may have changed
+    /// while this replica was down, so all reachable replicas are asked for their version. No leader is needed. If this
+    /// replica is joining a group, `joined` contains the addresses of the group's members.
     pub(crate) async fn check_start(&self, check: &StartCheck, joined: Option<Vec<String>>) -> Result<(), OpenError> {
         let (addresses, timeout) = match joined {
             Some(addresses) => (addresses, self.timeout()),
-            // Use a short timeout: an existing member can fall back on its own copy, and all other replicas may be
-            // down.
+            // Use a short timeout, because all other replicas may be down. This replica is already a member, so it can
+            // fall back on its locally stored `Config`.
             None => (self.stored_addresses().await?, ANSWER_MAX),
         };
         let request = Request::Config(check.config.to_owned());

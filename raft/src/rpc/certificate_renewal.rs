@@ -43,7 +43,7 @@ impl Certificates {
         self.server.clone()
     }
 
-    /// Issues new client and server certificates, and uses them from now on, together with the currently trusted CAs.
+    /// Issues new client and server certificates, and switches to them. New connections trust the current set of CAs.
     ///
     /// # Errors
     /// Fails if no certificate can be issued. The previous certificates then stay in use.
@@ -75,8 +75,8 @@ impl Certificates {
         *newest = term;
         tracing::info!(term, ?step, "taking a step of the certificate authority rotation");
         self.pki.take_step(step, &store.dir().pki())?;
-        // Switch certificates before writing the join token, so that callers that are no longer trusted are rejected at
-        // once.
+        // Switch certificates first, and write the join token file afterwards. If this step stops trusting a CA,
+        // callers with certificates from that CA are then rejected at once.
         self.present_locked(store)?;
         crate::storage::fs::write_private(&store.dir().join_token(), self.pki.token().as_bytes())
             .map_err(CaStepError::WriteJoinToken)

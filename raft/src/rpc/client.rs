@@ -23,7 +23,8 @@ pub(crate) const INSTALL: &str = "/kuma.raft.v1.Replica/Install";
 /// Maximum size of a gRPC message: one record, plus room for framing.
 pub(crate) const MESSAGE_BYTES_MAX: usize = RECORD_BYTES_MAX as usize + 64 * 1024;
 
-/// Why a call to another replica failed. The call may have been executed only if the error is [`CallError::Lost`].
+/// Why a call to another replica failed. After [`CallError::Lost`], the other replica may have executed the call. After
+/// any other error, the call was not executed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The replica was not reached, or refused the call.
@@ -54,8 +55,8 @@ const TARGET: &str = "kuma-target";
 #[derive(Clone, Debug)]
 pub(crate) struct Peers {
     connections: Connections,
-    /// Maps the pair of a replica's ID and its address stored in the log to the address at which the replica is now
-    /// reachable.
+    /// The current addresses of replicas that have moved. The key is the replica's ID and the address stored in the
+    /// log.
     redirects: Arc<Mutex<BTreeMap<(ReplicaId, String), String>>>,
     /// Becomes true when a peer reports that this replica was removed from the group.
     removed: Arc<watch::Sender<bool>>,
@@ -70,7 +71,7 @@ impl Peers {
         }
     }
 
-    /// Uses a new certificate for all further calls, which open new connections.
+    /// Switches to a new client certificate. Later calls open new connections with that certificate.
     pub(crate) fn renew(&self, tls: ClientTls) {
         self.connections.renew(tls);
     }

@@ -1,8 +1,8 @@
 //! Connections to other replicas, by address.
 //!
-//! Each connection is established in its own task, and is shared by all calls to the same address. A call that times
-//! out does not cancel the connecting task. A TLS handshake may take longer than an election timeout, so no vote
-//! request would ever get through if each call restarted the handshake.
+//! Each connection is established in its own task, and is shared by all calls to the same address. The task keeps
+//! connecting even if a call times out. This matters when a TLS handshake takes longer than the election timeout: if
+//! each call restarted the handshake, no vote request would ever get through.
 
 use std::collections::BTreeMap;
 use std::error::Error;

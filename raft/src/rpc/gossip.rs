@@ -40,7 +40,7 @@ pub struct ReplicaReport {
     pub term: u64,
     /// The leader, as far as the replica knows.
     pub leader: Option<ReplicaId>,
-    /// Whether the replica was elected leader in this term, but gets no responses from a majority of the voters.
+    /// Whether the replica is the leader of this term, but has lost contact with a majority of the voters.
     #[serde(rename = "isCutOff")]
     pub lost_quorum: bool,
     /// The text of the replica's [`RaftStore::problem`].
@@ -74,8 +74,8 @@ pub struct MemberReport {
     pub report: Result<ReplicaReport, CallError>,
 }
 
-/// The application data that the control plane exchanges with other replicas: the payload that is attached to reports,
-/// and application messages.
+/// The state for exchanging application data between replicas. This data consists of application messages and the
+/// control plane's payload in status reports.
 #[derive(Debug, Default)]
 pub(crate) struct AppExchange {
     note: Mutex<serde_json::Value>,

@@ -56,13 +56,13 @@ pub(crate) enum Request {
     Presence,
     /// Store a rotated join secret. `generation` increases with each rotation.
     Secret { generation: u64, secret: [u8; 32] },
-    /// A message between control planes, as JSON.
+    /// An application message from another replica's control plane process, as JSON.
     AppMessage(ByteBuf),
     /// Apply this step of a CA rotation, requested by the leader of `term`.
     CaRotation { term: u64, step: CaRotationStep },
     /// Ask whether the replica would vote for a candidate whose log ends with `last`. [`Reply::Done`] means yes.
     PreVote { last: Option<LogIdRecord> },
-    /// Return the replica's copy of the `Config` with this name.
+    /// Return the `Config` resource with this name from the replica's local state.
     Config(String),
 }
 
@@ -116,7 +116,7 @@ pub(crate) enum Reply {
     /// A [`crate::ReplicaReport`] as JSON.
     Report(ByteBuf),
     Presence(Presence),
-    /// The answer to a message between control planes, as JSON.
+    /// The response to an application message, as JSON.
     AppMessage(ByteBuf),
     /// The revision of the replica's state and the content of the requested `Config`; `None` if the replica has no such
     /// `Config`.
@@ -276,7 +276,8 @@ impl Reply {
         }
     }
 
-    /// Converts the leader's reply to an unsuccessful forwarded write into the error that the client receives.
+    /// Converts this reply into the error that the client receives. Called when the leader does not confirm a forwarded
+    /// write.
     pub(crate) fn commit_error(self) -> CommitError {
         match self {
             Self::Guard(failure) => match failure.failure() {

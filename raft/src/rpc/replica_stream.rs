@@ -1,5 +1,5 @@
-//! Adapts the connections that the replica listener accepts for use by the gRPC server, so that a request handler can
-//! look up which client sent the request.
+//! Wraps the replica listener's connections for the gRPC server. The wrapper lets a request handler look up which
+//! client sent the request.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

@@ -46,13 +46,14 @@ const HEADER_LIST_BYTES: u32 = 2048;
 #[derive(Debug)]
 pub(crate) struct Listener(LimitedListener);
 
-/// Passes accepted connections to the server with the newest certificate. Clones share the servers.
+/// Runs a new gRPC server each time the certificate changes, and passes accepted connections to the newest server.
+/// Clones share the servers.
 #[derive(Clone, Debug)]
 pub(crate) struct ReloadingServer {
     servers: Arc<Mutex<Servers>>,
-    /// Raft's Tokio runtime, on which the servers run. A new certificate, and thus a new server, may be installed by a
-    /// task of the REST API. The server must not run on that task's runtime, because anonymous clients can keep the
-    /// API's threads busy.
+    /// Raft's Tokio runtime, on which all servers run. A REST API task can install a new certificate, which starts a
+    /// new server. That server must not run on the API's runtime, because anonymous API clients could keep the threads
+    /// busy and delay Raft's messages.
     runtime: Handle,
 }
 
@@ -114,14 +115,15 @@ impl ReloadingServer {
     }
 
     /// Starts a server for new connections, with the certificate in `acceptor`. The previous server shuts down
-    /// gracefully. A server accepts calls only while every CA in its `trusted` list is still trusted.
+    /// gracefully. `trusted` lists the CAs that `acceptor` trusts. If this replica later stops trusting one of these
+    /// CAs, the server rejects further calls.
     pub(crate) fn open(&self, store: &RaftStore, acceptor: TlsAcceptor, trusted: Vec<Fingerprint>) {
         // By default, the HTTP/2 library closes a connection when 20 calls are cancelled at once. Raise that limit,
         // because closing the connection would interrupt Raft's heartbeats.
         let server = grpc_server().http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize));
         let timeout = store.inner().tls_timeout;
-        // Serve without a router, so that every request reaches this service. An anonymous client's requests then count
-        // against the client's request limit even if their path is unknown.
+        // Serve without a router, so that even requests for unknown paths reach this service. Such requests then count
+        // against an anonymous client's request limit.
         let service = ReplicaService { store: store.clone(), trusted: trusted.into() };
         let (connections, accepted) = mpsc::unbounded_channel();
         let (open, closed) = oneshot::channel();
@@ -241,8 +243,8 @@ impl ReplicaService {
         }
     }
 
-    /// Rejects a call if the server that accepted its connection trusts a CA that this replica has since stopped
-    /// trusting.
+    /// Rejects a call if its connection may have been authenticated with a CA that is no longer trusted. Each server
+    /// keeps the CA list that it was started with, so a CA rotation can make that list outdated.
     fn check_trust(&self) -> Result<(), Status> {
         let is_dropped = self.store.pki().is_none_or(|pki| {
             let trusted = pki.trusted();
@@ -272,7 +274,8 @@ fn caller<T>(request: &tonic::Request<T>) -> Option<Caller> {
     peer(request.extensions()).1.map(|chain| Caller { chain })
 }
 
-/// Rejects calls from removed replicas, and calls that are meant for another replica that had this address before.
+/// Rejects calls from removed replicas. Also rejects calls that are addressed to another replica ID, which happens when
+/// this replica has taken over another replica's address.
 fn check_caller(store: &RaftStore, caller: &Caller, headers: &http::HeaderMap) -> Result<(), Status> {
     let removed = store.removed();
     if let Some(id) = removed.any().then(|| caller.id()).flatten().filter(|id| removed.has(*id)) {

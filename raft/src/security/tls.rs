@@ -1,5 +1,5 @@
-//! The TLS configuration for connections between replicas. We use our own certificate verifiers, because tonic's
-//! verifiers accept certificate chains of any length.
+//! The TLS configuration for connections between replicas. Custom certificate verifiers limit the length of a
+//! certificate chain, because tonic's verifiers accept chains of any length.
 
 use std::sync::Arc;
 

@@ -162,8 +162,8 @@ impl Pki {
         }
     }
 
-    /// Replaces the CAs and the join secret with another replica's, given as `text` in the format of [`Self::to_text`].
-    /// Returns `false` if the text cannot be parsed.
+    /// Replaces the CAs and the join secret with the ones that another replica sent. `text` has the format of
+    /// [`Self::to_text`]. Returns `false` if the text cannot be parsed.
     pub(crate) fn adopt(&self, text: &str, file: &Path) -> io::Result<bool> {
         match self.change(file, |_| PkiState::parse(text).ok_or(())) {
             Ok(written) => written.map(|()| true),
@@ -225,7 +225,8 @@ impl Pki {
         join_token(state.current.root(), &state.secret.bytes)
     }
 
-    /// Checks a join secret. Only hashes are compared, so the timing reveals nothing about the secret.
+    /// Checks a join secret. Only hashes are compared, so the duration of the comparison reveals nothing about the
+    /// secret.
     pub(crate) fn admits(&self, secret: &[u8]) -> bool {
         Sha256::digest(secret) == Sha256::digest(self.state.load().secret.bytes)
     }

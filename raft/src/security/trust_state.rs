@@ -11,10 +11,10 @@ use crate::security::tls::TlsError;
 
 pub(super) const SECRET_BYTES: usize = 32;
 
-/// In the file, this line precedes a CA that is trusted but not used yet.
+/// In the PKI file, this line precedes the new CA, which is trusted but not used yet.
 const NEXT: &str = "next\n";
 
-/// In the file, this line precedes the certificate of a CA that is still trusted but not used any more.
+/// In the PKI file, this line precedes the certificate of the previous CA, which is still trusted but no longer used.
 const PREVIOUS: &str = "former\n";
 
 #[derive(Clone, PartialEq, Eq)]
@@ -42,8 +42,8 @@ pub(super) struct JoinSecret {
 }
 
 impl JoinSecret {
-    /// Derives the join secret of a generation from the CA's private key. The derivation is deterministic, so all
-    /// replicas get the same secret, even if another leader continues the rotation.
+    /// Derives a join secret from the CA's private key and the secret's generation number. The derivation is deterministic,
+    /// so all replicas get the same secret, even if another leader continues the rotation.
     fn derive(authority: &CertificateAuthority, generation: u64) -> Self {
         let digest = Sha256::digest(format!("kuma-cp join secret {generation}\n{}", authority.key()));
         Self { generation, bytes: digest.into() }
@@ -176,8 +176,8 @@ impl PkiState {
 fn parse_ca(text: &str) -> Option<CertificateAuthority> {
     let second = text.match_indices("-----BEGIN ").nth(1)?.0;
     let (certificate, key) = text.split_at(second);
-    // If a [`NEXT`] or [`PREVIOUS`] line followed the key, splitting the file there removed the key's final line break.
-    // Restore it.
+    // The caller splits the file before a [`NEXT`] or [`PREVIOUS`] line, which removes the key's final line break. Restore
+    // that line break.
     let key = if key.ends_with('\n') { key.to_owned() } else { format!("{key}\n") };
     CertificateAuthority::parse(certificate, &key)
 }

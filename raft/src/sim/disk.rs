@@ -38,8 +38,8 @@ impl Image {
         }
     }
 
-    /// Partially applies the write that a power cut interrupted. Appends and writes of named values are atomic, so they
-    /// are lost completely. Truncations and purges remove entries one by one, so they may stop halfway.
+    /// Partially applies the write that a power cut interrupted. A log append and a write of a named value (such as the vote)
+    /// are atomic, so both are lost completely. Truncations and purges remove entries one by one, so they may stop halfway.
     fn tear(&mut self, write: &Write, rng: &mut StdRng) {
         match write {
             Write::Append(_) | Write::Put(..) => {}
@@ -69,7 +69,8 @@ struct Platter {
     current: Image,
     /// Writes that are in `current` but not in `durable`.
     unsynced: Vec<Write>,
-    /// The most recent hints (see [`LogBackend::hint`]), newest first. Hints are also written to `current`.
+    /// The most recent hints, newest first. A hint is a value that need not survive a crash (see [`LogBackend::hint`]). Hints
+    /// are also written to `current`.
     hints: VecDeque<(String, Vec<u8>)>,
     /// The last log index and term that have been synced.
     reached: DurableMark,
@@ -117,7 +118,8 @@ impl Disk {
         if let Some(torn) = writes.get(kept) {
             platter.durable.tear(torn, rng);
         }
-        // The hint that survives may be older than the last sync, or newer than the lost writes.
+        // Hints are not ordered with other writes. The surviving hint may predate the last sync, or may have been set after a
+        // write that was lost.
         let hints = std::mem::take(&mut platter.hints);
         if let Some((name, value)) = hints.into_iter().choose(rng) {
             platter.durable.named.insert(name, value);
@@ -138,8 +140,8 @@ impl Disk {
         self.lock().slow
     }
 
-    /// Corrupts a record that a restart needs, or removes log entries. Returns false if the disk has nothing to
-    /// corrupt. The machine must be powered off.
+    /// Corrupts a record that the replica needs in order to restart, or removes log entries. Returns false if the disk has
+    /// nothing to corrupt. The disk's replica must not be running.
     pub(crate) fn corrupt(&self, rng: &mut StdRng) -> bool {
         let mut platter = self.lock();
         let purged = platter.durable.purged();

@@ -1,4 +1,4 @@
-//! Injects random faults into the simulated group, and repairs them.
+//! Injects random faults into the simulated group, and repairs them. A machine is the simulated host of one replica.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -30,7 +30,7 @@ pub(crate) async fn fail(group: &Group, rng: &mut StdRng) {
             }
         }
         7 => group.network.lose(rng.random_range(0..40)),
-        // All machines lose power at the same time, and then restart.
+        // All replicas lose power at the same time, and then restart.
         8 => {
             for at in group.places() {
                 group.kill(at, rng).await;
@@ -53,11 +53,10 @@ pub(crate) async fn fail(group: &Group, rng: &mut StdRng) {
     }
 }
 
-/// Powers a machine off and corrupts its disk. The replica must then refuse to start, and the machine is replaced.
+/// Kills a replica and corrupts its disk. The replica must then refuse to start, and a new replica replaces it.
 async fn corrupt(group: &Group, at: usize, rng: &mut StdRng) {
     let Ok(change) = Arc::clone(&group.change).try_lock_owned() else { return };
-    // Until the first write is acknowledged, the group's data may exist on only one machine, so no disk may be
-    // corrupted.
+    // Do not corrupt a disk before the first write is acknowledged: until then, the group's data may be on one disk only.
     if group.oracle().acknowledged() == 0 {
         return;
     }
@@ -65,7 +64,7 @@ async fn corrupt(group: &Group, at: usize, rng: &mut StdRng) {
     group.at(at).disk.fill(false);
     let is_damaged = {
         let machine = group.at(at);
-        // The machine is now off, unless it was still starting: `kill` skips machines that are starting.
+        // Only corrupt a replica that is stopped. `kill` does not stop a replica that is still starting.
         machine.condition == Condition::Good
             && if rng.random() { machine.corrupt_snapshot(rng) } else { machine.disk.corrupt(rng) }
     };
@@ -80,7 +79,7 @@ async fn corrupt(group: &Group, at: usize, rng: &mut StdRng) {
     order(group, Order::Replace(at), change, rng);
 }
 
-/// Adds or removes a machine.
+/// Adds or removes a replica.
 fn change(group: &Group, rng: &mut StdRng) {
     let Ok(change) = Arc::clone(&group.change).try_lock_owned() else { return };
     if let Some(what) = Order::draw(group, rng) {

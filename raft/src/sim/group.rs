@@ -1,4 +1,5 @@
-//! The machines of a simulated Raft group, and the reads and writes that clients send to them.
+//! A simulated Raft group, and the reads and writes that clients send to it. Each replica runs on a simulated host, a
+//! `Machine`. The group has a fixed number of slots for machines, and the parameter `at` is a slot index.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,9 +22,9 @@ use crate::format::raft_types::{Raft, Replica, ReplicaId, encode_txn};
 use crate::format::secret_encryption::Keyring;
 use crate::status::Contact;
 
-/// The number of machines at the start.
+/// The number of replicas when the simulation starts.
 pub(crate) const FOUNDERS: usize = 3;
-/// The maximum number of machines, which is the number of machine slots.
+/// The number of slots, and therefore the maximum number of replicas.
 pub(crate) const PLACES: usize = 5;
 
 /// A simulated Raft group with its network and its oracle. Clones share the same state.
@@ -45,7 +46,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Group {
-    /// Creates a group whose machines were never started.
+    /// Creates a group without starting its replicas.
     pub(crate) fn new(seed: u64, bug: Option<Bug>) -> Self {
         let group = Self {
             machines: Arc::new((0..PLACES).map(|_| Mutex::new(Machine::new(0, false))).collect()),
@@ -102,7 +103,7 @@ impl Group {
         leaders.max_by_key(|(term, ..)| *term).map(|(_, id, raft)| (id, raft))
     }
 
-    /// Starts a machine from the data on its disk, unless the machine is already running.
+    /// Starts the replica in a slot from the data on its disk, unless the replica is already running.
     pub(crate) async fn start(&self, at: usize, seed: u64) -> Result<(), String> {
         let (id, disk, dir, clock) = {
             let mut machine = self.at(at);
@@ -126,7 +127,7 @@ impl Group {
         Ok(())
     }
 
-    /// Runs [`step_down::on_quorum_loss`] for a machine.
+    /// Runs [`step_down::on_quorum_loss`] for a replica.
     async fn step_down_without_quorum(self, id: ReplicaId, contact: watch::Receiver<Contact>) {
         let others = || self.ids().into_iter().filter(|other| *other != id).collect();
         let tell = |other| {
@@ -180,8 +181,8 @@ impl Group {
         drop(tokio::time::timeout(TIMEOUT, running.raft.shutdown()).await);
     }
 
-    /// Reports to the oracle the change batches that the replica has published but its feed reader has not received
-    /// yet.
+    /// Reads the rest of the replica's change feed, and reports the batches to the oracle. The replica has published these
+    /// batches, but its feed reader has not received them yet.
     fn catch_up(&self, id: ReplicaId, running: &Running) {
         let mut cursor = lock(&running.cursor);
         let state = running.feed.snapshot();
@@ -272,7 +273,7 @@ impl Group {
         format!("{}last order: {}", machines.collect::<String>(), lock(&self.last_order))
     }
 
-    /// Returns the replica ID, the revision and the store contents of each running machine.
+    /// Returns the ID, the revision and the store contents of each running replica.
     pub(crate) fn states(&self) -> Vec<(u64, Revision, String)> {
         let running = self.places().into_iter().filter_map(|at| {
             let machine = self.at(at);

@@ -1,4 +1,4 @@
-//! A simulated machine that runs one replica. The machine starts from its disk, can lose power, and can be replaced.
+//! [`Machine`], the simulated host of one replica. A machine starts from its disk, can lose power, and can be replaced.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -35,7 +35,7 @@ use crate::storage::snapshot::SnapshotDir;
 /// How long a client waits for an answer.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The last revision that the reader of a replica's change feed has received.
+/// The position of a reader in a replica's change feed: the last revision that the reader has received.
 pub(crate) type Cursor = Arc<Mutex<Revision>>;
 
 /// A running replica.
@@ -62,7 +62,7 @@ pub(crate) enum Condition {
     Broken,
 }
 
-/// A slot for a machine.
+/// The simulated host of one replica, with its own disk and clock.
 pub(crate) struct Machine {
     pub(crate) id: ReplicaId,
     pub(crate) disk: Disk,
@@ -75,8 +75,8 @@ pub(crate) struct Machine {
 
 impl Machine {
     pub(crate) fn new(id: ReplicaId, disk_lies: bool) -> Self {
-        // Snapshots and keys are real files that are synced often, so use an in-memory file system for speed, if there
-        // is one.
+        // Snapshots and keys are real files, and they are synced often. An in-memory file system is faster, so use one if it
+        // is available.
         let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a directory");
         let disk = Disk::new(disk_lies);
         Self { id, disk, dir, condition: Condition::Absent, running: None, clock: Arc::default() }
@@ -120,8 +120,8 @@ pub(crate) async fn open(
     let snapshots = SnapshotDir::open(dir.join("snapshots")).map_err(|e| e.to_string())?;
     let (machine, feed) = StateMachine::open(snapshots, keys).map_err(|e| e.to_string())?;
     let log = log.with_purge_gate(machine.purge_gate());
-    // The seed chooses the election timeout. The minimum and maximum are almost equal, so the election timer adds no
-    // randomness of its own.
+    // The seed determines the election timeout. `election_timeout_min` and `election_timeout_max` differ by only 1 ms, so the
+    // election timer adds no randomness of its own.
     let timeout = StdRng::seed_from_u64(seed).random_range(ELECTION_TIMEOUT_MIN..ELECTION_TIMEOUT_MIN * 8 / 5);
     let settings = RaftSettings {
         snapshot_after_entries: 40,

@@ -1,4 +1,4 @@
-//! Membership changes: machines join, leave, or are replaced after the loss of their disk.
+//! Simulated membership changes: replicas join, leave, or are replaced after the loss of their disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,16 +17,16 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// A membership change. It is retried until it succeeds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Order {
-    /// A new machine joins in this slot.
+    /// A new replica joins in this slot.
     Join(usize),
-    /// The machine in this slot leaves.
+    /// The replica in this slot leaves.
     Leave(usize),
-    /// The machine in this slot has lost its disk and is replaced.
+    /// The replica in this slot has lost its disk and is replaced.
     Replace(usize),
 }
 
 impl Order {
-    /// Chooses a random membership change after which the group can still tolerate the failure of one voter.
+    /// Chooses a random membership change. After the change, the group can still tolerate the failure of one voter.
     pub(crate) fn draw(group: &Group, rng: &mut StdRng) -> Option<Self> {
         let places = group.places();
         if rng.random::<bool>() && places.len() > FOUNDERS {
@@ -68,7 +68,7 @@ impl Group {
         self.at(at).condition = Condition::Absent;
     }
 
-    /// Powers a machine off permanently.
+    /// Permanently powers off the replica in a slot.
     async fn switch_off(&self, at: usize, rng: &mut StdRng) {
         while self.at(at).condition == Condition::Starting {
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -77,9 +77,8 @@ impl Group {
         self.at(at).condition = Condition::Broken;
     }
 
-    /// Retries a membership change on the current leader until the change succeeds. `goes` is the slot and ID of the
-    /// machine that is being removed, if any. A leader cannot be removed, so if that machine is the leader, it is
-    /// powered off first.
+    /// Retries a membership change on the current leader until the change succeeds. If the change removes a replica, `goes`
+    /// is that replica's slot and ID. A leader cannot be removed, so if that replica is the leader, it is powered off first.
     async fn order(&self, change: ChangeMembers<ReplicaId, Replica>, goes: Option<(usize, ReplicaId)>) {
         loop {
             match (self.leader(), goes) {

@@ -1,5 +1,5 @@
-//! An in-memory network with fault injection. Messages are delayed or lost, partitions may be one-way, and messages to
-//! or from a paused machine are held until the machine resumes.
+//! An in-memory network with fault injection. Messages are delayed or lost, and partitions may be one-way. Messages to or
+//! from a paused replica are held until the replica resumes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -41,7 +41,7 @@ struct Wires {
 #[derive(Clone)]
 pub(crate) struct SimNetwork {
     wires: Arc<Mutex<Wires>>,
-    /// The paused machines. Messages to or from a paused machine are held until it resumes.
+    /// The paused replicas. Messages to or from a paused replica are held until it resumes.
     paused: watch::Sender<BTreeSet<ReplicaId>>,
 }
 
@@ -108,7 +108,7 @@ impl SimNetwork {
         self.lock().lost_percent = percent;
     }
 
-    /// Sets the round-trip time between all machines. Must be called before the machines start.
+    /// Sets the round-trip time between all replicas. Must be called before the replicas start.
     pub(crate) fn set_round_trip(&self, round_trip: Duration) {
         self.lock().round_trip = round_trip;
     }

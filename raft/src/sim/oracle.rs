@@ -28,12 +28,12 @@ struct Write {
     told: Told,
 }
 
-/// Records what clients and readers of the feed received.
+/// Records the responses that clients received, and the events that readers of the change feed received.
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {
     /// The first batch that was received for each revision.
     history: BTreeMap<Revision, Arc<ChangeBatch>>,
-    /// For each revision, the first replica that reported a state at that revision, and the hash of that state.
+    /// The first state that was reported for each revision, as (ID of the reporting replica, hash of the state).
     states: BTreeMap<Revision, (u64, u64)>,
     /// All writes, keyed by the unique value that each one wrote.
     writes: BTreeMap<u64, Write>,
@@ -58,8 +58,8 @@ impl Oracle {
         }
     }
 
-    /// Records that a feed reader at revision `cursor` received a full state instead of a batch. The revision must not
-    /// go back.
+    /// Records that a feed reader at revision `cursor` received a full state instead of a batch. The state must not be older
+    /// than `cursor`.
     pub(crate) fn restarted(&mut self, replica: u64, cursor: Revision, state: &State) {
         if state.revision() < cursor {
             self.violated(format!("replica {replica}: goes back from {cursor} to {}", state.revision()));

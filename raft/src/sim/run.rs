@@ -21,7 +21,7 @@ pub(crate) enum Bug {
     NoSync,
     /// A consistent read does not ask the leader.
     StaleRead,
-    /// The feed skips a batch now and then.
+    /// The change feed occasionally skips a batch.
     LostFeedEntry,
 }
 

@@ -30,8 +30,8 @@ use crate::storage::fs::{invalid, sync_dir, write_private};
 /// The number of random bits in a replica ID. IDs stay below 2^53, so that every JSON parser can represent them.
 const ID_BITS: u32 = 48;
 
-/// This bit is set in the ID of a replica that has joined as non-voting, so that any leader can recognize such a
-/// replica from the Raft membership alone.
+/// The bit in a replica ID that marks the replica as non-voting. The Raft membership contains the IDs, so any leader can tell
+/// which replicas joined as non-voting.
 pub(crate) const NON_VOTING: ReplicaId = 1 << ID_BITS;
 
 /// How long to wait for the lock on the data directory. A previous process that is shutting down may still hold the
@@ -76,15 +76,15 @@ impl DataDir {
         Ok(dir)
     }
 
-    /// Opens the directory as the target of an import: either a new directory, or one from an earlier import, whose
-    /// data is deleted. No replica can start in the directory until [`Self::initialise`] is called.
+    /// Opens the directory as the target of an import. The directory must be new, or left over from an earlier import. The
+    /// data of the earlier import is deleted. No replica can start in the directory until [`Self::initialise`] is called.
     pub(crate) fn open_for_import(path: &Path) -> Result<Self, OpenError> {
         let dir = Self::lock(path)?;
         Self::check_unserved(path)?;
         let clear = || {
             write_private(&dir.imported(), b"")?;
-            // Sync the parent in case the data directory was just created. A failure is ignored: a parent that is
-            // unreadable was not created just now.
+            // If the data directory was just created, its parent directory must be synced. Errors are ignored: the parent may
+            // be unreadable, but such a parent was not created by this call.
             path.parent().map(sync_dir);
             [path.join("replica"), dir.pki(), dir.log(), dir.snapshots()].iter().try_for_each(|entry| dir.remove(entry))
         };

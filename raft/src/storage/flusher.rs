@@ -14,9 +14,9 @@ use crate::health::HealthTracker;
 use crate::latency::Latency;
 use crate::storage::log::LogBackend;
 
-/// The delay between the last write and the sync of the hints (see [`LogBackend::hint`]). One of the hints records
-/// which entries are committed. If that hint were lost, a replica that restarts without its peers would serve an older
-/// state than before the restart, in which a revoked token may still be valid.
+/// How long after the last write the hints are synced. Hints are values that a normal sync may skip (see
+/// [`LogBackend::hint`]), and the commit index is one of them. If the commit index were lost, a replica that restarts without
+/// its peers would serve an older state than before. For example, a revoked token could be valid again.
 const HINT_SYNC_DELAY: Duration = Duration::from_millis(500);
 
 /// How often an idle disk is probed.

@@ -1,5 +1,5 @@
-//! Implements openraft's log storage. It stores the log entries, the vote, and two marks: the log IDs of the last
-//! committed entry and of the last purged entry.
+//! Implements openraft's log storage, which holds the log entries, the vote, the commit index and the purge mark. The purge
+//! mark is the log ID of the last purged entry. The commit index is also stored as a full log ID.
 //!
 //! [`LogBackend`] is the interface to the disk, which the simulation replaces with an in-memory implementation.
 //! [`LogStore`] implements openraft's traits on top of a backend. New entries are readable immediately, and become
@@ -47,7 +47,7 @@ pub(crate) struct LogStore {
     first: Arc<AtomicU64>,
     /// Index after the last entry.
     end: Arc<AtomicU64>,
-    /// The last entry of a purge that was requested and has not finished yet.
+    /// While a requested purge is unfinished, the last entry that the purge will remove.
     pending_purge: Arc<Mutex<Option<LogId>>>,
     /// Locked during a purge.
     purge_lock: Arc<Mutex<()>>,
@@ -112,7 +112,7 @@ impl LogStore {
         Self { purge_gate: Some(snapshots), ..self }
     }
 
-    /// The notifier to which this log announces new entries as soon as they are appended.
+    /// Returns the notifier that announces new entries as soon as they are appended to this log.
     pub(crate) fn notifier(&self) -> AppendNotifier {
         self.notifier.clone()
     }
@@ -136,7 +136,7 @@ impl LogStore {
         self.backend.sync()
     }
 
-    /// Reads a named value: the vote, the commit mark or the purge mark.
+    /// Reads a named value: the vote, the commit index or the purge mark.
     fn read_value<T: serde::de::DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
         match self.backend.get(name)? {
             None => Ok(None),
@@ -196,8 +196,8 @@ impl LogStore {
         }
     }
 
-    /// Purges the entries up to `upto`, which must be in a snapshot. The purge mark is written first, so that the next
-    /// start finishes a purge that a crash has interrupted.
+    /// Purges the entries up to `upto`, which must be in a snapshot. The purge mark is written first. If a crash interrupts
+    /// the purge, the replica finds the mark at its next start and finishes the purge.
     fn cut(&self, upto: LogId) -> io::Result<()> {
         let _guard = self.purge_lock.lock().unwrap_or_else(PoisonError::into_inner);
         // Purges may run out of order, and the mark must never move backwards.
@@ -210,9 +210,8 @@ impl LogStore {
         Ok(())
     }
 
-    /// If the new entry `first` would leave a gap after the end of the log, completes the pending purge before the
-    /// entry is appended. Otherwise a crash could leave the gap on disk, and the next start would report the log as
-    /// corrupted.
+    /// Completes the pending purge if appending the entry `first` would leave a gap in the log. Without the purge, a crash
+    /// could leave the gap on disk, and the replica would report the log as corrupted at its next start.
     async fn close_gap_before(&self, first: &Entry) -> io::Result<()> {
         match self.pending_purge() {
             Some(pending_purge) if first.log_id.index > self.end.load(Ordering::Acquire) => {
@@ -316,23 +315,23 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
         let record = self.read_value(VOTE).map_err(|e| storage_error(ErrorVerb::Read, ErrorSubject::Vote, &e))?;
-        // openraft reads the vote once, at startup, and a committed vote would let a leader continue to lead after a
-        // restart. But that leader may have acknowledged entries beyond its stored commit mark, and its disk may have
-        // lost entries that followers have. Clearing `committed` forces a new election.
+        // Clear `committed` to force a new election. openraft reads the vote once, at startup, and a committed vote would let
+        // a restarted leader continue to lead. That is unsafe: the leader may have acknowledged entries beyond its stored
+        // commit index, and its disk may have lost entries that followers have.
         Ok(record.map(|record| vote(VoteRecord { committed: false, ..record })))
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
         self.notifier.committed(committed);
-        // The commit mark is only a hint, and is synced later. If the mark is lost in a crash, the replica learns the
-        // commit index again from the leader.
+        // The commit index is stored as a hint, so it is synced later. If a crash loses the commit index, the replica learns
+        // it again from the leader.
         let record = codec::encode(&committed.as_ref().map(log_id_record)).map_err(|e| write_error(&invalid(e)))?;
         self.backend.hint(COMMITTED, &record).map_err(|e| write_error(&e))
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
         let record: Option<Option<LogIdRecord>> = self.read_value(COMMITTED).map_err(|e| read_error(&e))?;
-        // The commit mark may point beyond the last entry that survived a crash, so clamp it to the end of the log.
+        // After a crash, the stored commit index may be beyond the last surviving entry, so clamp it to the end of the log.
         let last = self.get_log_state().await?.last_log_id;
         Ok(record.flatten().map(log_id).min(last))
     }

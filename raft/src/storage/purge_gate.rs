@@ -17,13 +17,13 @@ fn next_of(last: Option<LogId>) -> u64 {
     last.map_or(0, |id| id.index + 1)
 }
 
-/// The sending side of the purge gate, through which the state machine reports how much of the log its snapshots cover.
+/// The sending side of the purge gate. The state machine uses it to report how much of the log is covered by snapshots.
 /// Dropping this value fails all waiting purges.
 #[derive(Debug)]
 pub(crate) struct PurgeLimit(watch::Sender<Next>);
 
 impl PurgeLimit {
-    /// Creates a limit for an existing snapshot whose last log entry is `last`.
+    /// Creates a limit that allows purges up to `last`, the last log entry of the existing snapshot.
     pub(crate) fn upto(last: Option<LogId>) -> Self {
         Self(watch::Sender::new(Some(next_of(last))))
     }

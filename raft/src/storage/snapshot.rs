@@ -89,7 +89,7 @@ impl SnapshotDir {
         self.keep(temporary, meta)
     }
 
-    /// Stores a received file, which [`read`] has checked, as the newest snapshot.
+    /// Stores a file from the leader as the newest snapshot. The caller must have verified the file with [`read`].
     pub(crate) fn keep(&self, received: SnapshotFile, meta: &SnapshotMeta) -> io::Result<SnapshotFile> {
         let received = if received.path().parent() == Some(&self.dir) { received } else { self.copy(&received)? };
         received.file().sync_all()?;

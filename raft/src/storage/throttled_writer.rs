@@ -35,8 +35,8 @@ impl ThrottledDisk for &File {
     }
 }
 
-/// A writer that syncs the file after each chunk, and then pauses for as long as writing and syncing the chunk took, up
-/// to [`PAUSE_MAX`].
+/// A writer that syncs the file after each chunk, and then pauses. The pause equals the time spent writing and syncing the
+/// chunk, but is at most [`PAUSE_MAX`].
 pub(crate) struct ThrottledWriter<D> {
     disk: D,
     /// The number of bytes written since the last sync.

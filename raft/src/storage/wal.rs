@@ -2,15 +2,17 @@
 //!
 //! ```text
 //! entries/00000000000000000001.log   see [`segment`]; named by their first entry
-//! db, conf, snap.*                   the files of sled: the vote, and the commit and purge marks
+//! db, conf, snap.*                   the files of sled: the vote, the commit index and the last purged log ID
 //! reached                            how far the log was durable, see [`crate::storage::watermark`]
 //! probe                              one byte that is rewritten to test the disk
 //! ```
 //!
-//! An append takes one write and one sync, regardless of the size of the log. A file is deleted when a snapshot covers
-//! all its entries. Reading a file stops at the first damaged record. The next file and the watermark (the file
-//! `reached`) then show whether that record is just an incomplete write from a crash, or whether durable entries have
-//! been lost.
+//! An append takes one write and one sync, regardless of the size of the log. A file is deleted when a snapshot covers all
+//! its entries.
+//!
+//! Reading a file stops at the first damaged record. Such a record is harmless if it is only a write that a crash
+//! interrupted. But if the next file or the watermark (the file `reached`) shows that the record was durable, then entries
+//! have been lost.
 
 mod hard_state;
 mod segment;
@@ -53,9 +55,9 @@ struct Entries {
     segments: VecDeque<Segment>,
     /// Entries before this index are purged, although they may still be in a file.
     first: u64,
-    /// Whether the last file is known to contain no stale data after its last valid record. A crash may have left a
-    /// torn record there, followed by intact records. Those stale records would become valid again once a new record
-    /// overwrites the torn one.
+    /// Whether the last file is known to have no stale data after its last valid record. A crash can leave a torn record
+    /// there, followed by intact but stale records. If a new record overwrote only the torn one, the stale records would be
+    /// read as valid entries.
     is_trimmed: bool,
     buffer: Vec<u8>,
 }
@@ -72,7 +74,7 @@ impl Entries {
         self.first.max(front)..self.next().unwrap_or_default()
     }
 
-    /// The file that contains the entry at `index` or, if that entry is missing, the next existing entry.
+    /// The file that contains the entry at `index`. If that entry is missing, returns the file with the next existing entry.
     fn segment_of(&self, index: u64) -> Option<&Segment> {
         self.segments.get(self.segments.partition_point(|segment| segment.next() <= index))
     }
@@ -149,8 +151,8 @@ impl Wal {
         }
     }
 
-    /// Returns the file to which the entries starting at index `first` must be appended, and a reusable buffer. Starts
-    /// a new file if the last file is full or does not end right before `first`.
+    /// Returns the file for an append that starts at index `first`, and a reusable buffer. Starts a new file if the last file
+    /// is full or does not end right before `first`.
     fn segment_for_append<'a>(
         &self,
         entries: &'a mut Entries,
@@ -233,15 +235,15 @@ impl LogBackend for Wal {
     }
 
     fn purge(&self, upto: u64) -> io::Result<()> {
-        // The purge mark must be durable before files are deleted. Otherwise, after a crash, the purged entries would
-        // look lost.
+        // Sync the purge mark (the ID of the last purged entry) before deleting files. Otherwise, after a crash, the replica
+        // would mistake the purged entries for lost entries.
         self.hard.sync()?;
         let mut entries = self.write();
         let next = upto.saturating_add(1);
         entries.first = entries.first.max(next);
         if entries.next().is_some_and(|end| end < next) {
-            // The purge extends beyond the end of the log, so the next append follows a gap. All old files must be
-            // deleted before that append creates a new file.
+            // The purge extends beyond the end of the log, so the next entry will not be adjacent to the old entries. Delete
+            // all old files now, before the next append creates a new file, so that the files on disk never have a gap.
             for segment in entries.segments.drain(..) {
                 segment.delete()?;
             }

@@ -11,8 +11,8 @@ use model::registry::MESH;
 use model::{Key, Labels};
 use store::State;
 
-/// The substring of a signing key's name that is replaced when the key is sent to zones, and its replacement. The name changes
-/// because zones get only the public key.
+/// The (from, to) replacement that renames a signing key when the key is sent to zones. The name changes because zones get
+/// only the public key.
 pub(super) const PUBLIC_KEY_RENAME: (&str, &str) = ("-signing-key", "-signing-public-key");
 
 /// Why a zone may not use a name.
@@ -24,7 +24,8 @@ pub enum BadCopyName {
         /// The name that is computed from the labels.
         expected: String,
     },
-    /// The display name is too long. Once truncated, it could equal the name of another resource.
+    /// The display name is too long. The copy's name would contain a truncated display name, and could then collide with the
+    /// name of another resource.
     #[error("a name of more than {DISPLAY_NAME_LEN_MAX} bytes cannot be used in other zones")]
     Long,
     /// In other zones, the copy would have the same name as a resource from the global control plane.
@@ -46,8 +47,8 @@ pub(super) fn copy_name(mesh: &str, name: &str, labels: &mut Labels) -> String {
     synced_name(mesh, &display_name, &origin)
 }
 
-/// Given the name of a copy in a zone, lists the names that the original resource may have on the global control plane. If the
-/// original's name was truncated to form the copy's name, the list does not include it.
+/// Lists the names that a zone's `copy` may have had on the global control plane, before it was synced. The list misses the
+/// original name if the sync truncated that name.
 pub fn names_before_copy(copy: &str) -> impl Iterator<Item = Cow<'_, str>> {
     let without_hash = copy.rsplit_once('-').map(|(display_name, _)| display_name.into());
     let private =
@@ -72,11 +73,12 @@ pub(super) fn check_copy_name(key: &Key, labels: &Labels) -> Result<(), BadCopyN
     Ok(())
 }
 
-/// Checks that the name of a new copy from a zone collides with nothing in the other meshes of the global control plane. On
-/// Kubernetes, resources of different meshes cannot have the same name.
+/// Checks a new copy from a zone for name collisions with other meshes on the global control plane. On Kubernetes, two
+/// resources cannot have the same name even if they belong to different meshes.
 ///
 /// # Errors
-/// If another mesh has a resource with this name, or if a global resource of another mesh would get this name in zones.
+/// Fails if another mesh already has a resource with this name. Also fails if a resource of another mesh would get this name
+/// when the global control plane syncs it to zones.
 pub fn check_other_meshes(key: &Key, labels: &Labels, state: &State) -> Result<(), BadCopyName> {
     let display_name = labels.get(DISPLAY_NAME).map_or(&*key.name, String::as_str);
     let mut others = state.list_kind(MESH).map(|mesh| &*mesh.key.name).filter(|mesh| **mesh != *key.mesh);

@@ -1,5 +1,5 @@
-//! Recognizes the resources that only control planes with gateway support can read. Kuma and release 0.1 of this project would
-//! reject these resources, or apply them to proxies that are not the targeted gateways.
+//! Recognizes gateway resources, which only control planes with gateway support can read. Kuma and release 0.1 of this
+//! project would either reject these resources or apply them to the wrong proxies.
 
 use model::Resource;
 use model::registry::{MESH_GATEWAY, MESH_ROLLOUT};

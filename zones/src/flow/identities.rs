@@ -7,18 +7,19 @@ use model::registry::{MESH, ZONE};
 use model::spiffe::SpiffeId;
 use model::{Kind, Spec, Violations};
 
-/// The maximum total size of a service's identities, in bytes. The size is multiplied by the number of ports, because clients
+/// The maximum total size of a service's identities, in bytes. Each identity counts once per service port, because clients
 /// receive the identities once for each port.
 const LEN_MAX: usize = 1 << 20;
 /// The fixed overhead in bytes that is counted for each identity, in addition to the length of its text.
 const IDENTITY_LEN: usize = 64;
 
-/// The default name of a zone. Identities that were issued under the default name still contain it after the zone has joined
-/// the global control plane under another name.
+/// The default name of a zone. A zone may issue identities under this name, and later join the global control plane under
+/// another name. The earlier identities then still contain the default name.
 const UNNAMED_ZONE: &str = "default";
 
-/// Checks that a service of `zone` has no identity in the default trust domain of another zone, even of a zone that has not
-/// joined yet. `exists` tells whether a Mesh or Zone with the given name exists.
+/// Checks that a service of `zone` claims no identity of another zone. An identity belongs to a zone if it is in that zone's
+/// default trust domain, even if the zone has not joined yet. `exists` tells whether a Mesh or Zone with the given name
+/// exists.
 pub fn check_identities(mesh: &str, spec: &Spec, zone: &str, exists: impl Fn(Kind, &str) -> bool) -> Violations {
     let mut violations = Violations::new();
     let Some(service) = spec.get::<MeshService>() else { return violations };

@@ -11,8 +11,8 @@ pub(crate) fn is_of_global(resource: &Resource) -> bool {
     matches!(resource.label(ORIGIN), None | Some(ORIGIN_GLOBAL))
 }
 
-/// The zone in which a resource was created. This is the value of the resource's zone label or, without that label, the
-/// `<zone>.` prefix that older releases added to the resource's name.
+/// The zone in which a resource was created, taken from the resource's zone label. Without that label, the zone is taken from
+/// the resource's name, which older releases prefixed with `<zone>.`.
 pub fn zone_of(resource: &Resource) -> &str {
     let of_name = || resource.key.name.split('.').next().unwrap_or_default();
     resource.label(ZONE).unwrap_or_else(of_name)

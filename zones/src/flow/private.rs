@@ -12,7 +12,7 @@ const USER_TOKENS: &str = "user-token-";
 /// The Configs that zones get from the global control plane.
 const SHARED_CONFIGS: [&str; 2] = ["kuma-cluster-id", CA_UPDATE_FOR_ZONES];
 
-/// Whether the resource never leaves its control plane, although other resources of its kind are sent.
+/// Whether this particular resource must stay on its control plane, even though its kind is normally synced.
 pub fn is_private(key: &Key) -> bool {
     if key.kind == registry::CONFIG {
         return !SHARED_CONFIGS.contains(&&*key.name);

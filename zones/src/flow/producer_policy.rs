@@ -1,7 +1,7 @@
 //! Handles producer policies: policies that the owner of a service writes for the service's clients in all zones.
 //!
-//! Such a policy selects proxies in zones where its author has no rights. The copy for other zones is therefore reduced to the
-//! parts that concern the services of the author's zone.
+//! Such a policy selects proxies in zones where its author has no rights. Other zones therefore get a reduced policy, which
+//! only configures calls to services in the author's zone.
 
 use model::labels::{DISPLAY_NAME, NAMESPACE, POLICY_ROLE, ZONE};
 use model::{Resource, Spec, producer};
@@ -17,8 +17,10 @@ const TARGETS: [&str; 2] = ["MeshService", "MeshHTTPRoute"];
 const TARGET_LABELS: [&str; 3] = [DISPLAY_NAME, NAMESPACE, ZONE];
 
 /// Computes the spec that other zones get for a policy that was created in `zone`. Returns `None` if the policy must stay in
-/// `zone`. That is the case if it is not a producer policy, if it would make proxies in other zones send requests to anything
-/// but the services of `zone`, or if it would make those proxies disclose more data than the requests themselves.
+/// `zone`, for example because:
+/// - the policy is not a producer policy;
+/// - proxies in other zones would send requests to a destination that is not a service of `zone`;
+/// - those proxies would disclose data that is not already part of their requests.
 pub(super) fn for_other_zones(policy: &Resource, zone: &str) -> Option<Spec> {
     // The role label alone is not trusted, so the content of the policy is checked as well.
     let namespace = policy.label(NAMESPACE).filter(|_| policy.label(POLICY_ROLE) == Some(PRODUCER))?;

@@ -1,5 +1,5 @@
-//! Decides which resource copies a zone accepts from the global control plane, and which the global control plane accepts from
-//! a zone.
+//! Decides whether a control plane accepts a copy, which is a resource synced from another control plane. Covers both
+//! directions: from the global control plane to a zone, and from a zone to the global control plane.
 
 use model::crd::KEPT_AS_ANNOTATIONS;
 use model::labels::{self, NAMESPACE, ORIGIN, ORIGIN_ZONE, ZONE};
@@ -19,8 +19,8 @@ pub enum Refused {
     /// The receiver already has a resource with this name, and the sender does not own that resource.
     #[error("resource already exists: it was created here; delete it to receive the one from the other control plane")]
     Exists,
-    /// Another zone has a resource with this name. The hash in a copy's name is weak, so an attacker can choose a namespace for
-    /// which the name collides with another resource's name.
+    /// Another zone has a resource with this name. The name of a copy contains a weak hash of its namespace, so an attacker
+    /// can choose a namespace that causes a name collision.
     #[error(
         "zone {zone:?} already has a resource of that name, in namespace {namespace:?}: such a collision can only be \
          deliberate. Find out who created that resource, and delete it in that zone, or delete the zone"
@@ -34,7 +34,7 @@ pub enum Refused {
     /// The copy's name could collide with another resource's name.
     #[error(transparent)]
     Name(#[from] BadCopyName),
-    /// The copy fails the validation of its kind in this release.
+    /// The copy is invalid according to this release's validation rules for its kind.
     #[error("{0}")]
     Invalid(Violations),
 }
@@ -68,14 +68,15 @@ pub fn from_global(copy: &ResourceCopy, stored: Option<&Resource>) -> Result<(),
     if !flows(kind, Direction::ToZone) || is_private(&copy.key) {
         return Err(Refused::Foreign(kind));
     }
-    // Configs may be overwritten, because the zone had its own cluster ID before it was federated.
+    // The global control plane may overwrite a zone's own Config. This is needed for the cluster ID, because the zone already
+    // had its own ID before it was federated.
     if kind != registry::CONFIG && stored.is_some_and(|stored| !is_governed_by_global(stored)) {
         return Err(Refused::Exists);
     }
     check(copy)
 }
 
-/// Validates a copy from a zone, and sets its origin and zone labels to that zone. `stored` is the resource that the global
+/// Validates a copy from a zone, and labels the copy as originating in that zone. `stored` is the resource that the global
 /// control plane has under the same key.
 ///
 /// # Errors
@@ -92,8 +93,8 @@ pub fn from_zone(mut copy: ResourceCopy, zone: &str, stored: Option<&Resource>) 
     copy.labels.insert(ZONE.to_owned(), zone.to_owned());
     check_copy_name(&copy.key, &copy.labels)?;
     check_names_and_labels(&copy).into_result().map_err(Refused::Invalid)?;
-    // If the copy has no status, replace the stored status with an empty one. The stored status would otherwise remain, even if
-    // an attacker had sent it with a stolen zone token.
+    // If the copy has no status, replace the stored status with an empty one. Otherwise the old status would stay, and the
+    // zone could not clear a status that an attacker had sent with a stolen zone token.
     if copy.status.is_none() && stored.is_some_and(|stored| stored.status.is_some()) {
         copy.status = (kind.codec.decode_status)(serde_json::json!({})).ok();
     }
@@ -110,8 +111,8 @@ fn explain_name_conflict(stored: &Resource) -> Refused {
     }
 }
 
-/// Checks the copy's name, mesh and labels against the rules that also apply to a user's writes in the zone. The check is
-/// needed because these values end up in all zones, in proxy configuration, and in Kubernetes API paths.
+/// Validates the copy's name, mesh and labels with the same rules as a user's write in the zone. The check is needed because
+/// these values end up in all zones, in proxy configuration, and in Kubernetes API paths.
 fn check_names_and_labels(copy: &ResourceCopy) -> Violations {
     let ResourceCopy { key, labels: given, .. } = copy;
     let mut violations = names::check_name(&key.name);
@@ -137,9 +138,9 @@ fn check_names_and_labels(copy: &ResourceCopy) -> Violations {
     violations
 }
 
-/// Finds a zone in `zones`, other than the sending `zone`, whose resources could get the same name as this copy. The hash in
-/// the name concatenates the zone and the namespace without a separator, so different pairs of zone and namespace can have the
-/// same hash.
+/// Finds another zone in `zones` whose resources could get the same name as this copy from `zone`. The name contains a hash
+/// of the zone and the namespace, which are concatenated without a separator. For example, zone `a` with namespace `bc` has
+/// the same hash as zone `ab` with namespace `c`.
 pub fn looks_like_zone<'a>(
     copy: &ResourceCopy,
     zone: &str,

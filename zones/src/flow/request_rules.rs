@@ -10,7 +10,8 @@ use model::registry::features::FeatureSet;
 use model::registry::{MESH_TRAFFIC_PERMISSION, by_name};
 use model::{Kind, Resource, Spec};
 
-/// Lists the targets of a policy, or of a rollout's staged policies, whose rules a zone with `features` would drop.
+/// Lists the targets of the policies that have rules which a zone with `features` does not support. The resource is either a
+/// single policy, or a rollout with staged policies.
 fn list_targets(resource: &Resource, features: &FeatureSet) -> Vec<TargetRef> {
     let policies = find_active(resource).into_iter().flat_map(|(rollout, _)| &rollout.policies);
     let staged = policies.filter_map(|policy| {
@@ -29,8 +30,8 @@ pub(super) fn has_unsupported_rules(resource: &Resource, features: &FeatureSet) 
     !list_targets(resource, features).is_empty()
 }
 
-/// Explains what a zone that cannot check requests does with this resource, and how to fix that. Returns `None` if the
-/// resource has no request rules for this zone.
+/// Builds a warning for a zone that cannot check HTTP requests. The warning says what effect this resource has in that zone, and
+/// how to fix the problem. Returns `None` if no unsupported rule applies to the zone.
 pub(crate) fn explain_unsupported(resource: &Resource, zone: &str, features: &FeatureSet) -> Option<String> {
     let may_select =
         |target: &TargetRef| target.kind != RefKind::MeshGateway && target.label(ZONE).is_none_or(|it| it == zone);

@@ -51,8 +51,8 @@ impl SecretReferences {
         } else {
             secret.label(KDS_SYNC) == Some(ENABLED) || self.contains(&secret.key)
         };
-        // Only the kind Secret can be a signing key for dataplane tokens. A GlobalSecret with the name of a signing key must
-        // not match, because it would be sent without being reduced to its public key.
+        // Only a Secret can be a signing key for dataplane tokens, and only a Secret is reduced to its public key before it is
+        // sent. If a GlobalSecret with the same name matched here, the zone would get its content in full.
         secret.key.kind == registry::SECRET && is_for_tokens(name) || is_revocation_list(name) || is_for_zone
     }
 

@@ -265,8 +265,8 @@ fn a_zone_cannot_choose_the_names_of_its_copies() {
     let expected = own.key.name.to_string();
     assert_eq!(from_zone(named, "west", None), Err(Refused::Name(BadCopyName::Other { expected })));
 
-    // The hash in a copy's name is short enough to force a collision. This namespace was crafted so that the copy gets the name
-    // that a resource of the global control plane has in the zones.
+    // The hash in a copy's name is so short that collisions can be brute-forced. With this crafted namespace, the copy gets the
+    // same name as the copy of the global control plane's MeshTimeout `mtls`.
     let made = "lfwwxo\x18\x1d\r\x1f\x08\x19\x17\x0b\x06\x1f\x0b\r\x05\n?\x05";
     let collides = copy("mtls", &[(NAMESPACE, made)]);
     let of_global = to_zone(&resource(registry::MESH_TIMEOUT, "mtls", &[], json!({})), &ZonePeer::new("east")).unwrap();

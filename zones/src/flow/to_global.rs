@@ -58,7 +58,7 @@ pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCop
     Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status })
 }
 
-/// Returns the name under which the global control plane stores a resource of the zone's store.
+/// Given a resource in the zone's store, returns the name of that resource on the global control plane.
 pub fn name_at_global(resource: &Resource, zone: &str) -> String {
     let key = &resource.key;
     if key.kind.skip_kds_hash {

@@ -59,8 +59,8 @@ pub struct ZonePeer {
     pub gets_all_secrets: bool,
     /// Labels with one of these prefixes are omitted from the copies (`multizone.global.kds.labels.skipPrefixes`).
     pub skipped_labels: Arc<[String]>,
-    /// The names reserved for copies of the global control plane's resources (see [`Self::name_of_global`]). A copy from
-    /// another zone with one of these names is not sent, because it would overwrite the global control plane's resource.
+    /// The names that the global control plane's own resources have in this zone (see [`Self::name_of_global`]). These names are
+    /// reserved: another zone's resource with the same name is not forwarded, because it would overwrite the global one.
     pub names_of_global: OrdSet<(Kind, String)>,
 }
 
@@ -81,9 +81,9 @@ impl ZonePeer {
         }
     }
 
-    /// Returns the name that a resource of the global control plane gets in the zone, but only if that name could collide with
-    /// a copy from another zone. A collision is possible if the resource has a zone or namespace label, as exported policies
-    /// do.
+    /// Returns the name to reserve in the zone for one of the global control plane's own resources. Returns `None` if the name
+    /// cannot collide with a resource that is forwarded from another zone. A collision is possible if the global resource has a
+    /// zone or namespace label, as exported policies do.
     pub(crate) fn name_of_global(&self, resource: &Resource) -> Option<(Kind, String)> {
         let kind = resource.key.kind;
         let has_origin = || resource.label(ZONE).or(resource.label(NAMESPACE)).is_some();
@@ -166,8 +166,8 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status })
 }
 
-/// Builds the status of a rollout's copy. A zone gets a rollout only while the rollout's stages include proxies of that zone.
-/// The copy omits the rollout's progress.
+/// Builds the rollout status that is sent to a zone, without the rollout's progress. Returns `None` if the rollout is not active
+/// or includes no proxies of that zone. In that case, the zone does not get the rollout.
 fn copy_stages(rollout: &Resource, zone: &ZonePeer) -> Option<Spec> {
     let (_, status) = find_active(rollout)?;
     let members = [(zone.name.to_string(), status.members.get(&*zone.name)?.clone())].into();

@@ -19,7 +19,7 @@ use super::questions::{CountedAnswer, QuestionError};
 use crate::kds::AdminStream;
 use crate::link::{RefusedResource, SentRevisions, is_same_store};
 
-/// The capacity of the queue of questions that wait to be sent to a zone.
+/// The maximum number of queries that can wait to be sent to a zone.
 const QUESTIONS_MAX: usize = 64;
 
 /// The status of a zone, as seen by the instance that holds its connection.
@@ -32,13 +32,13 @@ pub struct ZoneStatus {
     pub replicas: u32,
     /// The number of proxies that are connected to the zone's replicas.
     pub proxies: u32,
-    /// The latest revision of this control plane that had changes for the zone.
+    /// The latest revision of the global control plane that had changes for the zone.
     pub sent: u64,
     /// The latest revision of the global control plane that the zone has stored.
     pub received: u64,
-    /// The latest revision of the global control plane that all proxies of the zone run.
+    /// The latest revision of the global control plane that all proxies of the zone have acknowledged.
     pub acknowledged: u64,
-    /// The number of revisions that have changes for the zone and that the zone has not stored yet.
+    /// The number of revisions that the zone has not stored yet. Only revisions with changes for the zone count.
     pub behind: u64,
     /// The resources of this control plane that the zone has rejected.
     pub refused_by_zone: Vec<RefusedResource>,
@@ -53,7 +53,7 @@ pub struct ZoneStatus {
     pub token: Option<Expiry>,
 }
 
-/// A question to a zone, with the channel for its answer.
+/// A query ([`Question`]) to a zone, with the channel for its answer.
 #[derive(Debug)]
 pub(super) struct AskedQuestion {
     pub(super) question: Question,
@@ -70,7 +70,7 @@ pub struct ConnectedZones {
     pub(super) lockouts: Arc<Lockouts>,
 }
 
-/// The queue of questions for each admin stream, by zone and stream.
+/// The queue of queries for each admin stream, by zone and stream.
 type AdminStreams = BTreeMap<(Arc<str>, AdminStream), mpsc::Sender<AskedQuestion>>;
 
 #[derive(Clone, Debug)]
@@ -96,10 +96,11 @@ pub(super) struct ZoneSlot {
 }
 
 impl ConnectedZones {
-    /// Registers the connection of a zone. An earlier connection with the same store identifier is closed: it belongs to the
-    /// zone's previous leader. Returns `None` if a different zone with the same name is connected. Zones that run Kuma send no
-    /// store identifier, so a reconnect cannot be distinguished from a different zone, and is rejected until the earlier
-    /// connection has ended.
+    /// Registers the connection of a zone. If an earlier connection has the same store identifier, that connection comes from the
+    /// zone's previous leader, and is closed. Returns `None` if a different zone with the same name is connected.
+    ///
+    /// Zones that run Kuma send no store identifier, so their reconnects look like a different zone. Such a reconnect is rejected
+    /// until the earlier connection has ended.
     pub(super) fn register(
         &self,
         zone: &str,
@@ -176,7 +177,7 @@ impl ConnectedZones {
         Some((entry.store.is_some().then(|| entry.sent.subscribe()), entry.status.subscribe()))
     }
 
-    /// Sends a question to a zone, and waits for the body of its answer.
+    /// Sends a query to a zone, and waits for the body of its answer.
     ///
     /// # Errors
     /// When the zone is not connected to this instance, or cannot answer.
@@ -223,7 +224,7 @@ mod tests {
     #[test]
     fn only_the_same_zone_takes_the_place_of_an_earlier_connection() {
         let zones = ConnectedZones::default();
-        // The suffix after the space in a store identifier differs between the replicas of a zone on Kubernetes.
+        // On Kubernetes, the store identifiers of a zone's replicas differ only in the part after the space.
         let earlier = zones.register("east", Some("its-store 1")).unwrap().0;
         assert!(zones.register("east", Some("another-store 1")).is_none() && zones.register("east", None).is_none());
         assert!(!earlier.closing.is_cancelled() && zones.is_linked("east"));

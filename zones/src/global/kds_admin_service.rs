@@ -77,7 +77,7 @@ impl AdminService {
     }
 }
 
-/// Forwards questions to a zone, and its answers back, until the stream ends.
+/// Forwards queries to a zone, and its answers back, until the stream ends.
 async fn ask<Q: AdminRequest, R: AdminResponse>(
     mut questions: mpsc::Receiver<AskedQuestion>,
     mut responses: impl Stream<Item = Result<R, Status>> + Unpin,
@@ -104,7 +104,7 @@ async fn ask<Q: AdminRequest, R: AdminResponse>(
             response = responses.next() => {
                 let Some(Ok(response)) = response else { return };
                 let (id, page) = response.read();
-                // Drop answers that match no question, or that nobody waits for any more.
+                // Drop answers that match no query, or that nobody waits for any more.
                 let Ok(id) = id.parse() else { continue };
                 let say = |outcome| Answer { id, outcome: Some(outcome) };
                 match page {

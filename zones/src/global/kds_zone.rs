@@ -24,7 +24,7 @@ use crate::token_expiry::token_expiry;
 pub(super) struct KdsZone {
     context: Arc<GlobalContext>,
     slot: ZoneSlot,
-    /// Receives the questions to the zone that KDS does not support. Each is answered with an error.
+    /// Receives the queries that cannot be sent over KDS. Each one is answered with an error.
     questions: mpsc::Receiver<AskedQuestion>,
     subscription: Subscription,
 }
@@ -57,8 +57,8 @@ impl KdsZone {
         Ok(Self { context: Arc::clone(context), slot, questions, subscription })
     }
 
-    /// Records the responses and their acknowledgments until another connection of the zone takes over. Returns the gRPC
-    /// status with which to close the stream.
+    /// Records the KDS responses sent to the zone, and the zone's ACKs and NACKs. Runs until another connection of the zone takes
+    /// over, and then returns the gRPC status with which to close the stream.
     pub(super) async fn record_until_end(&mut self, mut exchanged: mpsc::UnboundedReceiver<Exchanged>) -> Status {
         let settings = &self.context.settings;
         let mut writes = tokio::time::interval(settings.insight_flush_interval);

@@ -55,8 +55,8 @@ impl ZoneLink for LinkService {
         };
         check_introduction(hello.encoded_len())?;
         credential.confirm(&*context.store).await?;
-        // Skip the check for a duplicate zone name if the zone's last connection came from the same store: another replica of
-        // the same zone may connect before the earlier connection has ended.
+        // If the zone's last connection sent the same store identifier, this is the same zone, so skip the check for a duplicate
+        // name. Another replica of the zone may connect before the earlier connection has ended.
         if !Caller::was_last(&context.store.snapshot(), &zone, &hello.store) {
             context.refuse_if_held_elsewhere(&zone, insight::connection_holder).await?;
         }

@@ -12,7 +12,7 @@ use wire::zone_link::{Changes, GlobalMessage, Received, Request, global_message}
 /// The capacity of the queue for changes. When the queue is full, further changes stay in the store's change feed, where they
 /// need no additional memory.
 const CHANGES_LEN_MAX: usize = 8;
-/// The capacity of the queue for questions. When it is full, further questions fail.
+/// The capacity of the queue for queries. When it is full, further queries fail.
 const REQUESTS_LEN_MAX: usize = 64;
 
 /// The sending ends of the queues to a zone.
@@ -51,7 +51,7 @@ impl Outgoing {
         self.received.send_replace(Some(received));
     }
 
-    /// Queues a question to the zone. Returns false if the queue is full or closed.
+    /// Queues a query to the zone. Returns false if the queue is full or closed.
     pub(super) fn ask(&self, request: Request) -> bool {
         self.requests.try_send(request).is_ok()
     }

@@ -1,4 +1,4 @@
-//! Asks a zone which of its proxies run a revision of the global control plane.
+//! Asks a zone which of its proxies have applied a given revision of the global control plane's configuration.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use crate::link::Concern;
 const TRANSIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ConnectedZones {
-    /// Asks a zone which of its proxies run a revision of this control plane, or the newest configuration. Returns the zone's
-    /// answer as JSON, or `None` if the revision has no changes for the zone.
+    /// Asks a zone which of its proxies have applied a given revision of the global control plane. The caller can also ask about
+    /// the newest configuration. Returns the zone's answer as JSON, or `None` if the revision has no changes for the zone.
     ///
     /// # Errors
     /// When the zone is not connected to this instance, or cannot answer.

@@ -1,4 +1,4 @@
-//! Questions to a zone that have not been answered yet.
+//! Queries to a zone that have not been answered yet.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use wire::zone_link::{Answer, Request, answer, request};
 
-/// The maximum total size in bytes of the answers that one connection buffers until the callers collect them. All connections
+/// The memory budget in bytes for one connection's answers, which are buffered until the callers collect them. All connections
 /// together may use five times as much. The limit is high because Envoy config dumps in large meshes reach tens of megabytes.
 const ANSWERS_LEN_MAX: usize = 40 << 20;
 static MEMORY_OF_ALL_ZONES: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(5 * ANSWERS_LEN_MAX)));
@@ -22,12 +22,13 @@ pub enum QuestionError {
     /// The zone answered with this error.
     #[error("{0}")]
     Refused(String),
-    /// The zone runs Kuma, whose protocol cannot carry this question.
+    /// The zone runs Kuma, whose protocol cannot carry this query.
     #[error("{0}")]
     Unsupported(String),
 }
 
-/// An answer, with the semaphore permits that count its size against the per-connection and process-wide memory budgets.
+/// An answer and its semaphore permits. The permits count the answer's size against the per-connection and process-wide memory
+/// budgets.
 #[derive(Debug, Default)]
 pub(crate) struct CountedAnswer {
     pub(super) body: Vec<u8>,
@@ -49,7 +50,7 @@ impl CountedAnswer {
     }
 }
 
-/// The open questions of one connection by ID, with the pieces of their answers that have arrived so far.
+/// The pending queries of one connection by ID, with the pieces of their answers that have arrived so far.
 #[derive(Debug)]
 pub(super) struct Questions {
     last_id: u64,
@@ -70,20 +71,20 @@ struct OpenQuestion {
 }
 
 impl Questions {
-    /// Registers a question, and returns the request message to send to the zone.
+    /// Registers a query, and returns the request message to send to the zone.
     pub(super) fn ask(
         &mut self,
         question: request::Question,
         reply: oneshot::Sender<Result<CountedAnswer, QuestionError>>,
     ) -> Request {
-        // Forget the questions whose callers have stopped waiting.
+        // Forget the queries whose callers have stopped waiting.
         self.open.retain(|_, question| !question.reply.is_closed());
         self.last_id += 1;
         self.open.insert(self.last_id, OpenQuestion { answer: CountedAnswer::default(), reply });
         Request { id: self.last_id, question: Some(question) }
     }
 
-    /// Fails a question that could not be sent to the zone.
+    /// Fails a query that could not be sent to the zone.
     pub(super) fn refuse(&mut self, id: u64, why: &str) {
         self.answer(Answer { id, outcome: Some(answer::Outcome::Error(why.to_owned())) });
     }

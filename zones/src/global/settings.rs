@@ -43,9 +43,9 @@ impl GlobalSettings {
         ZonePeer { skipped_labels, gets_all_secrets: self.sends_all_secrets, ..ZonePeer::new(zone) }
     }
 
-    /// Builds the store identifier that is sent to a zone. The identifier includes the settings and capabilities that decide
-    /// which resources the zone gets. When one of these changes, the zone's stored resume position no longer matches the
-    /// identifier, so the zone gets all resources again.
+    /// Builds the store identifier that is sent to a zone. The zone saves the identifier with its resume position. The identifier
+    /// includes the settings and capabilities that decide which resources the zone gets. If one of these changes, the saved
+    /// identifier no longer matches, so the zone gets all resources again.
     pub(super) fn feed_id(&self, store_id: &str, zone: &ZonePeer) -> String {
         // Zones persist this identifier, so its format must stay the same as in release 0.2.0.
         let features = if zone.features == FeatureSet::for_release(Since::Release0_2) {

@@ -46,7 +46,7 @@ impl ZoneIntroduction {
     }
 }
 
-/// The maximum size in bytes of the first message of a zone. Much of that message is stored.
+/// The maximum size in bytes of a zone's first message. The size is limited because much of that message is stored.
 const INTRODUCTION_LEN_MAX: usize = 256 * 1024;
 
 /// Rejects a zone whose first message is too large.
@@ -107,12 +107,12 @@ impl Subscription {
         Self { spec, protocol: zone.protocol, is_written: false }
     }
 
-    /// Counts a message with resources of these types that was sent to the zone.
+    /// Counts a message that was sent to the zone. `types` lists the resource kinds in the message.
     pub(crate) fn count_sent(&mut self, types: &BTreeSet<&str>, now: Timestamp) {
         self.count(types, now, |stats| stats.responses_sent += 1);
     }
 
-    /// Counts the zone's acknowledgment or rejection of a message with resources of these types.
+    /// Counts the zone's acknowledgment or rejection of a message. `types` lists the resource kinds in that message.
     pub(crate) fn count_answered(&mut self, types: &BTreeSet<&str>, accepted: bool, now: Timestamp) {
         self.count(types, now, |stats| {
             if accepted {

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-/// The maximum number of separate entries. Further changes are merged into the last entry, which works because a zone
-/// acknowledges in order.
+/// The maximum number of entries in the queue of unacknowledged changes. Further changes are merged into the last entry. Merging
+/// is safe because a zone acknowledges changes in order.
 const ENTRIES_MAX: usize = 1024;
 
 /// Describes the changes that were sent to the zone for one revision. The task that sends the changes reports them to the zone

@@ -1,5 +1,5 @@
 //! The zone actor, which runs on the global control plane for each zone that is connected by the link. It owns the connection,
-//! the state of the exchange, and the open questions to the zone.
+//! the state of the exchange, and the pending queries to the zone.
 //!
 //! The crate documentation in `lib.rs` describes the actor's state, messages and supervision.
 
@@ -27,9 +27,9 @@ use super::subscription::Subscription;
 use super::unanswered::{Shipped, Unanswered};
 use crate::link::{Caller, Inbox, InboxError, Outbox, RefusedResource, ResyncRequests};
 
-/// The delay before a link is closed so that the zone resends resources that were rejected earlier and now fit into its quota.
-/// Without this delay, a user who keeps creating and deleting large resources could force constant reconnects, and prevent any
-/// changes from reaching the zone.
+/// How long to wait before closing a link when the zone's quota has room again for rejected resources. Closing the link makes the
+/// zone resend them. Without the delay, a user could force constant reconnects by creating and deleting large resources, and no
+/// changes would reach the zone.
 const RETRY_DELAY: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// The state of a link after the handshake, from which the zone actor is started.
@@ -57,13 +57,13 @@ pub(super) struct ZoneActor {
     inbox: Option<Inbox>,
     /// The record of this connection in the ZoneInsight.
     subscription: Subscription,
-    /// The queues for acknowledgments and questions to the zone.
+    /// The queues for acknowledgments and queries to the zone.
     outgoing: Outgoing,
-    /// The questions that the zone has not answered yet.
+    /// The queries that the zone has not answered yet.
     questions: Questions,
     /// The changes that the zone has not acknowledged yet.
     unanswered: Unanswered,
-    /// Passes the zone's requests for a resync to the outbox, which runs in a separate task.
+    /// Forwards the zone's resync requests to the outbox, which runs in a separate task.
     resync_requests: ResyncRequests,
     /// Whether the link is scheduled to close, so that the zone sends its rejected resources again.
     retries_refused: bool,
@@ -103,8 +103,8 @@ impl ZoneActor {
                 slot.closing.clone(),
                 subscription.id().to_owned(),
             );
-            // Sending changes and watching for a reason to close the link run in a separate task. The actor handles nothing
-            // else during a commit, and a zone can make commits slow.
+            // A separate task sends the changes and watches for reasons to close the link. The actor cannot do this itself,
+            // because it is blocked during each commit, and a zone can make commits slow.
             let run = ship_until_closed(end, ship(outbox, changes, actor.clone()), ended.clone()).instrument(span);
             actix_rt::spawn(async move { run.await.into_iter().for_each(|why| actor.do_send(EndLink(why))) });
             Self {
@@ -142,7 +142,7 @@ impl ZoneActor {
         }));
     }
 
-    /// Acknowledges committed changes to the zone, or closes the link if the commit has failed.
+    /// Tells the zone that its changes were committed, or closes the link if the commit has failed.
     fn finish_commit(&mut self, received: Result<Option<Received>, InboxError>, ctx: &mut Context<Self>) {
         match received {
             Ok(None) => {}
@@ -253,7 +253,7 @@ async fn ship_until_closed(
     }
 }
 
-/// Sends the changes of the store to the zone.
+/// Sends the store's changes to the zone.
 async fn ship(mut outbox: Outbox, changes: mpsc::Sender<Changes>, actor: Addr<ZoneActor>) {
     let mut types = BTreeSet::new();
     while let Some(message) = outbox.next().await {
@@ -317,7 +317,7 @@ impl StreamHandler<AskedQuestion> for ZoneActor {
         }
     }
 
-    /// Keeps the actor running when the stream of questions ends. The stream ends when a newer connection replaces this
+    /// Keeps the actor running when the stream of queries ends. The stream ends when a newer connection replaces this
     /// connection, and `EndLink` then closes the link with the right status.
     fn finished(&mut self, _: &mut Self::Context) {}
 }

@@ -41,10 +41,10 @@ pub(crate) trait AdminRequest: Sized + Send + 'static {
     /// The stream that carries this message.
     const STREAM: AdminStream;
 
-    /// Builds the request. Returns `None` if the question belongs on another admin stream. The response will echo `id`.
+    /// Builds the request. Returns `None` if the query belongs on another admin stream. The response will echo `id`.
     fn ask(id: String, question: AdminQuestion) -> Option<Self>;
 
-    /// Returns the request ID and the question.
+    /// Returns the request ID and the query.
     fn read(self) -> (String, AdminQuestion);
 }
 

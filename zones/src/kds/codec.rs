@@ -19,8 +19,8 @@ use crate::link::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id, 
 const DOMAIN: &str = "type.googleapis.com/";
 const KUMA_RESOURCE: &str = "type.googleapis.com/kuma.mesh.v1alpha1.KumaResource";
 
-/// The maximum number of buffer reads when decoding a DataplaneInsight; each protobuf field takes two or three. This allows a
-/// few thousand metadata values. The limit is low because nested values are slow to convert.
+/// Limits the work of decoding a DataplaneInsight, measured in buffer reads. Each protobuf field takes two or three reads, so the
+/// limit allows a few thousand metadata values. The limit is low because nested values are slow to convert.
 const INSIGHT_READS_MAX: usize = 1 << 14;
 
 /// Kinds with specs in protobuf, and the names of their messages.

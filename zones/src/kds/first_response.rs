@@ -15,11 +15,12 @@ const FIELD_BYTES: usize = 6;
 /// The maximum bytes for the other fields of a response.
 const HEAD_BYTES: usize = 1024;
 
-/// Splits encoded copies, each paired with its original, into a first response of at most `len_max` bytes and the rest.
+/// Splits the encoded resources into those for the first response, which is limited to `len_max` bytes, and those to send later.
+/// Each encoded resource is passed together with its original.
 ///
 /// The space in the first response is shared fairly between owners (namespaces or zones, see [`owner`]), and each owner's
-/// smallest resources come first. Resources that were written on the global control plane are always in the first response,
-/// because they may deny traffic and must not be deleted even briefly.
+/// smallest resources come first. The global control plane's own resources are always in the first response, even beyond the
+/// limit. They may deny traffic, so the receiver must not delete them even briefly.
 pub(super) fn split(
     mut resources: Vec<(&Resource, Bytes)>,
     direction: Direction,

@@ -32,7 +32,7 @@ pub(crate) struct Publisher {
 
 /// The state of the stream for one kind.
 struct Exchange {
-    /// The view that the receiver will have once it has stored all responses sent so far, plus the resources in `rest`.
+    /// The view that the receiver will have after it has stored both the responses sent so far and the resources in `rest`.
     sent: View,
     /// The encoded resources that did not fit into the previous response.
     rest: VecDeque<Bytes>,
@@ -53,7 +53,7 @@ pub(crate) struct Answered {
 /// A request that the protocol does not allow.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum UnexpectedRequest {
-    /// A second subscription is an error, because each one would send all resources again.
+    /// The receiver subscribed to the same kind twice. This is rejected because each subscription would resend all resources.
     #[error("received a second subscription to {0} on the same stream")]
     SubscribedTwice(Kind),
 }

@@ -141,8 +141,8 @@ pub(crate) async fn subscribe(
             Ok(changes) => changes,
             Err(error) => return error.into(),
         };
-        // Reset the link protocol's stored resume position only after the first KDS response has arrived. Until then, it is
-        // unknown whether the other side supports KDS at all.
+        // Switching to KDS resets the resume position that the link protocol has stored. Do this only when the first KDS response
+        // arrives, because until then the other side may not support KDS at all.
         if !std::mem::replace(&mut has_begun, true)
             && let Err(error) = inbox.begin().await
         {

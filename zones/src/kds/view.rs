@@ -18,7 +18,7 @@ pub(super) struct View {
     pub(super) receiver: Receiver,
 }
 
-/// The changes that a receiver needs to get from one view to another.
+/// The changes that bring a receiver from one view to another.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Difference {
     pub(super) changed: Vec<ResourceCopy>,
@@ -46,8 +46,8 @@ impl View {
         Self { state: self.state.without_history().into(), receiver: self.receiver.clone() }
     }
 
-    /// Drops the resources of all kinds except `kind` if this view is older than the change history of `newest`. Otherwise the
-    /// view of a stalled stream would keep outdated resources in memory that nothing else needs.
+    /// Frees memory when a stream has stalled, because an old view keeps outdated resources alive. If this view is older than the
+    /// change history of `newest`, only the resources of `kind` are kept.
     pub(super) fn shrink_if_old(&mut self, kind: Kind, newest: &Self) {
         let revision = self.state.revision();
         if self.state.len() > self.state.count(kind) && newest.state.since(revision).is_none() {
@@ -61,9 +61,9 @@ impl View {
         self.state.list_kind(kind).filter_map(|resource| Some((&**resource, self.copy(resource)?)))
     }
 
-    /// Builds the copy of a resource for KDS. The default MeshPassthrough is not sent, because Kuma would merge it with
-    /// user-defined policies and allow traffic that those policies deny. The Config with the update of the global control
-    /// plane's CA is not sent either, because Kuma does not support it.
+    /// Builds the copy of a resource for KDS. Two resources are withheld. The first is the default MeshPassthrough: Kuma would
+    /// merge it with user-defined policies, and allow traffic that those policies deny. The second is the Config that carries the
+    /// global CA update, which Kuma does not support.
     fn copy(&self, resource: &Resource) -> Option<ResourceCopy> {
         let is_withheld = resource.key.kind == MESH_PASSTHROUGH && model::defaults::is_default_policy(resource)
             || resource.key.kind == CONFIG && *resource.key.name == *CA_UPDATE_FOR_ZONES;
@@ -84,7 +84,8 @@ impl View {
             removed.extend(before.map(|before| before.key));
             changed.extend(after.map(|after| (after.key.clone(), after)));
         }
-        // The name of a copy is computed from labels, so one resource can take over the name of another.
+        // Copy names are computed from labels, so another resource may now have the name of a removed copy. Do not delete that
+        // name.
         removed.retain(|key| !changed.contains_key(key));
         Difference { changed: changed.into_values().collect(), removed: removed.into_iter().collect() }
     }
@@ -94,8 +95,8 @@ impl View {
         let all = |state: &State| state.list_kind(kind).map(|resource| resource.key.clone()).collect::<Vec<_>>();
         let batches =
             self.state.since(earlier.state.revision()).filter(|_| self.receiver.gets_same_copies(&earlier.receiver));
-        // Compare all resources if the rules for the receiver have changed (a zone was disabled, say), or the history is too
-        // short.
+        // Compare all resources if the change history does not reach back to `earlier`, or if the receiver's sync rules have
+        // changed, for example because a zone was disabled.
         let Some(batches) = batches else { return all(&earlier.state).into_iter().chain(all(&self.state)).collect() };
         let mut touched = BTreeSet::new();
         for batch in batches {

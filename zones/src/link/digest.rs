@@ -1,4 +1,4 @@
-//! Detects and repairs stored copies that differ from the sender's version of them.
+//! Detects and repairs synced resources (copies) that differ from the sender's version.
 //!
 //! The sender sends a digest of all copies when a connection resumes, and then at intervals. If the stored copies have a
 //! different digest, the receiver requests a resync, in which the sender sends all copies again. The receiver is already up to
@@ -47,9 +47,9 @@ pub(super) struct DigestCheck {
     sender: Sender,
     /// The Kubernetes namespace in which the local store keeps copies, if the store has namespaces.
     namespace: Option<String>,
-    /// The difference between the sender's and the receiver's digest that remained after a resync, and so triggers no further
-    /// resync. The difference is caused by resources that the receiver rejects, and by fields that the receiver's release does
-    /// not know.
+    /// The difference between the sender's and the receiver's digest after a resync that repaired nothing. Another resync would
+    /// not help, so this exact difference is tolerated. The digests can differ permanently if the receiver rejects a resource, or
+    /// runs a release that does not know a field.
     expected_difference: u64,
     /// How many resyncs the receiver has requested.
     pub(super) resyncs: u64,
@@ -98,8 +98,8 @@ impl DigestCheck {
         let namespace = self.namespace.clone();
         spawn_blocking(move || {
             let entry = |Resource { key, meta, spec, status }: &Resource| {
-                // A zone computes the statuses of its copies locally, so they are not hashed. The exceptions are rollouts and
-                // gateways, whose statuses the zone receives.
+                // A zone computes the status of each copy locally, so a zone does not hash statuses. Rollouts and gateways are
+                // the exception: their statuses come from the global control plane.
                 let status = status
                     .as_ref()
                     .filter(|_| sender.zone().is_some() || [MESH_GATEWAY, MESH_ROLLOUT].contains(&key.kind));

@@ -29,8 +29,8 @@ type Unparsed = Box<dyn ExactSizeIterator<Item = Result<ReceivedResource, InboxE
 /// Why changes could not be received. The link is closed, and resumes at the same position.
 #[derive(Debug, thiserror::Error)]
 pub enum InboxError {
-    /// The store did not commit the changes. A failed guard means that another connection has taken over, or that the Zone was
-    /// deleted.
+    /// The store did not commit the changes. If a precondition (guard) of the transaction failed, another connection may have
+    /// taken over, or the Zone resource may have been deleted.
     #[error("could not store the received changes: {0}")]
     Commit(#[from] CommitError),
     /// The message violates the protocol.
@@ -72,7 +72,7 @@ pub struct Inbox {
     before_full: Option<Snapshot>,
 }
 
-/// The changes of one kind, as they arrive by KDS, which has no positions.
+/// The changes to resources of one kind, received over KDS. Unlike the link, KDS has no resume positions.
 pub(crate) struct KindChanges {
     pub(crate) kind: Kind,
     /// Whether `puts` contains all resources of the kind.
@@ -143,8 +143,8 @@ impl Inbox {
         self.exchange.position.clone()
     }
 
-    /// The position at which a new connection resumes. Returns `None` while any resource is rejected, so that a full sync
-    /// retries the resource: by now, a name conflict may be resolved, or the quota may have room.
+    /// The position at which a new connection resumes. Returns `None` if there are rejected resources, which forces a full sync.
+    /// The full sync retries these resources, because a name conflict may have been resolved or quota freed in the meantime.
     pub(crate) fn resumes_at(&self) -> Option<Position> {
         self.position().filter(|position| position.fingerprint.is_some() && self.refused().is_empty())
     }
@@ -201,8 +201,8 @@ impl Inbox {
         proto::Received { revision, refused, resyncs: self.digests.resyncs }
     }
 
-    /// Starts to receive from a zone. If the zone's store ID or token differs from that of the previous connection, the zone
-    /// must send all resources again, because an attacker with a stolen token may have changed the stored copies.
+    /// Starts to receive from a zone. Forces a full sync if the zone's store ID or token has changed since the previous
+    /// connection. The previous client may have been an attacker with a stolen token, so the stored copies cannot be trusted.
     ///
     /// # Errors
     /// If the reset position cannot be stored.
@@ -238,8 +238,8 @@ impl Inbox {
         Ok(self.report())
     }
 
-    /// Adds received changes to the pending changes, and commits them when they grow too large. A resource that is in both
-    /// `puts` and `deletes` was deleted and then created again.
+    /// Buffers received changes, and commits the buffer when it grows too large. A resource that is in both `puts` and `deletes`
+    /// was deleted and then created again.
     async fn gather(&mut self, puts: Unparsed, deletes: Vec<proto::ResourceId>) -> Result<(), InboxError> {
         for id in deletes {
             self.bytes += message::size_of_id(&id);
@@ -365,8 +365,8 @@ impl Inbox {
         self.write(txn).await
     }
 
-    /// Takes the pending changes and validates them against `state`. Returns each copy either ready to store, or as the reason
-    /// for its rejection.
+    /// Takes the pending changes and validates them against `state`. For each copy, returns either the form to store or the
+    /// reason for its rejection.
     async fn validated(&mut self, state: &Snapshot) -> Result<Vec<Validated>, InboxError> {
         let sender = self.sender.clone();
         let state = state.clone();
@@ -390,7 +390,8 @@ impl Inbox {
         let exchange = self.exchange.put(self.sender.zone())?;
         let whole = txn.clone().put_with(exchange);
         let committed = match self.store.commit(whole).await {
-            // The transaction is too large, or Kubernetes rejects one of its resources. Retrying it whole would fail forever.
+            // The transaction is too large, or Kubernetes rejects one of its resources. A retry would fail in the same way, so
+            // split the transaction.
             Err(CommitError::Refused(_)) if !txn.is_empty() => {
                 self.write_in_parts(&txn).await?;
                 // Recount the quota usage, because rejected operations have neither freed nor used any quota.

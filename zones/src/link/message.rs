@@ -1,4 +1,4 @@
-//! Converts copies of resources to messages of the link and back.
+//! Converts between synced resources and the protobuf messages of the link.
 
 use model::{Key, registry};
 use serde_json::Value;
@@ -6,10 +6,10 @@ use wire::zone_link as proto;
 
 use crate::flow::ResourceCopy;
 
-/// The maximum size of a received resource in bytes. A store accepts transactions of at most twice this size.
+/// The maximum size of a received resource in bytes. This is half of the largest transaction that a store accepts.
 pub(crate) const RESOURCE_BYTES_MAX: usize = 3 * 1024 * 1024;
-/// The maximum size of a sent resource in bytes. A larger resource could exceed the link's message size limit, and would then
-/// break every new connection, because it is sent again after each reconnect.
+/// The maximum size of a sent resource in bytes. A larger resource could exceed the link's message size limit, which closes the
+/// connection. The resource would be sent again after each reconnect, so the link would never recover.
 const SENT_BYTES_MAX: usize = 2 * RESOURCE_BYTES_MAX;
 /// The placeholder that is sent instead of the spec of a resource larger than `SENT_BYTES_MAX`. The placeholder is invalid JSON,
 /// so receivers of all versions reject the resource.
@@ -65,8 +65,9 @@ pub(super) fn resource(copy: &ResourceCopy) -> proto::Resource {
     }
 }
 
-/// The fixed overhead in bytes that [`size`] adds to the string lengths: one constant per resource, and one per label.
+/// The overhead in bytes that [`size`] adds for each resource.
 const OVERHEAD_BYTES: usize = 256;
+/// The overhead in bytes that [`size`] adds for each label.
 const LABEL_OVERHEAD_BYTES: usize = 16;
 
 /// Estimates the bytes that a resource uses in a message or a transaction.

@@ -23,8 +23,9 @@ use crate::flow::{ResourceCopy, is_secret};
 /// The target size of a message in bytes. Larger messages would delay small messages on the same stream.
 const MESSAGE_BYTES: usize = 256 * 1024;
 
-/// After this many revisions without changes for the receiver, the outbox sends a message with only the position. The change
-/// feed keeps only the latest changes, so a receiver whose position is too old would need a full sync.
+/// The outbox sends a position-only message after this many revisions that had no changes for the receiver. These messages keep
+/// the receiver's position recent. The change feed keeps only the latest changes, so a receiver with an old position would need a
+/// full sync after a reconnect.
 const QUIET_REVISIONS_MAX: u64 = 1024;
 
 /// How often the receiver gets a digest.
@@ -37,7 +38,7 @@ pub struct Outbox {
     store_id: String,
     receiver: Receiver,
     watch: Watch,
-    /// Whether sending is paused until a [`ReconnectPeriod`] has ended.
+    /// Whether sending is paused because the stored endpoints may be outdated. The pause ends with the [`ReconnectPeriod`].
     is_paused: bool,
     /// The messages of the latest batch that have not been returned yet.
     ready: VecDeque<proto::Changes>,
@@ -53,8 +54,8 @@ pub struct Outbox {
     resyncs: u64,
 }
 
-/// The next step in verifying the receiver's copies. A step that contains a snapshot runs only after all changes up to the
-/// snapshot's revision have been sent.
+/// The next step in verifying the receiver's copies. `Digest` and `Resync` wait until the outbox has sent all changes up to the
+/// revision of their snapshot.
 enum Verification {
     DueAt(Instant),
     Digest(Snapshot),
@@ -73,7 +74,8 @@ impl Verification {
 pub(crate) struct ResyncRequests(watch::Sender<u64>);
 
 impl ResyncRequests {
-    /// Sets the total number of requests, from the field `resyncs` of an acknowledgment.
+    /// Records how many resyncs the receiver has requested in total. The number comes from the field `resyncs` of an
+    /// acknowledgment.
     pub(crate) fn update(&self, resyncs: u64) {
         self.0.send_replace(resyncs);
     }
@@ -317,9 +319,8 @@ impl Outbox {
         self.ready.push_back(message);
     }
 
-    /// Whether the steps contain a Secret that the receiver would not get from the current state. A zone can ask for the changes
-    /// since any revision, and must not learn secrets that have since been replaced or deleted, or are no longer sent to that
-    /// zone.
+    /// Whether the steps would send an outdated secret: one that has since been replaced or deleted, or that the receiver no
+    /// longer gets. A zone can ask for the changes since any revision, so without this check it could read old secrets.
     fn has_outdated_secret(&self, batch: &ChangeBatch, steps: &[Step]) -> bool {
         let mut sent = steps.iter().flat_map(|step| &step.put).filter(|copy| has_secret(copy)).peekable();
         if sent.peek().is_none() {
@@ -335,8 +336,8 @@ impl Outbox {
         sent.any(|copy| allowed.get(&copy.key) != Some(&copy.spec))
     }
 
-    /// Returns the steps for Secrets that did not change themselves, but that the receiver now needs or no longer needs, because
-    /// the batch added or removed references to them.
+    /// Returns the steps that send or delete unchanged Secrets. When a batch adds or removes references to a Secret, the receiver
+    /// may start or stop needing the Secret.
     fn steps_for_referenced_secrets(&self, previous: &Receiver, batch: &ChangeBatch) -> Vec<Step> {
         let mut touched = self.receiver.touched_secrets(batch);
         touched.retain(|secret| previous.refers_to(secret) != self.receiver.refers_to(secret));
@@ -356,7 +357,7 @@ impl Outbox {
         touched.into_iter().map(step).collect()
     }
 
-    /// Adds the position to a message, which tells the receiver that all changes up to this revision have been sent.
+    /// Adds the position to a message. The position tells the receiver that all changes up to `revision` have been sent.
     fn complete(&mut self, message: &mut proto::Changes, revision: Revision) {
         let fingerprint = self.store.snapshot().fingerprint_at(revision).map(|fingerprint| fingerprint.0);
         message.position = Some(proto::Position { store: self.store_id.clone(), revision: revision.0, fingerprint });

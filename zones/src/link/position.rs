@@ -60,8 +60,8 @@ impl Caller {
         Self { store: store[..store.floor_char_boundary(STORE_ID_LEN_MAX)].to_owned(), token }
     }
 
-    /// Waits until the `Caller` that is stored for the zone is cleared, which happens when a client sends the zone's resources
-    /// over KDS.
+    /// Waits until the zone's stored `Caller` is cleared. The `Caller` is cleared when a client sends the zone's resources over
+    /// KDS.
     pub(crate) async fn until_cleared(store: &dyn Store, zone: &str) {
         let key = Position::key(Some(zone));
         let mut events = store.watch(None, KindFilter::Only(vec![CONFIG]));
@@ -112,7 +112,8 @@ impl Position {
         Key::global(CONFIG, &format!("{}{sender}", Self::KEY_PREFIX))
     }
 
-    /// Whether this position is in the history that `state` still keeps, so that a sender can resume from it.
+    /// Whether a sender can resume from this position. The history of `state` must still contain the position's revision, with
+    /// the same fingerprint.
     pub(super) fn leads_to(&self, state: &State) -> bool {
         state.fingerprint_at(Revision(self.revision)).is_some_and(|own| self.fingerprint == Some(own.0))
     }
@@ -123,7 +124,7 @@ impl Position {
     }
 }
 
-/// Returns the resources from the global control plane that a zone has rejected. `state` is the state of the zone's store.
+/// Returns the global control plane's resources that a zone has rejected. `state` is the state of the zone's store.
 pub fn refused_by_zone(state: &State) -> Vec<RefusedResource> {
     ExchangeState::read(state, None).refused
 }

@@ -1,5 +1,5 @@
-//! Supports previews: computes the copies that a zone would receive and store if the global control plane committed a set of
-//! proposed changes.
+//! Previews the effect of proposed changes on a zone. Computes the resources that the zone would receive and store if the global
+//! control plane committed the changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,9 +32,9 @@ struct ProposedCopy {
 }
 
 impl ProposedCopies {
-    /// Computes the copies that `zone` would receive for the `changes` between two states, and the keys of the resources that
-    /// are withheld from the preview. A zone may get a secret only through a committed write, so new or changed secrets are
-    /// withheld, as are the resources that refer to them.
+    /// Computes the copies that `zone` would receive for the `changes` between two states. Also returns the keys of the withheld
+    /// resources. A preview must not reveal uncommitted secrets to a zone, so it withholds new or changed secrets, and the
+    /// resources that refer to them.
     pub fn between(zone: &ZonePeer, before: &State, after: &State, changes: &[Change]) -> (Self, BTreeSet<Key>) {
         let [previous, receiver] = [before, after].map(|state| {
             let mut receiver = Receiver::Zone(zone.clone());

@@ -1,4 +1,4 @@
-//! Tracks how much of its quota a connected zone uses, including the transaction that is being built.
+//! Tracks the quota usage of a connected zone. The usage includes the changes that are about to be committed.
 
 use model::Resource;
 use store::{Quota, QuotaExceeded, QuotaUsage, Tenant};

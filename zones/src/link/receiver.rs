@@ -37,15 +37,18 @@ impl Receiver {
             .record(server::measure::elapsed_ms(started));
     }
 
-    /// A cheap pre-filter: returns false if the receiver certainly gets no copy of the resource. The resources that are kept in
-    /// memory for a slow zone must not include the zone's own resources. Otherwise the zone could keep replacing its resources,
-    /// and fill the memory with their old versions.
+    /// A cheap pre-filter: returns false if the resource is certainly not sent to the receiver.
+    ///
+    /// A full sync keeps the resources that pass this filter in memory until they are sent, so the filter must exclude the zone's
+    /// own resources. Otherwise a zone could read slowly while it keeps replacing its resources, and their old versions would
+    /// fill the memory.
     pub(crate) fn may_get(&self, resource: &Resource) -> bool {
         if let Self::Zone(zone) = self { zone.admits(resource) } else { true }
     }
 
-    /// Reads the parts of `state` that affect the receiver's copies: the disabled zones, the referenced Secrets, and the names
-    /// that are reserved for resources of the global control plane.
+    /// Reads the parts of `state` that decide which copies the receiver gets: the disabled zones, the referenced Secrets, and the
+    /// reserved names. A name is reserved if the copy of a global resource uses it and a copy from another zone could collide
+    /// with it.
     pub(crate) fn read_state(&mut self, state: &State) {
         let Self::Zone(peer) = self else { return };
         let disabled = state.list_kind(ZONE).filter(|zone| !is_enabled(Some(zone)));
@@ -81,7 +84,8 @@ impl Receiver {
         }
     }
 
-    /// Reverts the effect of these batches on the references to Secrets, so that [`Self::follow`] can replay them.
+    /// Undoes the changes that these batches made to the set of referenced Secrets, so that [`Self::follow`] can replay the
+    /// batches.
     pub(super) fn rewind<'a>(&mut self, batches: impl Iterator<Item = &'a Arc<ChangeBatch>>) {
         let Self::Zone(peer) = self else { return };
         for change in batches.flat_map(|batch| &batch.changes) {
@@ -101,12 +105,13 @@ impl Receiver {
         }
     }
 
-    /// Whether a resource that is sent to the receiver refers to a Secret.
+    /// Whether `secret` is referenced by any resource that the receiver gets.
     pub(super) fn refers_to(&self, secret: &Key) -> bool {
         matches!(self, Self::Zone(peer) if peer.secrets.contains(secret))
     }
 
-    /// The Secrets that the changed resources refer to, before or after the batch. The receiver may start or stop needing them.
+    /// The Secrets that are referenced by the old or new version of any resource in the batch. The receiver may start or stop
+    /// needing these Secrets.
     pub(crate) fn touched_secrets(&self, batch: &ChangeBatch) -> BTreeSet<Key> {
         let Self::Zone(_) = self else { return BTreeSet::new() };
         let resources = batch.changes.iter().flat_map(|change| [&change.before, &change.after]).flatten();

@@ -47,8 +47,10 @@ impl RefusedResource {
         Self { kind: kind.name.to_owned(), reason: shortened(reason).to_owned(), ..Self::default() }
     }
 
-    /// Replaces the name of a copy that a zone rejected with the name of the original resource in `state`, the state of the
-    /// global control plane. The lookup avoids reading specs, because the zone chooses which resource is looked up, and
+    /// Translates the name in a zone's rejection back to the name of the original resource. `state` is the state of the global
+    /// control plane.
+    ///
+    /// The lookup avoids reading specs, because its input and output are both exposed: the zone chooses the name to look up, and
     /// anonymous clients can request the result.
     #[must_use]
     pub fn at_global(self, state: &State, zone: &str) -> Self {
@@ -61,8 +63,9 @@ impl RefusedResource {
         Self { name: name.unwrap_or(self.name), ..self }
     }
 
-    /// Lists the resources of the global control plane that a zone receives only partially or not at all, because the zone lacks
-    /// the features to enforce rules on individual requests.
+    /// Lists the global control plane's resources that a zone cannot fully apply. These resources have rules for individual
+    /// requests, and the zone lacks the features to enforce such rules. The zone receives these resources only partially or not
+    /// at all.
     pub fn list_unsupported(state: &State, zone: &str, features: &FeatureSet) -> Vec<Self> {
         let kinds = BTreeSet::from_iter(features.list_missing().map(|feature| feature.kind));
         let own = kinds.into_iter().flat_map(|kind| state.list_kind(kind)).filter(|it| is_of_global(it));

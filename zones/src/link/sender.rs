@@ -12,7 +12,7 @@ use crate::flow::{self, BadCopyName, Refused, ResourceCopy};
 /// The control plane whose changes an inbox receives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Sender {
-    /// The global control plane. `term` is the leadership term of the zone's replica that receives the changes.
+    /// The global control plane. `term` is the leadership term of the receiving replica, which is the zone's leader.
     Global { term: u64 },
     /// A zone.
     Zone { name: Arc<str> },
@@ -65,10 +65,12 @@ impl Sender {
     /// The reason to keep a resource that the sender has deleted or no longer sends; `None` if the local copy can be deleted
     /// too.
     ///
-    /// Only meshes are kept, because deleting a mesh also deletes the zone's signing keys and policies in that mesh. A mesh with
-    /// proxies is kept because the global control plane may not know about these proxies. A mesh with the zone's own Secrets is
-    /// kept because the user who deletes the mesh on the global control plane cannot see these Secrets, and may not have
-    /// permission to delete Secrets.
+    /// Only meshes are ever kept, because deleting a mesh also deletes the zone's signing keys and policies in that mesh. A mesh
+    /// is kept in two cases:
+    ///
+    /// - The mesh has proxies in this zone. The global control plane may not know about these proxies.
+    /// - The mesh has Secrets that were stored in this zone. A user who deletes the mesh on the global control plane cannot see
+    ///   these Secrets, and may not have permission to delete Secrets.
     pub(super) fn reason_to_keep(&self, state: &State, stored: &Resource) -> Option<&'static str> {
         let mesh = Some(&stored.key.name).filter(|_| stored.key.kind == MESH)?;
         if state.in_mesh(DATAPLANE, mesh).next().is_some() {
@@ -120,8 +122,9 @@ mod tests {
         state.apply(&mesh.put(of_east.key, of_east.labels, of_east.spec), Timestamp::UNIX_EPOCH, 1).unwrap();
         let refusal = |mesh| Sender::Zone { name: "west".into() }.accept(copy(mesh, "west"), None, &state).err();
         assert_eq!([refusal("default"), refusal("other")], [None, None]);
-        // These mesh names cause hash collisions with the mesh `default`. With the first, west's copy gets the name that a
-        // global service `pay` would have; with the second, the name of east's copy.
+        // These mesh names cause hash collisions with the mesh `default`. In the first mesh, the service of zone west gets the
+        // same synced name as a global service `pay` in `default`. In the second mesh, it gets the same synced name as the
+        // service of zone east.
         for mesh in ["acqjpja8u53bbsilb5v0gauzphai055az4vyac55g", "abe1o5bm2mla5s0iaq5jyanqeea6z6cbu2obaals3"] {
             assert_eq!(refusal(mesh), Some(BadCopyName::OfMesh("default".to_owned()).into()));
         }

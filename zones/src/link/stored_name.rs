@@ -1,4 +1,5 @@
-//! Converts between the name of a copy as it is sent, and its name in a store with namespaces (Kubernetes).
+//! Converts between the two names of a synced resource: the name on the wire, and the name in a store with namespaces
+//! (Kubernetes).
 
 use model::{Key, crd};
 

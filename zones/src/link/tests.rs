@@ -299,7 +299,7 @@ async fn what_is_stored_of_a_zone_is_limited() {
     let deletes = services(&["a"]).puts.into_iter().filter_map(|put| put.id).collect();
     let received = inbox.receive(proto::Changes { deletes, ..services(&["c"]) }).await.unwrap().unwrap();
     assert_eq!((names(&world.global, MESH_SERVICE).len(), received.refused.len()), (2, 0));
-    // Deleted copies free quota for the new copies, even if their names sort after the new names.
+    // Deletions are applied first and free quota for the new copies, even if the deleted names sort after the new names.
     let received = inbox.receive(proto::Changes { full: true, ..services(&["a", "aa"]) }).await.unwrap().unwrap();
     assert_eq!((names(&world.global, MESH_SERVICE).len(), received.refused.len()), (2, 0));
 }
@@ -336,7 +336,8 @@ async fn a_secret_is_in_a_zone_as_long_as_something_refers_to_it() {
     write(&world.global, MESH_EXTERNAL_SERVICE, "default", "bank", &[], external("a")).await;
     assert_eq!(world.to_zone().await, Sent { messages: 1, resources: 2 }, "both come together");
     assert_eq!(names(&world.zone, SECRET), ["a"]);
-    // If the zone has missed several changes, it ends up with only the Secret that the latest version refers to.
+    // The zone misses several changes of the external service. Afterwards the zone has only the Secret that the latest version of
+    // the service refers to.
     for secret in ["b", "c"] {
         write(&world.global, MESH_EXTERNAL_SERVICE, "default", "bank", &[], external(secret)).await;
     }

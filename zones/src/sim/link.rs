@@ -16,7 +16,7 @@ pub(super) struct OneWay {
 }
 
 impl OneWay {
-    /// Performs the handshake. `skip` injects a bug: the sender accepts the receiver's position whatever its fingerprint, and
+    /// Performs the handshake. `skip` injects a bug: the sender does not check the fingerprint of the receiver's position, and
     /// resumes `skip` revisions after that position.
     pub(super) async fn open(
         from: &Arc<dyn Store>,

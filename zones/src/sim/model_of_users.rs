@@ -24,8 +24,8 @@ pub(super) struct Model {
 }
 
 impl Model {
-    /// Undoes the edits that were made on `side` since the model `earlier`. `side` is a zone, or `None` for the global control
-    /// plane.
+    /// Undoes the edits on `side` by restoring its part of the model from `earlier`. `side` is a zone, or `None` for the global
+    /// control plane.
     pub(super) fn go_back(&mut self, side: Option<usize>, earlier: Self) {
         self.written.retain(|(author, ..), _| *author != side);
         self.written.extend(earlier.written.into_iter().filter(|((author, ..), _)| *author == side));

@@ -58,7 +58,7 @@ struct World {
     global: Arc<dyn Store>,
     zones: Vec<Arc<dyn Store>>,
     connections: Vec<Option<Connection>>,
-    /// Connections of previous leaders whose messages still arrive at the global control plane.
+    /// The connections of previous zone leaders. Messages from these connections still arrive at the global control plane.
     former: Vec<(usize, OneWay)>,
     model: Model,
     /// The last backup of each side, with the model at that time.
@@ -94,8 +94,8 @@ pub(super) async fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     }
     world.heal().await;
     world.compare()?;
-    // Roll one side back twice. Before the peers reconnect, new edits advance the rolled-back store past the positions that the
-    // peers have stored, so the revision alone does not reveal the rollback.
+    // Roll one control plane back twice. After each rollback, new edits advance its revision past the positions that its peers
+    // have stored. So when the peers reconnect, the revision alone does not reveal the rollback.
     let side = world.pick_side();
     world.back_up(side);
     for edits in [5, 15] {
@@ -274,8 +274,9 @@ impl World {
         self.backups.insert(side, (self.store(side).snapshot(), self.model.clone()));
     }
 
-    /// Returns `side` to its last backup, in one of two ways. A disk rollback keeps the revision and the log of the backup. A
-    /// restore from the backup advances the revision, by the same amount each time.
+    /// Resets `side` to its last backup, by simulating either a disk rollback or a restore. After a disk rollback, the store has
+    /// the backup's revision and history. After a restore, the store has no history, and its revision is the backup's revision
+    /// plus a fixed offset.
     fn go_back(&mut self, side: Option<usize>) {
         let Some((state, model)) = self.backups.get(&side).cloned() else { return };
         let store: Arc<dyn Store> = match self.random.random_bool(0.5) {

@@ -32,7 +32,7 @@ async fn the_next_leader_of_a_zone_takes_over_at_once_from_any_instance() {
     until_status(&mut former, |status| status.error.as_ref().is_some_and(|error| error.contains("took over"))).await;
 }
 
-/// A zone's instance ID is visible to anyone in the ZoneInsight, so it must not count as proof of identity. In these tests, all
+/// Anyone can read a zone's instance ID from the ZoneInsight, so the ID must not count as proof of identity. In these tests, all
 /// clients that connect as `east` have the same instance ID.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_name_of_an_instance_does_not_displace_a_zone() {

@@ -1,9 +1,9 @@
-//! The interface through which the rest of a zone's control plane answers questions of the global control plane.
+//! The interface for answering requests from the global control plane. The rest of the zone's control plane implements it.
 
 use futures::future::BoxFuture;
 pub use wire::zone_link::request::Question as LinkQuestion;
 
-/// The numbers that a zone reports about itself.
+/// The replica and proxy counts that a zone reports to the global control plane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ZoneFacts {
     /// The number of replicas of the zone's control plane.
@@ -12,17 +12,17 @@ pub struct ZoneFacts {
     pub proxies: u32,
 }
 
-/// An error of the implementation of [`ZoneAnswers`]. The global control plane receives only its message.
+/// An error from an implementation of [`ZoneAnswers`]. The global control plane receives only the error message.
 pub type ZoneAnswerError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The part of a zone's control plane that knows its proxies.
+/// Provides information about the zone's proxies and resources to the global control plane.
 pub trait ZoneAnswers: Send + Sync + 'static {
-    /// Answers a question, as described in `zone_link.proto`. In a question about propagation, the caller has already translated
-    /// the revision of the global control plane into the corresponding revision of the zone's store.
+    /// Answers a request from the global control plane, as described in `zone_link.proto`. A `Propagation` request asks which
+    /// proxies run a given revision. The caller has already translated that revision from the global store to the zone's store.
     fn answer(&self, question: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>>;
 
-    /// Completes when all proxies of the zone run the current state of the zone's store, or when a proxy has rejected its
-    /// configuration.
+    /// Completes when all proxies of the zone have the configuration for the current state of the zone's store, or when a proxy
+    /// has rejected its configuration.
     fn settled(&self) -> BoxFuture<'static, ()>;
 
     /// Counts the replicas and the proxies of the zone.

@@ -15,7 +15,7 @@ pub(super) fn updated(state: &State, configured: String) -> String {
     stored(state).map(|update| update.applied_to(&configured)).unwrap_or(configured)
 }
 
-/// Writes CA updates to the CA file, if there is one, so that a replica that starts with an empty store still trusts the new CA.
+/// Writes CA updates to the CA file, if there is one. A replica then trusts the new CA even if it starts with an empty store.
 /// Never returns.
 pub(super) async fn update_file(store: &dyn Store, ca_file: Option<&CredentialFile>) {
     if let Some(file) = ca_file {

@@ -35,8 +35,8 @@ use crate::link::{Inbox, Receiver, Sender};
 
 /// The maximum size of a received message in bytes. Kuma sends all resources of a kind in one message, by default up to 10 MiB.
 const MESSAGE_LEN_MAX: usize = 64 * 1024 * 1024;
-/// The maximum size of a response from Envoy's admin API (a page), in bytes. The limit leaves room for the other fields in a
-/// message of 10 MiB.
+/// The maximum size in bytes of an admin page, which is a response from Envoy's admin API. The page and the other fields must
+/// together fit into a message of 10 MiB.
 const PAGE_LEN_MAX: usize = 10 * 1024 * 1024 - 1024;
 /// The interval between health checks, until the global control plane requests a different interval.
 const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(300);
@@ -177,7 +177,7 @@ impl<'a> Session<'a> {
         Err(ended(kds::publish(&**self.store, publisher, requests, send, note).await))
     }
 
-    /// Answers the global control plane's requests for the admin API of the zone's Envoy proxies.
+    /// Answers requests from the global control plane to read the Envoy admin API of a proxy in this zone.
     async fn answer<Q: AdminRequest, R: AdminResponse>(
         &self,
         answers: &Arc<dyn ZoneAnswers>,

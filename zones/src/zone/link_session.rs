@@ -33,7 +33,7 @@ use crate::link::{
 
 /// The maximum size of a received message in bytes, as in `global::link_service`.
 const MESSAGE_LEN_MAX: usize = 16 * 1024 * 1024;
-/// The capacity of the send queue for changes and for chunks of answers.
+/// The capacity of the send queue, which carries resource changes and response chunks.
 const CHANGES_LEN_MAX: usize = 8;
 /// The interval between HTTP/2 pings on an idle connection.
 const PING: Duration = Duration::from_secs(5);
@@ -71,7 +71,8 @@ pub(super) async fn run(
     }
 }
 
-/// Waits for the deletion of a local resource that has the same name as a rejected copy, and returns the key of that resource.
+/// Waits until a name conflict is resolved: a copy was rejected, and the local resource with the same name is deleted. Returns
+/// the key of the deleted resource.
 async fn until_name_is_free(store: &dyn Store, changes: &mut Watch, refused: &[RefusedResource]) -> Key {
     let is_refused = |key: &Key| {
         let id = sent_id(key, store.namespace_of_copies());
@@ -95,13 +96,13 @@ struct Session {
     outbox: Outbox,
     messages: Streaming<GlobalMessage>,
     outgoing: Outgoing,
-    /// The revision of the global control plane after which this connection resumes.
+    /// This connection resumes after this revision of the global control plane; zero if the connection cannot resume.
     received: u64,
 }
 
 /// The queues of messages to the global control plane.
 struct Outgoing {
-    /// The queue for changes and chunks of answers. Senders wait while the connection is slow.
+    /// The queue for resource changes and response chunks. Senders wait while the connection is slow.
     changes: mpsc::Sender<ZoneMessage>,
     /// The latest acknowledgment; `report` likewise contains the latest report. A new value replaces a value that has not been
     /// sent yet. Writing these values must never block, because the zone would then stop reading the messages of the global
@@ -206,9 +207,9 @@ async fn ship(mut outbox: Outbox, changes: &mpsc::Sender<ZoneMessage>) {
     }
 }
 
-/// The minimum time that a link stays open after its initial sync, before the zone may reconnect to fetch a rejected resource
-/// again. Without this delay, a user who keeps creating and deleting a local resource with the rejected resource's name could
-/// force constant reconnects, and so prevent all changes from reaching the zone.
+/// The minimum time that a link stays open after its initial sync. The zone reconnects to fetch a rejected resource again when
+/// the conflicting local resource is deleted. Without a minimum, a user could force constant reconnects by repeatedly creating
+/// and deleting that local resource, and no changes would reach the zone.
 const LINK_DURATION_MIN: Duration = Duration::from_secs(10);
 
 /// Handles the messages from the global control plane.
@@ -235,8 +236,9 @@ impl Reader<'_> {
             let stays_until = self.synced_at.map(|synced| synced + LINK_DURATION_MIN);
             let next = tokio::select! {
                 next = messages.message() => next,
-                // Look for freed names only between messages. A local resource can be deleted during a commit, before the inbox
-                // has recorded that it rejected the copy with the same name; a concurrent check would miss that deletion.
+                // Check for resolved name conflicts only between messages. A conflicting local resource can be deleted during a
+                // commit, before the inbox has recorded the rejection of the copy. A concurrent check would not find the
+                // rejection yet, and would ignore the deletion.
                 key = until_name_is_free(store, &mut changes, self.inbox.refused()) => {
                     freed = Some(key);
                     continue;

@@ -18,11 +18,11 @@ pub struct ZoneMembership {
     /// A secret that is stored before the first attempt to join. All replicas send this secret with every attempt, so that the
     /// attempts together count as one use of the join token.
     pub secret: MemberSecret,
-    /// The IDs of the join tokens that were already used. A replica may still be started with any of these tokens, and then does
-    /// not join again.
+    /// The IDs of the join tokens that the zone has already used. If a replica is started with one of these tokens, the replica
+    /// does not join again.
     pub used_join_tokens: BTreeSet<String>,
-    /// The value to which `multizone.zone.globalAddress` was set when the zone joined. While the setting still has this value,
-    /// the zone connects to the addresses of the global replicas that are stored in `membership`.
+    /// The value of `multizone.zone.globalAddress` when the zone joined. As long as the setting is unchanged, the zone connects
+    /// to the global control plane's replica addresses from `membership`.
     pub global_address: String,
     /// `None` until the zone has joined.
     pub membership: Option<Membership>,
@@ -35,7 +35,7 @@ impl ZoneMembership {
         Self { secret, used_join_tokens: BTreeSet::new(), global_address: String::new(), membership: None }
     }
 
-    /// Reads the Secret; `None` if it is missing or invalid.
+    /// Reads the GlobalSecret `zone-membership`; `None` if it is missing or invalid.
     pub fn read(state: &State) -> Option<Self> {
         serde_json::from_slice(state.spec::<Secret>(&key())?.bytes()).ok()
     }

@@ -1,7 +1,7 @@
 //! The client side, which runs in a zone. The zone's leader stays connected to the global control plane.
 //!
 //! `global_connection` is the reconnect loop. The loop tries `link_session` first, and falls back to `kds_session` if the server
-//! runs Kuma. `replies` answers the questions of the global control plane, and `reports` tells the global control plane which
+//! runs Kuma. `replies` answers requests from the global control plane, and `reports` tells the global control plane which
 //! revision the zone's proxies run.
 
 mod answers;

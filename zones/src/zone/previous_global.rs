@@ -5,10 +5,10 @@ use store::{Store, Txn};
 
 use crate::link::Position;
 
-/// Deletes the stored position in the feed of a previous global control plane. Must run on the leader.
+/// Deletes the zone's resume position for its previous global control plane. Must run on the leader.
 ///
-/// The received resources stay in the store, and users may now change them. Deleting the position forces a full sync, which
-/// overwrites such changes, if the zone later connects to a global control plane again.
+/// The received resources stay in the store, and users may now change them. If the zone later connects to a global control plane
+/// again, the missing position forces a full sync, which overwrites the users' changes.
 pub async fn forget_global(store: &dyn Store, term: u64) {
     let state = store.snapshot();
     let position = Position::key(None);

@@ -1,4 +1,4 @@
-//! Answers questions of the global control plane.
+//! Answers requests (`Question`) from the global control plane.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -12,24 +12,23 @@ use wire::zone_link::{AdminQuestion, Answer, PropagationQuestion, Request, ZoneM
 use super::answers::{ZoneAnswerError, ZoneAnswers};
 use super::reports::ReceivedRevisions;
 
-/// The size in bytes of the chunks in which an answer is sent, so that a long answer does not delay changes.
+/// The chunk size of a response, in bytes. Responses are sent in chunks so that a long response does not delay resource changes.
 const PIECE_LEN: usize = 64 * 1024;
-/// The minimum time to wait for the revision that a question refers to. The revision may have been sent just before the
-/// question, and may still be in transit.
+/// The minimum time to wait for the revision that a request refers to. The revision may have been sent just before the request,
+/// and may still be in transit.
 const ARRIVAL_MIN: Duration = Duration::from_secs(1);
 
-/// The thread pool that computes answers. Any API client can make the global control plane send questions, so answers must not
-/// use the threads that serve proxies.
+/// The thread pool that computes responses. Any API client can make the global control plane send requests to the zone, so this
+/// work must not use the threads that serve proxies.
 static POOL: LazyLock<BlockingPool> = LazyLock::new(|| BlockingPool::new("requests_of_global"));
 
-/// Limits the number of concurrent questions that wait for propagation. Such questions can pile up, because the zone is not told
-/// when the API client that asked has disconnected. A client whose question is rejected asks again.
+/// Limits how many requests can wait at the same time for a revision to reach the proxies. Such requests can pile up, because the
+/// zone is not told when the requesting API client disconnects. A client retries if its request is rejected.
 static OPEN_WAITS: Semaphore = Semaphore::const_new(64);
-/// Limits the number of concurrent questions that neither wait for propagation nor ask for an admin page or a proxy
-/// configuration.
+/// Limits the concurrency of the remaining requests: those that are not limited by `OPEN_WAITS` or [`acquire_page_permit`].
 static OPEN_LISTS: Semaphore = Semaphore::const_new(128);
 
-/// Why a question could not be answered. The global control plane receives the error message.
+/// Why a request could not be answered. The global control plane receives the error message.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReplyError {
     #[error("the zone has too many concurrent requests for admin pages and configurations")]
@@ -50,7 +49,7 @@ pub(super) enum ReplyError {
     Failed(#[from] ZoneAnswerError),
 }
 
-/// Waits for a permit to build and send an admin page or a configuration. Only a few are handled at the same time.
+/// Waits for a permit to build and send an Envoy admin response (a page) or a proxy's configuration. Only a few permits exist.
 pub(super) async fn acquire_page_permit() -> Result<SemaphorePermit<'static>, ReplyError> {
     const WAIT_MAX: Duration = Duration::from_secs(5);
     static PERMITS: Semaphore = Semaphore::const_new(8);
@@ -58,7 +57,7 @@ pub(super) async fn acquire_page_permit() -> Result<SemaphorePermit<'static>, Re
     permit.ok().and_then(Result::ok).ok_or(ReplyError::TooManyPages)
 }
 
-/// Answers a question. An error is sent as the answer, and the connection stays open.
+/// Answers a request. If the request fails, the error is sent as the response, and the connection stays open.
 pub(super) async fn reply(
     answers: Arc<dyn ZoneAnswers>,
     Request { id, question }: Request,
@@ -103,7 +102,7 @@ async fn compute_answer(
         Some(Question::Propagation(PropagationQuestion { revision, wait_ms, newest, filter })) => {
             let begun = Instant::now();
             let wait = Duration::from_millis(wait_ms);
-            // Changes and questions have separate queues, so the question may arrive before the revision that it asks about.
+            // Changes and requests have separate queues, so a request may arrive before the revision that it asks about.
             let arrived = revisions.wait_for(|revisions| revisions.newest() >= revision);
             if tokio::time::timeout(wait.max(ARRIVAL_MIN), arrived).await.is_err() {
                 return Err(ReplyError::RevisionMissing(revision));

@@ -15,8 +15,8 @@ const REVISIONS_MAX: usize = 1024;
 /// How often the zone checks whether the number of its replicas or proxies has changed.
 const FACTS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The received revisions of the global control plane, oldest first. Each is paired with the revision of the zone's store at
-/// which its changes were committed.
+/// Maps each revision received from the global control plane to the local revision at which the zone committed its changes. The
+/// oldest revision comes first.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ReceivedRevisions {
     /// The newest revision that was received before this connection.
@@ -42,8 +42,8 @@ impl ReceivedRevisions {
         self.revisions.back().map_or(self.before, |(global, _)| *global)
     }
 
-    /// The revision of the zone's store at which the revision `global` of the global control plane was committed. Returns `None`
-    /// if `global` was received before this connection, or is no longer remembered.
+    /// Translates `global`, a revision of the global control plane, to the local revision at which the zone committed its
+    /// changes. Returns `None` if `global` was received before this connection, or is no longer remembered.
     pub(super) fn own(&self, global: u64) -> Option<Revision> {
         let at = self.revisions.partition_point(|(received, _)| *received < global);
         self.revisions.get(at).filter(|(received, _)| *received == global).map(|(_, own)| *own)

@@ -1,4 +1,4 @@
-//! The status of a zone's connection to the global control plane, which the rest of the control plane reads.
+//! The status of a zone's connection to the global control plane. Other parts of the zone's control plane read this status.
 
 use model::{Expiry, Timestamp};
 
@@ -13,7 +13,8 @@ pub struct GlobalStatus {
     pub error: Option<String>,
     /// Resources of this zone that the global control plane refused.
     pub refused: Vec<crate::link::RefusedResource>,
-    /// Since when this leader has been disconnected, and a cause that is safe to show to anonymous clients.
+    /// The time at which this leader's connection outage began, and the cause in a form that is safe to show to anonymous
+    /// clients.
     pub outage: Option<(Timestamp, String)>,
     /// The expiry of the token with which this replica will connect next.
     pub token: Option<Expiry>,

@@ -9,8 +9,8 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The first byte of a TLS alert. An HTTP/2 server never starts with this byte: its first byte is the high byte of the length of
-/// a short frame.
+/// The first byte of a TLS alert. An HTTP/2 server never starts with this byte: it starts with the high byte of a frame length,
+/// and its first frame is short.
 const TLS_ALERT: u8 = 21;
 
 /// A connection without TLS.

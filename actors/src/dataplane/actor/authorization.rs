@@ -68,8 +68,8 @@ impl Authorization {
         is_own
     }
 
-    /// The queue key for this proxy's background work: the namespace of the proxy's service account, or else the hash of its
-    /// token.
+    /// The fair-queuing key for this proxy's background work: the namespace for a service account, and otherwise the token's
+    /// hash.
     pub(super) fn owner(&self) -> String {
         self.grants.owner(self.token_hash)
     }

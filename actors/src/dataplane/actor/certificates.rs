@@ -33,8 +33,8 @@ enum Readiness {
     AwaitsPermit,
     /// The proxy does not have its first certificates yet.
     Uncertified,
-    /// The proxy receives configurations. The value contains the identity epoch and the Dataplane for which the certificates
-    /// were last found to be correct; `None` if the certificates must be checked again.
+    /// The proxy receives configurations. The value records the inputs of the last successful certificate check:
+    /// [`PublishedView::identity_epoch`] and the Dataplane. `None` if the certificates must be checked again.
     Ready(Option<(u64, Arc<DataplaneEntry>)>),
 }
 
@@ -86,7 +86,8 @@ impl Certificates {
     }
 }
 
-/// Message: the system clock has jumped. The certificate may now start in the future, or expire before its renewal timer fires.
+/// Message: the system clock has jumped. The certificate may now be not yet valid, or may expire before its renewal timer
+/// fires.
 pub(super) struct ClockJumped;
 
 impl StreamHandler<ClockJumped> for DataplaneActor {
@@ -197,9 +198,9 @@ impl DataplaneActor {
         }
     }
 
-    /// Makes sure that the proxy has a start permit. The proxy keeps the permit from its admission, unless it must wait for its
-    /// Dataplane to appear in a view, or for up-to-date endpoints. In that case the proxy releases the permit, and queues for a
-    /// new permit after the wait.
+    /// Makes sure that the proxy has a start permit, which limits how many proxies start at once. Normally the proxy keeps the
+    /// permit that it got at admission. However, the proxy may have to wait for up-to-date endpoints, or for a view that
+    /// contains its Dataplane. The proxy then releases the permit, and queues for a new one after the wait.
     fn request_permit(&mut self, ctx: &mut Context<Self>) -> Readiness {
         let shared = Arc::clone(&self.shared);
         let mut offers = self.slot.offers.clone();
@@ -210,7 +211,7 @@ impl DataplaneActor {
         // After the store was restored, a running proxy knows newer endpoints than the store does, and must keep them for now.
         let keeps_endpoints = self.certificates.is_resumed && !shared.endpoints_current.is_cancelled();
         let must_wait = keeps_endpoints || !has_dataplane(&self.generator.newest);
-        // An ingress replica need not wait: its views come from a control plane that has already done the waiting.
+        // An ingress replica skips the wait, because the control plane has already waited before sending views to the replica.
         if matches!(self.delivery, super::Delivery::FromReplica(_)) || !must_wait {
             return Readiness::Uncertified;
         }

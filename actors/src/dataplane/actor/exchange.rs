@@ -23,7 +23,7 @@ pub(super) struct Exchange {
     pub(super) log: ExchangeLog,
     /// The timer that limits how long the session waits for clusters to warm.
     warming_timer: Option<SpawnHandle>,
-    /// The timer that expires the removed clusters and runtime keys which the session retains for a while.
+    /// The session retains removed clusters and runtime keys for a while. This timer ends their retention.
     retention_timer: Option<SpawnHandle>,
     /// Whether the actor is queued for a permit to send large responses.
     awaits_write_permit: bool,
@@ -64,7 +64,7 @@ impl Exchange {
             && !self.session.rejections().any(|it| it.ty == ResourceType::Secret || names::takes_calls(&it.name))
     }
 
-    /// Whether Envoy has answered all configuration that was offered, and currently rejects no resource.
+    /// Whether Envoy has ACKed or NACKed every offered configuration, and currently rejects no resource.
     pub(super) fn has_accepted_all(&self) -> bool {
         self.session.answered().is_some() && !self.session.is_busy() && self.session.rejections().next().is_none()
     }

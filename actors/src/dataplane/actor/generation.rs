@@ -110,8 +110,9 @@ impl DataplaneActor {
         generator.offered = Some((published.number, Arc::clone(&config)));
         // Deleting an excluded policy counts as a change for the proxy, even though the generated configuration stays the same.
         let is_unaltered = !is_changed && excluded_len == exclusions.excluded().len();
-        // The revision does not advance until the proxy has its new certificate, because the old CA is removed once all proxies
-        // have acknowledged the revision.
+        // Keep the previous revision number while the proxy waits for its new certificate. A CA rotation removes the old CA
+        // once all proxies have ACKed the new revision. An early ACK could therefore remove the CA of a certificate still in
+        // use.
         let revision = self.offered_revision().filter(|_| self.certificates.identity.waits_for_issuer());
         let revision = revision.unwrap_or(published.revision.0);
         if let Some(after) = self.offered_revision().filter(|after| is_unaltered && *after < revision) {
@@ -137,9 +138,9 @@ impl DataplaneActor {
         self.authorization.check_in_view(&self.shared, id, published, entry)
     }
 
-    /// Handles a proxy whose Dataplane is missing from the view. Such a proxy gets no more updates, not even to its traffic
-    /// permissions. A proxy with an identity is therefore told to stop accepting connections. The proxy's endpoints have
-    /// already been removed from its callers.
+    /// Handles a proxy whose Dataplane is missing from the view. Such a proxy gets no more updates, so it would keep enforcing
+    /// outdated traffic permissions. If the proxy has a workload identity, it is therefore told to stop accepting connections.
+    /// Callers have already lost the proxy as an endpoint.
     fn handle_missing_dataplane(&mut self, revision: Revision) {
         debug!(proxy = %self.slot.id, "the Dataplane of the proxy does not exist");
         match self.generator.close_to_callers() {

@@ -13,14 +13,13 @@ use super::busy_addresses::AddressRetries;
 use crate::dataplane::nack_diagnosis::{Diagnosed, NackDiagnosis};
 use crate::dataplane::nacks::{Nacks, Queue};
 
-/// The resources that Envoy rejects, the search for the causes of the rejections, and the policies that are excluded as a
-/// result.
+/// The state of NACK handling: the rejected resources, the running diagnoses, and the policies excluded as a result.
 pub(super) struct Rejections {
     pub(super) nacks: Nacks,
     /// The policies that are excluded from the proxy's configuration because they caused a rejection.
     pub(super) exclusions: ExcludedPolicies,
     pub(super) address_retries: AddressRetries,
-    /// For each queue, whether a diagnosis is running.
+    /// Whether a diagnosis is running, indexed by [`Queue`].
     is_diagnosing: [bool; Queue::ALL.len()],
 }
 
@@ -45,8 +44,8 @@ impl Rejections {
 }
 
 impl DataplaneActor {
-    /// Updates the list of rejected resources, and searches for their causes. Each queue runs one diagnosis at a time,
-    /// because the first cause that is found often explains the other rejections too.
+    /// Updates the list of rejected resources, and searches for the causes of the rejections. Each [`Queue`] runs one diagnosis
+    /// at a time, because the first cause that is found often explains the other rejections too.
     pub(super) fn diagnose_rejections(&mut self, ctx: &mut Context<Self>) {
         self.rejections.nacks.update(self.exchange.session.rejections(), self.rejections.exclusions.reasons());
         for queue in Queue::ALL {
@@ -89,8 +88,8 @@ impl DataplaneActor {
         }));
     }
 
-    /// Chooses the queue for a diagnosis that has no new rejection to explain, and only recomputes which policies to exclude.
-    /// The access queue is used only if Envoy rejects a resource that controls access.
+    /// Chooses the queue for recomputing which policies to exclude, when there is no new rejection to diagnose.
+    /// [`Queue::Access`] is used only if Envoy rejects a resource that controls access.
     fn queue_for_exclusions(&self) -> Queue {
         let mut queues = self.exchange.session.rejections().map(|rejection| Queue::for_resource(&rejection.name));
         queues.find(|queue| *queue == Queue::Access).unwrap_or(Queue::Other)
@@ -109,8 +108,8 @@ impl DataplaneActor {
 
     /// Stores the exclusions in the publisher, for the next stream of the proxy.
     fn remember_exclusions(&self) {
-        // Do not store the exclusions of a standby stream. Otherwise the next attempt of a failed reload would inherit them,
-        // and would appear to succeed although the rejected policy is not applied.
+        // Do not store the exclusions of a standby stream, which an additional Envoy opens during a reload. If a failed reload
+        // were retried, the retry would inherit the exclusions. It would then appear to succeed without the rejected policy.
         if !self.slot.is_standby {
             self.slot.publisher().remember_exclusions(
                 &self.slot.id.name,

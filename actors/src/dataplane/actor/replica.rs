@@ -19,7 +19,7 @@ pub(crate) enum Delivery {
     Direct,
     /// An ingress replica is connected in place of Envoy. The session is not used.
     ToReplica(Box<ReplicaFeed>),
-    /// This process is the ingress replica. Envoy's answers are reported on this channel.
+    /// This process is the ingress replica. Envoy's ACKs and NACKs are reported to the control plane through this channel.
     FromReplica(watch::Sender<ProgressReport>),
 }
 

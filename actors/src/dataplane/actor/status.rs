@@ -14,7 +14,7 @@ use crate::propagation::RejectedResource;
 /// The status that was last reported to the publisher, kept so that only changes are reported.
 #[derive(Default)]
 pub(super) struct ReportedStatus {
-    /// The newest revision that the proxy has answered.
+    /// The newest revision that the proxy has ACKed or NACKed.
     answered: Option<u64>,
     /// The resources that could not be applied to the proxy.
     unapplied: Option<Box<[Fault]>>,
@@ -22,7 +22,7 @@ pub(super) struct ReportedStatus {
 }
 
 impl ReportedStatus {
-    /// Reports the answered revision and new rejections. Returns `false` if there was nothing new.
+    /// Reports the newest ACKed or NACKed revision, and new rejections. Returns `false` if there was nothing new.
     fn update_answers(
         &mut self,
         slot: &ConnectionSlot,
@@ -52,7 +52,7 @@ impl ReportedStatus {
 }
 
 impl DataplaneActor {
-    /// Reports the answered revision and the rejections to the publisher, and message counts to the insight.
+    /// Reports ACKs and NACKs to the publisher, and message counts to the DataplaneInsight.
     pub(super) fn report(&mut self) {
         self.shared.insights.record_counts(self.slot.stream, self.exchange.log);
         let (answered, rejections) = self.collect_answers();

@@ -1,5 +1,6 @@
-//! Property tests that run random interleavings of changes, ACKs, NACKs and reconnects for a few proxies. The reported
-//! propagation is compared with a simple reference model of what each proxy was sent and has rejected.
+//! Property tests that run random interleavings of changes, ACKs, NACKs and reconnects for a few proxies. The tests compare
+//! the reported ACK states with a simple reference model. The model records the resources that each proxy received and
+//! rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -175,8 +176,9 @@ impl Net {
         }
     }
 
-    /// Checks the report after all responses were answered: no proxy is pending, and every expected rejection is reported.
-    /// If `is_prompt` is set, each change was answered before the next change, so unexpected rejections are an error too.
+    /// Checks the ACK report after the proxies have answered all xDS responses. No proxy may be pending, and every expected
+    /// rejection must be reported. `is_prompt` means that the proxies answered each change before the next change was made.
+    /// In that case, an unexpected rejection also fails the check.
     fn check_at_rest(&self, is_prompt: bool) {
         for revision in 1..=self.revision {
             let total = ask(&self.subscribers, RevisionQuery::Exactly(Revision(revision)));
@@ -208,7 +210,8 @@ impl Proxy {
 struct Change {
     proxies: Vec<&'static str>,
     resource: &'static str,
-    /// Whether Envoy rejects the new version of the resource; `None` deletes the resource.
+    /// `Some(false)` writes a valid version of the resource, `Some(true)` writes a version that Envoy rejects, and `None`
+    /// deletes the resource.
     write: Option<bool>,
 }
 

@@ -40,7 +40,7 @@ fn a_transaction_survives_encoding() {
     let txn = every_kind_of_op();
     let bytes = encode(&TxnRecord::from_txn(&txn, &keys).unwrap()).unwrap();
     let again = decode::<TxnRecord>(&bytes).unwrap().txn(&keys).unwrap();
-    // For a resource kind without a status type, decoding keeps the raw JSON, so the status also survives unchanged.
+    // The status is unchanged too: its resource kind has no status type, so the decoder keeps the raw JSON.
     assert_eq!(again, txn);
 }
 

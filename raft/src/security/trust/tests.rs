@@ -128,8 +128,8 @@ fn repeated_steps_change_nothing_and_wrong_ones_fail() {
     refused(&CaRotationStep::TrustNew { certificate: "x".to_owned(), key: "y".to_owned() });
 }
 
-/// Two leaders may each start a rotation, so a later new CA may replace an earlier one. Once a CA is in use, all
-/// replicas have received it, and it can no longer be replaced.
+/// Two leaders may each start a rotation, so the second leader's new CA may replace the first leader's. Once a new CA is in
+/// use, all replicas have received that CA, and it can no longer be replaced.
 #[test]
 fn a_new_ca_can_be_replaced_until_it_is_in_use() {
     let (dir, pki) = founded();
@@ -156,7 +156,7 @@ fn another_leader_derives_the_same_join_secret() {
     let restarted = copy(&other);
     take(&restarted, &dir, &CaRotationStep::UseNew { authority: new, generation: 3 }).unwrap();
     assert_eq!(restarted.token(), pki.token());
-    // Repeating the step does not replace a join secret that already has the step's generation.
+    // The join secret already has generation 4, so a `UseNew` step for generation 4 must not replace the secret.
     let file = dir.path().join("cluster.pki");
     assert!(pki.take_secret(4, [7; 32], &file).unwrap());
     take(&pki, &dir, &CaRotationStep::UseNew { authority: new, generation: 4 }).unwrap();

@@ -5,8 +5,8 @@ use std::io;
 
 use crate::storage::watermark::DurableMark;
 
-/// Stores log entries by index, and a few named values. Writes are readable immediately. They become durable in call
-/// order, at the latest when [`LogBackend::sync`] returns.
+/// Stores log entries by index, and a few named values such as the vote. Writes are readable immediately. They become durable
+/// in call order, at the latest when [`LogBackend::sync`] returns.
 pub(crate) trait LogBackend: Debug + Send + Sync + 'static {
     /// Atomically appends entries with consecutive indexes.
     fn append(&self, entries: &[(u64, Vec<u8>)]) -> io::Result<()>;
@@ -21,8 +21,8 @@ pub(crate) trait LogBackend: Debug + Send + Sync + 'static {
     fn purge(&self, upto: u64) -> io::Result<()>;
     /// Sets a named value.
     fn put(&self, name: &str, value: &[u8]) -> io::Result<()>;
-    /// Sets a hint: a named value that need not survive a crash. The value found after a crash may have been set before
-    /// the last sync, or after the last surviving log entry was appended.
+    /// Sets a hint: a named value that need not survive a crash. Hints are not ordered with other writes. After a crash, a
+    /// hint may have an old value from before the last sync. A hint may also be newer than the last surviving log entry.
     fn hint(&self, name: &str, value: &[u8]) -> io::Result<()>;
     fn get(&self, name: &str) -> io::Result<Option<Vec<u8>>>;
     /// Makes all earlier writes durable.
@@ -32,7 +32,7 @@ pub(crate) trait LogBackend: Debug + Send + Sync + 'static {
     fn sync_hints(&self) -> io::Result<()> {
         Ok(())
     }
-    /// Writes and syncs something that does not change the log, to find out whether the disk works.
+    /// Tests whether the disk works, by writing and syncing data that is not part of the log.
     fn probe(&self) -> io::Result<()> {
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Stores the vote, the commit mark and the purge mark in sled.
+//! Stores the vote, the commit index and the purge mark (the ID of the last purged entry) in sled.
 //!
 //! sled's flush does not guarantee durability: it syncs only a range of the data file, without metadata and without a
 //! write barrier. This module therefore syncs the file again after each flush.
@@ -18,7 +18,8 @@ const CACHE_BYTES: u64 = 1024 * 1024;
 /// How long to wait for the database lock, which a previous instance in this process may still hold.
 const OPEN_WAIT: Duration = Duration::from_secs(2);
 
-/// The minimum interval at which new hints cause the next [`HardState::sync`] to write to disk.
+/// Limits how often hints cause disk writes. At most once per interval, a new hint makes the next [`HardState::sync`] write
+/// to disk.
 const HINT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A sled database of named values, stored in its own directory.
@@ -29,7 +30,8 @@ pub(super) struct HardState {
     /// sled's data file, opened a second time in order to sync it.
     file: File,
     is_unsynced: AtomicBool,
-    /// Held during a sync, so that a caller that finds nothing to sync knows that the previous sync has finished.
+    /// Held during a sync. Without this lock, a second caller could find nothing to sync, and return while the first caller's
+    /// sync is still running.
     syncing: Mutex<()>,
     hinted: Mutex<Option<Instant>>,
 }

@@ -196,8 +196,8 @@ impl Segment {
     }
 }
 
-/// Returns the value of the first record in `bytes`, if the record is complete and its checksum, which is seeded with
-/// `index`, matches.
+/// Returns the value of the first record in `bytes`, or `None` if the record is incomplete or has a wrong checksum. The
+/// checksum is seeded with `index`.
 fn record(bytes: &[u8], index: u64) -> Option<&[u8]> {
     let (head, rest) = bytes.split_first_chunk::<RECORD_HEAD_BYTES>()?;
     let (len, checksum) = head.split_first_chunk::<4>()?;

@@ -1,5 +1,4 @@
-//! Tests of the write-ahead log: comparison with an in-memory model, also after crashes, and detection of damaged
-//! files.
+//! Tests that the write-ahead log matches an in-memory model, even after crashes, and that it detects damaged files.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -66,8 +66,8 @@ impl ZoneAuthentication {
             return Err(ZoneRefused::WithoutToken { zone });
         }
         check(&zone, token.as_deref(), keys, state, Timestamp::now())?;
-        // Open calls are counted per token, so that calls with a stolen token cannot exhaust the limit for the zone's new
-        // token.
+        // Open calls are counted per token. An attacker with a stolen token therefore cannot lock out the zone by using up the
+        // call limit, once the zone has a new token.
         let holder = format!("{zone} {}", token.as_deref().map(identity::token::token_id).unwrap_or_default());
         let call = calls.open(&holder).ok_or_else(|| ZoneRefused::TooManyCalls { zone: zone.clone() })?;
         Ok(ZoneCredential { zone, keys: keys.clone(), token, _call: Arc::new(call), _stream: None })

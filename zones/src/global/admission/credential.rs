@@ -89,8 +89,8 @@ pub(crate) fn caller<T>(call: &Request<T>) -> Result<ZoneCredential, Status> {
         .ok_or_else(|| Status::internal("the call has no authenticated zone"))
 }
 
-/// Waits for a store change that may invalidate tokens. Changes of Config resources are ignored unless they revoke a token,
-/// because every message from a zone updates a Config.
+/// Waits for a store change that may invalidate tokens: a change of a GlobalSecret, or a Config change that revokes a token.
+/// Other Config changes are ignored, because they happen on every message from a zone.
 async fn wait_for_token_change(events: &mut Watch) {
     while let Some(event) = events.next().await {
         let Event::Batch(batch) = event else { return };
@@ -144,7 +144,7 @@ mod tests {
 
     use super::*;
 
-    /// A lagging replica: `own` lacks the latest writes of `group`.
+    /// A lagging replica. The local snapshot (`own`) lacks the latest writes of the replicated store (`group`).
     struct Behind {
         own: Snapshot,
         group: MemoryStore,

@@ -15,7 +15,7 @@ use crate::link::Caller;
 /// disconnect has been recorded.
 const ENDING_MAX: Duration = Duration::from_secs(2);
 
-/// A function that reads from a ZoneInsight the ID of the global instance that holds a connection.
+/// A function that looks up in a ZoneInsight which global instance serves a connection, and returns the instance's ID.
 pub(crate) type Holder = fn(&ZoneInsight) -> Option<&str>;
 
 /// Whether an instance other than `own` holds a connection of a zone.
@@ -34,9 +34,9 @@ pub(crate) async fn is_held_elsewhere(
     };
     let Some(instance) = held_by() else { return false };
     let live = instances.live().await;
-    // An instance that does not respond may only be slow, so it still counts as the holder unless it is known to be gone. This
-    // rule does not apply to a zone that runs Kuma: such a zone cannot prove that the earlier connection was its own, and would
-    // be locked out.
+    // An instance that does not respond may just be slow, so assume that it still serves the zone unless it is known to be gone.
+    // Zones that run Kuma are the exception: they cannot prove that the earlier connection was their own, so this assumption
+    // would lock them out.
     if !live.ids.contains(&instance) && (live.is_complete || !Caller::is_known(&store.snapshot(), zone)) {
         return false;
     }
@@ -45,7 +45,7 @@ pub(crate) async fn is_held_elsewhere(
     timeout(ENDING_MAX, freed).await.is_err()
 }
 
-/// The instance that holds the connection of a zone.
+/// Returns the ID of the global instance that the zone is connected to.
 pub(crate) fn connection_holder(insight: &ZoneInsight) -> Option<&str> {
     let open = insight.subscriptions.iter().find(|subscription| subscription.is_online());
     open.map(|open| open.global_instance_id.as_str())
@@ -56,8 +56,8 @@ pub(crate) fn resource_holder(insight: &ZoneInsight) -> Option<&str> {
     insight.kds_streams.as_ref()?.zone_to_global.as_ref().map(|stream| stream.global_instance_id.as_str())
 }
 
-/// Whether a zone is connected by the link protocol. A link records the same entry for all streams, whereas the streams of a
-/// zone that runs Kuma have different start times.
+/// Whether a zone is connected by the link protocol. A link is a single stream, so the ZoneInsight has identical entries for both
+/// directions. A zone that runs Kuma opens one stream per direction, so its entries have different start times.
 pub(crate) fn has_link(insight: &ZoneInsight) -> bool {
     let is_one =
         |streams: &KdsStreams| streams.global_to_zone.is_some() && streams.global_to_zone == streams.zone_to_global;

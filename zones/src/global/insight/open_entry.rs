@@ -20,8 +20,8 @@ pub(crate) struct OpenEntry {
 }
 
 impl OpenEntry {
-    /// Writes the entry, and creates the Zone if it does not exist. If the future is dropped, the entry is still written, and
-    /// then closed.
+    /// Writes the entry, and creates the Zone if it does not exist. If the caller drops the future, a background task still
+    /// finishes the write, and the entry is then marked as closed.
     pub(crate) async fn write(
         store: &Arc<dyn Store>,
         zone: &str,

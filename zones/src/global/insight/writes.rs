@@ -34,8 +34,8 @@ pub(super) async fn close(store: &dyn Store, zone: &str, change: impl Fn(&mut Zo
     }
 }
 
-/// Changes an existing ZoneInsight in up to `rounds` attempts, with a pause between them. Other gRPC calls with the zone's
-/// token can cause write conflicts, but those calls are rate-limited, so the conflicts occur only in bursts.
+/// Changes an existing ZoneInsight in up to `rounds` attempts, with a pause between them. An attempt can conflict with writes
+/// from other gRPC calls that use the zone's token. Those calls are rate-limited, so conflicts come only in bursts.
 pub(super) async fn edit_with_retries(
     store: &dyn Store,
     zone: &str,
