@@ -109,9 +109,10 @@ pub(super) async fn register(
     Err(RegistrationError::Contended.into())
 }
 
-/// Chooses the spec to store. Normally an inbound with health checks keeps its stored state, or starts as not ready. However,
-/// restoring the store from a backup loses the results of health checks. After a restore, a proxy that was already running is
-/// therefore stored with the spec that it sent. The proxy then keeps receiving calls until its next health report.
+/// Chooses the spec to store. An inbound with health checks normally keeps its stored readiness, and a new one starts as not ready.
+///
+/// A restore from a backup loses the results of health checks. After a restore, a proxy that was already running is therefore
+/// stored with the spec that it sent, without being marked as not ready. So the proxy keeps receiving calls until its next health report.
 fn choose_spec(
     shared: &SharedContext,
     state: &State,

@@ -46,7 +46,7 @@ pub enum AdmissionError {
     /// The inline Dataplane of the proxy was deleted.
     #[error("the Dataplane {0} was deleted: connect again to register it")]
     Deleted(ProxyId),
-    /// A health report uses a token that is not bound to a Dataplane name, and a different token registered the Dataplane.
+    /// The token of a health report neither names the reported Dataplane, nor is the token that registered that Dataplane.
     #[error(
         "the Dataplane {0} was not registered with this token: only that token, or one with its name, can report its health"
     )]

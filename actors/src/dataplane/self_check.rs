@@ -24,8 +24,8 @@ pub(super) fn compare_with_rebuilt(config: &ProxyConfig, rebuilt: &MeshView, inp
         .then(|| Mismatch { of: "configuration", resource: first_difference(config, &from_scratch) })
 }
 
-/// Checks that the configuration equals the previous one. The check is skipped if `published` marks the proxy as affected. The
-/// check is also skipped unless the previous configuration was generated from the view directly before `published`.
+/// Checks that a new view has not changed the configuration of a proxy that the view marks as unaffected. The check runs only if
+/// `previous` was generated from the immediately preceding view.
 pub(super) fn compare_with_previous(
     config: &ProxyConfig,
     previous: Option<&(u64, Arc<ProxyConfig>)>,

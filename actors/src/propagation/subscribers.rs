@@ -64,7 +64,7 @@ impl<T> Subscriber<T> {
         &self.rejections
     }
 
-    /// Whether the proxy was notified of a view that it has not answered yet.
+    /// Whether the proxy was notified of a view that Envoy has not yet ACKed or NACKed.
     fn is_behind(&self) -> bool {
         self.answered.is_none_or(|answered| answered < self.notified)
     }

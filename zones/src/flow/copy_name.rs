@@ -73,12 +73,12 @@ pub(super) fn check_copy_name(key: &Key, labels: &Labels) -> Result<(), BadCopyN
     Ok(())
 }
 
-/// Checks a new copy from a zone for name collisions with other meshes on the global control plane. On Kubernetes, two
-/// resources cannot have the same name even if they belong to different meshes.
+/// Checks that a resource that a zone syncs to the global control plane does not take a name that another mesh needs. On
+/// Kubernetes, two resources cannot have the same name even if they belong to different meshes.
 ///
 /// # Errors
-/// Fails if another mesh already has a resource with this name. Also fails if a resource of another mesh would get this name
-/// when the global control plane syncs it to zones.
+/// Fails if another mesh already has a resource with this name. Syncing to zones renames resources, so the check also fails if
+/// that renaming could give this name to a resource of another mesh.
 pub fn check_other_meshes(key: &Key, labels: &Labels, state: &State) -> Result<(), BadCopyName> {
     let display_name = labels.get(DISPLAY_NAME).map_or(&*key.name, String::as_str);
     let mut others = state.list_kind(MESH).map(|mesh| &*mesh.key.name).filter(|mesh| **mesh != *key.mesh);

@@ -68,7 +68,7 @@ pub enum GlobalTrust {
 /// The source of a zone token.
 #[derive(Clone)]
 pub enum ZoneToken {
-    /// The membership that the zone stored when it joined.
+    /// The credential that the zone received and stored when it joined the global control plane.
     Joined(JoinedZone),
     /// `multizone.zone.kds.auth.tokenInline`.
     Inline(String),

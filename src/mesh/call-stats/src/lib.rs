@@ -3,8 +3,11 @@
 //! no clock.
 //!
 //! ```text
-//! Envoy --a line for each call--> kuma-dp --CallReport, on the xDS stream--> TrafficTable --TrafficSnapshot--> answers
+//! Envoy --a line for each call--> kuma-dp --CallReport, on the xDS stream--> TrafficTable --TrafficSnapshot--> analysis
 //! ```
+//!
+//! For `kumactl top`, the module `traffic` of the crate `diagnostics` collects the snapshots of all replicas and zones, and the module
+//! `traffic` of `analysis` computes the rates of each service.
 //!
 //! | module | what it contains |
 //! |---|---|

@@ -13,7 +13,7 @@
 //! | `document` | the JSON and YAML of resources in the REST API |
 //! | `envoy` | validation of texts that Envoy parses: access log formats and regular expressions |
 //! | `go` | parses texts as Go does, where clients would notice a difference |
-//! | `identifiers` | names of resources and workloads: KRI, DNS names, TLS server names, SPIFFE IDs |
+//! | `identifiers` | names of resources and workloads: KRI, DNS names, TLS server names, SPIFFE IDs, and the segments of a JWT |
 //! | `input` | reports unknown fields and variables, and suggests a similar name or the successor of one from Kuma 2.x |
 //! | `kinds` | one file for each kind, with its spec, schema and validation |
 //! | `labels` | labels that Kuma reads, and who may set them |
@@ -34,7 +34,6 @@ mod fault;
 pub mod go;
 mod identifiers;
 pub mod input;
-pub mod jwt;
 pub mod key;
 pub mod kinds;
 pub mod labels;
@@ -52,7 +51,7 @@ pub use descriptor::{Descriptor, Form, GatewayRules, KdsFlags, Kind, Scope, Sinc
 pub use document::json_size::{parsed_json_len, to_bounded_json};
 pub use fault::{Expiry, Fault, FaultReason};
 pub use identifiers::kri::Kri;
-pub use identifiers::{address, kri, names, sni, spiffe, version};
+pub use identifiers::{address, jwt, kri, names, sni, spiffe, version};
 pub use jiff::Timestamp;
 pub use key::Key;
 pub use meta::{Labels, Meta};

@@ -10,7 +10,7 @@
 //! | `encode` | canonical protobuf: equal content, equal bytes |
 //! | `excluded_policies` | runs a proxy without the policies that made it reject a resource |
 //! | `generators` | listeners, clusters, endpoints and secrets, before policies edit them |
-//! | `generators/gateway` | the parts of listeners that only gateways have: settings for the edge, hosts and certificates |
+//! | `generators/gateway` | the parts of listeners that only gateways have: HTTP settings for untrusted clients, hosts and certificates |
 //! | `generators/zone_proxy` | the listeners of zone ingresses and zone egresses |
 //! | `health` | health discovery (HDS): the checks that Envoy runs on its workload, and the effect of their results |
 //! | `inspect` | the configuration of a proxy as JSON, also with shadow policies |
@@ -28,21 +28,21 @@
 //! | `view` | the immutable view of one mesh, updated change by change |
 //! | `view/faults` | finds the resources of a view that are not in effect |
 //!
-//! The configuration of a proxy is a list of references to parts. The key of a part is a hash of the values that it reads. It is
-//! generated, patched and encoded by the first proxy that needs it, and dropped with the last one.
+//! The configuration of a proxy is a list of references to parts. Each part is cached under a hash of its inputs. The first
+//! proxy that needs a part generates, patches and encodes it. The part is dropped when no proxy uses it any more.
 //!
 //! | part | shared by proxies with the same | generated again when this changes |
 //! |---|---|---|
 //! | one outbound | rules for its destination | the port, its rules, the backends of its routes |
 //! | endpoints of one cluster | load balancing rules and affinity; node or availability zone, if a Service asks for that | these endpoints |
-//! | one route of a gateway | route, and rules for its backends | these |
-//! | listeners and certificates of a gateway | MeshGateway, routes and inbound rules | these |
+//! | one route of a gateway | route, and rules for its backends | the route, or the rules for its backends |
+//! | listeners and certificates of a gateway | MeshGateway, routes and inbound rules | the MeshGateway, its routes or its inbound rules |
 //! | inbounds | ports and inbound rules | these rules |
-//! | accepted identities and runtime keys | inbounds | these, or the trusted CAs |
-//! | passthrough | ports, MeshTLS and MeshPassthrough | these; with a MeshScope, the addresses of services |
-//! | ports of a Pod without an inbound | ports, MeshTLS and permissions | these |
+//! | accepted identities and runtime keys | inbounds | the inbounds, or the trusted CAs |
+//! | passthrough | ports, MeshTLS and MeshPassthrough | the ports or these policies; with a MeshScope, also the addresses of services |
+//! | ports of a Pod without an inbound | ports, MeshTLS and permissions | the ports or these policies |
 //! | one of 30 shards of the table of Pods | Pods in that shard of their scope | the address or identity of such a Pod |
-//! | documents for `kuma-dp` | workload and reachable services | DNS names, telemetry policies |
+//! | the DNS and telemetry settings of `kuma-dp` | workload and reachable services | DNS names, telemetry policies |
 //! | base (admin, Prometheus, zone listeners), secrets | not shared | the Dataplane, its certificates; on a zone proxy, services |
 //!
 //! Listeners have placeholders for the name, address and workload of the proxy (`proxy_config/values.rs`). They are filled in while a

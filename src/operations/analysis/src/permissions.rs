@@ -11,7 +11,7 @@ use model::kinds::matches::Match;
 use model::kinds::mesh_request_authentication::{JwtRule, RequestAuthenticationConf};
 use model::kinds::mesh_traffic_permission::RequestConditions;
 use model::registry::{MESH_EXTERNAL_AUTHORIZATION, MESH_REQUEST_AUTHENTICATION, MESH_TLS, MESH_TRAFFIC_PERMISSION};
-use policy::permissions::{EntrySource, MeshCaller, PermissionRequest, PortDecision, PortPermissions, PortRole};
+use policy::permissions::{EntrySource, MeshCaller, PermissionOutcome, PermissionRequest, PortPermissions, PortRole};
 use policy::{InboundKey, InboundRule, InboundRules, Shadow};
 use serde_json::Value;
 use xds::MeshView;
@@ -282,15 +282,15 @@ fn list_rules(rules: Option<&Arc<InboundRules>>) -> impl Iterator<Item = &Inboun
     rules.into_iter().flat_map(|inbound| &inbound.rules)
 }
 
-fn explain_decision(decision: PortDecision<'_>) -> Evaluation<'_> {
+fn explain_decision(decision: PermissionOutcome<'_>) -> Evaluation<'_> {
     let (reason, source) = match decision {
-        PortDecision::Allowed(source) => (AccessReason::Allowed, source),
-        PortDecision::Audited(source) => (AccessReason::AllowedWithShadowDeny, source),
-        PortDecision::AllowedInPart(source) => (AccessReason::AllowedInPart, source),
-        PortDecision::Denied(source) if source.entry.is_none() => (AccessReason::InvalidPermission, source),
-        PortDecision::Denied(source) => (AccessReason::Denied, source),
-        PortDecision::ConditionsNotMet(source) => (AccessReason::RequestNotPermitted, source),
-        PortDecision::NoGrant => return (AccessReason::NoPermission, None),
+        PermissionOutcome::Allowed(source) => (AccessReason::Allowed, source),
+        PermissionOutcome::Audited(source) => (AccessReason::AllowedWithShadowDeny, source),
+        PermissionOutcome::AllowedInPart(source) => (AccessReason::AllowedInPart, source),
+        PermissionOutcome::Denied(source) if source.entry.is_none() => (AccessReason::InvalidPermission, source),
+        PermissionOutcome::Denied(source) => (AccessReason::Denied, source),
+        PermissionOutcome::ConditionsNotMet(source) => (AccessReason::RequestNotPermitted, source),
+        PermissionOutcome::NoGrant => return (AccessReason::NoPermission, None),
     };
     (reason, Some(Cause::Permission(source)))
 }

@@ -7,7 +7,7 @@ use super::port::{EntrySource, PortPermissions};
 
 /// The result of the permissions of a port for a call.
 #[derive(Clone, Copy, Debug)]
-pub enum PortDecision<'a> {
+pub enum PermissionOutcome<'a> {
     /// An entry of `allow` matches.
     Allowed(EntrySource<'a>),
     /// Only an entry of `allowWithShadowDeny` matches.
@@ -22,7 +22,7 @@ pub enum PortDecision<'a> {
     NoGrant,
 }
 
-impl PortDecision<'_> {
+impl PermissionOutcome<'_> {
     /// Whether the call is allowed, at least with some requests.
     pub fn may_allow(self) -> bool {
         matches!(self, Self::Allowed(_) | Self::Audited(_) | Self::AllowedInPart(_))
@@ -31,7 +31,7 @@ impl PortDecision<'_> {
 
 impl PortPermissions {
     /// Decides about a request of a caller, or without `request` about all of its requests.
-    pub fn decide(&self, caller: MeshCaller<'_>, request: Option<PermissionRequest<'_>>) -> PortDecision<'_> {
+    pub fn decide(&self, caller: MeshCaller<'_>, request: Option<PermissionRequest<'_>>) -> PermissionOutcome<'_> {
         let mut possible_denial = None;
         for denial in self.list_denials() {
             let is_caller = denial.callers.map_or(Some(true), |callers| caller.matches(callers));
@@ -39,19 +39,21 @@ impl PortPermissions {
                 continue;
             }
             match (is_caller, check_conditions(denial.conditions, request, PermissionEffect::Deny)) {
-                (Some(true), Some(true)) => return PortDecision::Denied(denial.source),
+                (Some(true), Some(true)) => return PermissionOutcome::Denied(denial.source),
                 (_, Some(false)) => {}
                 _ => possible_denial = possible_denial.or(Some(denial.source)),
             }
         }
         match (self.find_best_grant(caller, request), possible_denial) {
-            (PortDecision::Allowed(_) | PortDecision::Audited(_), Some(denial)) => PortDecision::AllowedInPart(denial),
+            (PermissionOutcome::Allowed(_) | PermissionOutcome::Audited(_), Some(denial)) => {
+                PermissionOutcome::AllowedInPart(denial)
+            }
             (decision, _) => decision,
         }
     }
 
     /// Decides as if there were no denials.
-    fn find_best_grant(&self, caller: MeshCaller<'_>, request: Option<PermissionRequest<'_>>) -> PortDecision<'_> {
+    fn find_best_grant(&self, caller: MeshCaller<'_>, request: Option<PermissionRequest<'_>>) -> PermissionOutcome<'_> {
         let mut audited = None;
         let mut partial = None;
         let mut closest = None;
@@ -67,7 +69,7 @@ impl PortPermissions {
             };
             match (is_caller, meets_conditions) {
                 (Some(true), Some(true)) if grant.is_audit() => audited = audited.or(Some(grant.source)),
-                (Some(true), Some(true)) => return PortDecision::Allowed(grant.source),
+                (Some(true), Some(true)) => return PermissionOutcome::Allowed(grant.source),
                 (_, Some(false)) => {
                     let similarity = request.zip(grant.conditions).map(|(it, wanted)| it.measure_similarity(wanted));
                     if closest.is_none_or(|(highest, _)| similarity > highest) {
@@ -78,10 +80,10 @@ impl PortPermissions {
             }
         }
         match (audited, partial, closest) {
-            (Some(source), _, _) => PortDecision::Audited(source),
-            (None, Some(source), _) => PortDecision::AllowedInPart(source),
-            (None, None, Some((_, source))) => PortDecision::ConditionsNotMet(source),
-            (None, None, None) => PortDecision::NoGrant,
+            (Some(source), _, _) => PermissionOutcome::Audited(source),
+            (None, Some(source), _) => PermissionOutcome::AllowedInPart(source),
+            (None, None, Some((_, source))) => PermissionOutcome::ConditionsNotMet(source),
+            (None, None, None) => PermissionOutcome::NoGrant,
         }
     }
 }

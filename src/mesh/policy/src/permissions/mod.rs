@@ -12,5 +12,5 @@ mod decision;
 mod port;
 
 pub use call::{MeshCaller, PermissionRequest};
-pub use decision::PortDecision;
+pub use decision::PermissionOutcome;
 pub use port::{EntrySource, PermissionDenial, PermissionGrant, PermissionList, PortPermissions, PortRole};

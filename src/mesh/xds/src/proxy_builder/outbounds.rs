@@ -2,7 +2,6 @@
 //! and the list of them by all proxies with the same destinations and rules.
 
 mod authorizers;
-mod gateway;
 mod route_inputs;
 
 use std::collections::BTreeSet;
@@ -12,10 +11,11 @@ use model::{Fault, FaultReason, Kind, Kri, registry};
 use policy::Rules;
 use policy::backend::{self, Unresolved};
 
-pub(super) use self::gateway::GatewayRoute;
 use super::assemble::{Adapted, EncodedPart, Problems};
 use super::context::ProxyContext;
+use super::gateway::GatewayRoute;
 use super::mesh_cache::{InputsHash, digest};
+use super::outbound_resources::OutboundResources;
 use super::policy_inputs::hash_destination_rules;
 use crate::generators::outbound::OutboundListener;
 use crate::policies::destinations::OutboundInputs;
@@ -25,22 +25,6 @@ use crate::policies::mesh_tcp_route::{self, TcpRules};
 use crate::policies::{Part, Reads};
 use crate::proxy_config::Layer;
 use crate::resource_set::ResourceSet;
-
-/// The resources of one outbound.
-#[derive(Debug)]
-pub(crate) struct OutboundResources {
-    encoded: EncodedPart,
-    address: String,
-    /// Other destinations that its routes lead to, and the hash of the rules with which their clusters were made.
-    backends: Vec<(Kri, InputsHash)>,
-}
-
-impl OutboundResources {
-    /// For clusters without a listener, and for the listeners of a gateway.
-    fn without_address(encoded: EncodedPart) -> Self {
-        Self { encoded, address: String::new(), backends: Vec::new() }
-    }
-}
 
 /// All outbounds of a proxy.
 #[derive(Debug)]
@@ -67,7 +51,7 @@ impl ProxyContext<'_> {
     }
 
     /// Hash of what all outbounds depend on, besides destinations and their rules.
-    fn outbound_inputs(&self) -> InputsHash {
+    pub(super) fn outbound_inputs(&self) -> InputsHash {
         let confs = self.rules.hashes(Part::Outbound, |read| read != Reads::DestinationRules);
         digest((self.common_inputs, &self.outbound_traits, confs))
     }

@@ -204,8 +204,9 @@ fn explain_port(
     let (mut sections, mut seen) = (vec![of_all(values)], BTreeSet::new());
     for route in originals {
         let Some(rule) = outbound.source_of(route).filter(|rule| seen.insert(rule.origin.clone())) else { continue };
-        let mut own =
-            find_forwarding_action(route).map(|_| outbound.values(&ROUTE_KINDS, Some(route), &rule.values)).unwrap_or_default();
+        let mut own = find_forwarding_action(route)
+            .map(|_| outbound.values(&ROUTE_KINDS, Some(route), &rule.values))
+            .unwrap_or_default();
         own.retain(|value| is_of_route(value) && !sections[0].values.contains(value));
         own.extend(rule.values);
         sections.push(section(format!("{title}, on the route of {}", rule.origin), &rule.origin.kri, own));

@@ -14,7 +14,7 @@ use super::names::{ExplainError, describe_port};
 use super::outbound::Outbound;
 use super::verdict::CallerSide;
 use super::{gateway, values};
-use crate::envoy_config::{list_route_clusters, find_response_status};
+use crate::envoy_config::{find_response_status, list_route_clusters};
 
 pub(super) const NO_TCP_BACKEND: &str = "closes the connection: none of its backends exists and has a weight";
 
@@ -130,7 +130,8 @@ pub(super) fn http_route(
         route.message += &format!(" answers {status}{cause}");
         route.verdict = Some(if status < 400 { RequestVerdict::Redirected } else { RequestVerdict::Failed });
     } else {
-        route.backends = backends.follow(&list_route_clusters(generated), percent, sample.forward(generated).as_ref())?;
+        route.backends =
+            backends.follow(&list_route_clusters(generated), percent, sample.forward(generated).as_ref())?;
         route.verdict = route.backends.is_empty().then_some(RequestVerdict::Unknown);
         route.values = outbound.values(&[MESH_TIMEOUT, MESH_RETRY], Some(generated), &of_rule);
         route.values.retain(is_of_route);

@@ -1,4 +1,7 @@
-//! Everything that is wrong, by code and with remedies.
+//! The checks of `kumactl check` that read the state of control planes, proxies and resources.
+//!
+//! The module `check` of the crate `diagnostics` lists all checks, including those of traffic. Their codes and remedies are in
+//! the module `checks` of `api-types`.
 
 mod control_planes;
 mod item;

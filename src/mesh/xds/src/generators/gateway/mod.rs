@@ -1,4 +1,4 @@
-//! What the listeners of a gateway have that inbounds lack. `proxy_builder/outbounds/gateway` assembles them.
+//! The building blocks of the listeners of a gateway. Start in `proxy_builder/gateway`, which assembles them.
 
 mod backend_tls;
 mod certificates;

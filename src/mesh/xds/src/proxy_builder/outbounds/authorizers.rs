@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::OutboundResources;
 use crate::generators::authorization::build_local_cluster;
 use crate::policies::Part;
 use crate::policies::destinations::add_cluster;
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_builder::mesh_cache::digest;
+use crate::proxy_builder::outbound_resources::OutboundResources;
 use crate::resource_set::ResourceSet;
 use crate::view::Authorizer;
 
@@ -40,7 +40,7 @@ impl ProxyContext<'_> {
         }))
     }
 
-    pub(super) fn add_authorizer_cluster(&self, authorizer: &Authorizer, set: &mut ResourceSet) {
+    pub(in crate::proxy_builder) fn add_authorizer_cluster(&self, authorizer: &Authorizer, set: &mut ResourceSet) {
         match authorizer {
             Authorizer::Service(kri) => {
                 self.view.port(kri).into_iter().for_each(|it| add_cluster(kri, &it.port, self.identity.as_ref(), set))

@@ -14,7 +14,7 @@ use xds::view::DataplaneEntry;
 
 use super::chains::{ClientProtocol, Connection};
 use super::target::CalledAddress;
-use crate::envoy_config::{TerminalFilter, list_route_clusters, has_discovery, find_response_status};
+use crate::envoy_config::{TerminalFilter, find_response_status, has_discovery, list_route_clusters};
 use crate::explain::endpoints::client_tls;
 use crate::explain::generated::{Configured, host_port};
 use crate::explain::matching::SampleRequest;

@@ -144,7 +144,13 @@ fn follow_http(
         return Ok(vec![refuse(Some(404), NO_ROUTE.to_owned())]);
     }
     let routes = selected.into_iter().map(|(route, percent)| {
-        http_route(&Outbound::for_gateway(proxy, filter, &list_route_clusters(route)), backends, route, percent, request)
+        http_route(
+            &Outbound::for_gateway(proxy, filter, &list_route_clusters(route)),
+            backends,
+            route,
+            percent,
+            request,
+        )
     });
     routes.collect()
 }

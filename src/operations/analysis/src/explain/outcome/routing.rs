@@ -7,7 +7,7 @@ use xds::view::{Destination, Port};
 use xds::{ProxyResource, inspect};
 
 use super::samples::{make_excluded_request, make_request};
-use crate::envoy_config::{TerminalFilter, list_route_clusters, find_response_status};
+use crate::envoy_config::{TerminalFilter, find_response_status, list_route_clusters};
 use crate::explain::generated::{Configured, MeshFacts};
 use crate::explain::matching::{Regexes, SampleRequest};
 use crate::explain::names::ExplainError;

@@ -11,7 +11,7 @@ use super::listeners::GatewayListeners;
 use crate::generators::gateway::{BackendClient, choose_bind_address};
 use crate::policies::Part;
 use crate::proxy_builder::context::ProxyContext;
-use crate::proxy_builder::outbounds::OutboundResources;
+use crate::proxy_builder::outbound_resources::OutboundResources;
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::view::GatewayEntry;
 

@@ -26,7 +26,7 @@ use crate::policies::mesh_timeout::UNUSED_CONNECTION;
 use crate::policies::{Part, mesh_tcp_route};
 use crate::protocol::Protocol;
 use crate::proxy_builder::context::ProxyContext;
-use crate::proxy_builder::outbounds::OutboundResources;
+use crate::proxy_builder::outbound_resources::OutboundResources;
 use crate::proxy_config::digest::{InputsHash, InputsHasher};
 use crate::resource_set::{ListenerResource, ResourceSet};
 
