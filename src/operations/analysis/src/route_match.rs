@@ -79,7 +79,7 @@ impl<'a> Pattern<'a> {
     }
 }
 
-/// What a condition requires of a header or a query parameter.
+/// The requirement that a condition places on a header or a query parameter.
 #[derive(Clone, Copy)]
 pub(crate) enum Requirement<'a> {
     Present(bool),

@@ -25,7 +25,7 @@ pub(super) struct Outbound<'a> {
     protocol: Protocol,
     pub(super) kri: Kri,
     pub(super) scope: ScopeDecision,
-    /// Its connection manager or TCP proxy.
+    /// The listener's connection manager or TCP proxy.
     pub(super) filter: Fragment<TerminalFilter>,
     http_rules: Option<(Arc<ResourceRule>, HttpRules)>,
 }

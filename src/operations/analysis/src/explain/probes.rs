@@ -157,14 +157,14 @@ pub(super) fn retries(
     let route_rule = setter(of_rule, "retry");
     let mut probe = Probe { values, fragment, kind: MESH_RETRY, route_rule };
     probe.read(&field("numRetries"), |route| {
-        let policy = retry_policy_of(route).filter(|it| !it.retry_on.is_empty());
+        let policy = find_retry_policy(route).filter(|it| !it.retry_on.is_empty());
         Some(policy.map_or(0, |it| it.num_retries.map_or(1, |count| count.value)).into())
     });
     probe.read(&field("retryOn"), |route| list_retry_conditions(route).map(Value::from));
-    probe.read_duration(&field("backOff.baseInterval"), |it| retry_policy_of(it)?.retry_back_off?.base_interval);
-    probe.read_duration(&field("backOff.maxInterval"), |it| retry_policy_of(it)?.retry_back_off?.max_interval);
+    probe.read_duration(&field("backOff.baseInterval"), |it| find_retry_policy(it)?.retry_back_off?.base_interval);
+    probe.read_duration(&field("backOff.maxInterval"), |it| find_retry_policy(it)?.retry_back_off?.max_interval);
     probe.route_rule = setter(of_rule, "timeouts.backendRequest");
-    probe.read_duration(&field("perTryTimeout"), |it| retry_policy_of(it)?.per_try_timeout);
+    probe.read_duration(&field("perTryTimeout"), |it| find_retry_policy(it)?.per_try_timeout);
     let conditions = fragment.actual.as_ref().and_then(list_retry_conditions);
     // `Reset` does not apply to the route for methods that are not idempotent.
     if conditions.as_ref().is_some_and(|all| !all.split(',').any(|it| it == "reset")) {
@@ -178,12 +178,12 @@ pub(super) fn retries(
     }
 }
 
-fn retry_policy_of(route: &Route) -> Option<&RetryPolicy> {
+fn find_retry_policy(route: &Route) -> Option<&RetryPolicy> {
     find_forwarding_action(route)?.retry_policy.as_ref()
 }
 
 /// Envoy's conditions with the status codes, separated by commas; `None` if the route does not retry.
 fn list_retry_conditions(route: &Route) -> Option<String> {
-    let policy = retry_policy_of(route).filter(|it| !it.retry_on.is_empty())?;
+    let policy = find_retry_policy(route).filter(|it| !it.retry_on.is_empty())?;
     Some(policy.retry_on.replace("retriable-status-codes", &json!(policy.retriable_status_codes).to_string()))
 }

@@ -67,12 +67,12 @@ pub(in crate::explain) fn explain(
     })
 }
 
-/// What the filter chain and the route of a passthrough do with a connection.
+/// The action that the filter chain and the route of a passthrough take for a connection.
 enum Handling {
     Close,
-    /// With the status.
+    /// The proxy responds with this HTTP status.
     Respond(u64),
-    /// With the name of the cluster.
+    /// The proxy forwards the connection to the cluster with this name.
     Forward(String),
     /// Only a MeshProxyPatch takes connections in other ways.
     Other,

@@ -65,7 +65,8 @@ fn expand(regex: &Hir, preferred: char) -> Option<String> {
         }
         HirKind::Class(Class::Bytes(class)) => class.iter().last().map(|range| char::from(range.end()).into()),
         HirKind::Repetition(repetition) => {
-            let (once, count) = (expand(&repetition.sub, preferred)?, usize::try_from(repetition.min.max(1)).ok()?);
+            let once = expand(&repetition.sub, preferred)?;
+            let count = usize::try_from(repetition.min.max(1)).ok()?;
             (once.len().saturating_mul(count) <= REPEATED_LEN_MAX).then(|| once.repeat(count))
         }
         HirKind::Capture(group) => expand(&group.sub, preferred),
