@@ -76,7 +76,8 @@ async fn check(control_plane: &ControlPlaneProcess, expected: &Value) -> Result<
             continue;
         }
         let found = control_plane.get(path).await?;
-        ensure!(includes(&found, recorded), "{path} was {recorded:#}, and is {found:#}");
+        let recorded = without_fetch_errors(recorded);
+        ensure!(includes(&found, &recorded), "{path} was {recorded:#}, and is {found:#}");
     }
     ensure!(control_plane.get("/meshes/deleted").await.is_err(), "a deleted mesh is back");
     let ca = reqwest::Certificate::from_pem_bundle(expected["ca"].as_str().context("no CA")?.as_bytes())?;
@@ -95,6 +96,16 @@ fn find_default_spec(recorded: &Value) -> Result<Option<Value>> {
     let mut policies = mesh_policies(recorded["mesh"].as_str().unwrap_or_default(), &[]).into_iter();
     let policy = policies.find(|(_, name, _)| recorded["name"] == *name);
     Ok(policy.map(|(.., spec)| serde_json::from_str(spec.json())).transpose()?)
+}
+
+/// The control plane tries to fetch the keys of each issuer again, and the text of that error depends on the machine's resolver.
+fn without_fetch_errors(recorded: &Value) -> Value {
+    let mut resource = recorded.clone();
+    let key_sets = resource.pointer_mut("/status/keySets").and_then(Value::as_array_mut);
+    for key_set in key_sets.into_iter().flatten().filter_map(Value::as_object_mut) {
+        key_set.remove("error");
+    }
+    resource
 }
 
 /// Later versions may add fields.
