@@ -72,10 +72,18 @@ async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: 
             let client = parts.extensions.get::<Client>().cloned().unwrap_or_default();
             gzip::compress(&parts.headers, &client, api.queues.pool(&User::anonymous(), &client), page).await
         } else {
-            let span = tracing::info_span!("request", method, path = request.uri().path(), route = Empty, user = Empty);
+            let span = tracing::info_span!(
+                "request",
+                method,
+                path = request.uri().path(),
+                route = Empty,
+                user = Empty,
+                status = Empty
+            );
             let response =
                 cors.answer(request, |request| kuma_paths::route(request, next)).instrument(span.clone()).await;
             tracing::debug!(parent: &span, status = response.status().as_u16(), elapsed = ?started.elapsed(), "answered");
+            span.record("status", i64::from(response.status().as_u16()));
             response
         }
     };

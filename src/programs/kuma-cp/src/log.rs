@@ -27,6 +27,8 @@ pub(crate) fn start(flags: &LogFlags, export: Option<&SpanExport>) -> Result<Log
     let levels = [("openraft", openraft), ("sled", sled), ("rustls", rustls)];
     let base = Targets::new().with_default(level).with_targets(levels);
     let (filter, handle) = reload::Layer::new(base.clone());
-    logging::start(filter.and_then(export.map(SpanExport::build_layer)), writer)?;
+    // The outer layer decides the highest level that is logged, so the filter must come last.
+    logging::start(Layer::and_then(export.map(SpanExport::build_layer), filter), writer)?;
+    export.iter().for_each(|export| export.log_start());
     Ok(LogLevels::new(handle, base))
 }

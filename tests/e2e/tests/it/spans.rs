@@ -53,7 +53,12 @@ async fn start_exporting(sandbox: &Sandbox, endpoint: String) -> Result<ControlP
     let mut settings = ControlPlaneSettings::default();
     settings.variables.push(("KUMA_TRACING_OPENTELEMETRY_ENDPOINT", endpoint));
     settings.variables.push(("OTEL_BSP_SCHEDULE_DELAY", "100".to_owned()));
+    // A collector without TLS needs no CAs.
+    settings.variables.extend(["SSL_CERT_FILE", "SSL_CERT_DIR"].map(|name| (name, "/nonexistent".to_owned())));
     let control_plane = ControlPlaneProcess::start(sandbox, "cp", settings).await?;
+    let levels = control_plane.metrics().replace("/metrics", "/logging");
+    let level = json!({"component": "store", "level": "debug"});
+    sandbox::http_client().build()?.put(levels).json(&level).send().await?.error_for_status()?;
     let spec = json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": "2s"}}]});
     control_plane.apply(&json!({"type": "MeshTimeout", "mesh": "default", "name": "traced", "spec": spec})).await?;
     Ok(control_plane)
@@ -74,17 +79,18 @@ async fn a_write_is_traced_from_its_request_to_the_mesh() -> Result<()> {
         is_traced(spans, "/meshes/default/meshtimeouts/traced") == Some(true)
     })
     .await?;
-    let log = control_plane.process().log_tail();
+    let log = control_plane.process().log();
     ensure!(log.contains("meshtimeouts/traced"), "the audit log lacks the write: {log}");
+    ensure!(log.contains("transaction stored"), "the export has removed the debug lines: {log}");
     Ok(())
 }
 
 #[tokio::test]
 async fn an_unreachable_collector_is_logged_and_stops_no_write() -> Result<()> {
     let sandbox = Sandbox::new().await?;
-    let control_plane = start_exporting(&sandbox, format!("127.0.0.1:{}", free_port()?)).await?;
-    let log = control_plane.work_dir().with_extension("log");
-    let read = async || anyhow::Ok(std::fs::read_to_string(&log)?);
+    let mut control_plane = start_exporting(&sandbox, format!("127.0.0.1:{}", free_port()?)).await?;
+    let process = &*control_plane.process();
+    let read = async || anyhow::Ok(process.log());
     until("an error of the exporter", read, |log| log.contains("ExportError")).await?;
     Ok(())
 }
