@@ -9,7 +9,7 @@ use crate::credentials::{AdmissionError, Grants, PresentedToken};
 use crate::proxy_id::ProxyId;
 
 /// Maximum number of attempts when a write conflicts with concurrent writes.
-const ATTEMPTS_MAX: usize = 5;
+pub(super) const ATTEMPTS_MAX: usize = 5;
 
 /// A proxy that reports the health of its workload.
 pub(super) struct Reporter<'a> {
@@ -20,7 +20,7 @@ pub(super) struct Reporter<'a> {
     pub(super) token_id: String,
     /// The id of the `kuma-dp` process. Empty if the proxy runs upstream Kuma's `kuma-dp`, or has no inline Dataplane.
     pub(super) agent_id: &'a str,
-    /// Whether the report is a stop notice.
+    /// Whether the report is a stop notice, or a request to drain or undrain.
     pub(super) stops: bool,
 }
 

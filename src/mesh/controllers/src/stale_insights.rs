@@ -12,6 +12,7 @@ use model::{Key, Resource, Spec, Timestamp};
 use store::ResourceTimers;
 
 use super::pass::Pass;
+use super::selectors::is_drained;
 use super::settings::ControllerSettings;
 
 /// Heartbeats of control plane instances, seen in the subscriptions that they hold.
@@ -114,7 +115,7 @@ pub(crate) fn close_subscriptions(pass: &mut Pass, key: &Key, is_selected: impl 
 }
 
 /// Deletes dataplanes that have been disconnected for longer than the cleanup age. A dataplane that was
-/// never connected was created by a user and is kept.
+/// never connected was created by a user and is kept, and so is a drained one.
 pub fn collect_garbage(pass: &mut Pass, settings: &ControllerSettings, timers: &mut ResourceTimers) {
     let insights: Vec<_> = pass.state().list_kind(DATAPLANE_INSIGHT).filter(|it| has_left(it)).cloned().collect();
     for resource in insights {
@@ -123,7 +124,8 @@ pub fn collect_garbage(pass: &mut Pass, settings: &ControllerSettings, timers: &
         if end <= pass.now() {
             // The proxy can reconnect until it is marked as offline.
             let key = Key::new(DATAPLANE, &resource.key.mesh, &resource.key.name);
-            if pass.state().get(&key).is_none_or(|dataplane| Presence::from_dataplane(dataplane) != Presence::Serving) {
+            let is_kept = |it: &Resource| Presence::from_dataplane(it) == Presence::Serving || is_drained(it);
+            if !pass.state().get(&key).is_some_and(|dataplane| is_kept(dataplane)) {
                 pass.delete(&key);
             }
         } else {

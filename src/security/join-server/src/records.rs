@@ -8,7 +8,7 @@ use identity::token::{JoinGrant, JoinedMember};
 use jiff::SignedDuration;
 use join_client::JoinRefusal;
 use model::kinds::config::Config;
-use model::kinds::dataplane::registering_token;
+use model::kinds::dataplane::{Dataplane, Presence, Registration, registering_token};
 use model::registry::{CONFIG, DATAPLANE};
 use model::{Key, Labels, Resource, Spec, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -138,6 +138,20 @@ pub(crate) fn free_dataplane(
         // A token with its name would be granted all of its labels.
         Some(_) => Err(JoinRefusal::DataplaneExists { mesh: mesh.to_owned(), name: name.to_owned() }),
     }
+}
+
+/// The Dataplane that a member has registered, if it is drained.
+pub(crate) fn find_drained<'a>(state: &'a State, member: &JoinedMember) -> Option<&'a Arc<Resource>> {
+    let stored = state.get(&Key::new(DATAPLANE, member.grant.mesh(), &member.name))?;
+    (is_registered_by(stored, member) && stored.spec::<Dataplane>()?.drain().is_some()).then_some(stored)
+}
+
+/// Registers a Dataplane to a new member, whose proxy has yet to start.
+pub(crate) fn hand_over(txn: Txn, dataplane: &Resource, member: &JoinedMember) -> Result<Txn, JoinRefusal> {
+    let token_id = member.token_id.clone();
+    let status = Registration { token_id, agent_id: String::new(), ..Presence::Pending.in_status_of(dataplane) };
+    let status = Spec::from_typed(status).map_err(unavailable)?;
+    Ok(txn.require_version(dataplane.key.clone(), dataplane.meta.version).put_status(dataplane.key.clone(), status))
 }
 
 /// Revokes a member, and deletes the Dataplane that it has registered.

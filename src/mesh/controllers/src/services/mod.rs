@@ -1,6 +1,8 @@
 //! Controllers of services: generated MeshServices, the services behind a MeshMultiZoneService, hostnames,
-//! the status of MeshServices, and the addresses at which other zones reach them.
+//! the status of MeshServices, and the addresses at which other zones reach them. `drain` is no controller: it plans the
+//! writes with which operators start and end the maintenance of an instance.
 
+pub mod drain;
 pub mod hostnames;
 mod label_propagation;
 pub mod mesh_services;

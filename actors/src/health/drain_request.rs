@@ -1,0 +1,84 @@
+//! Handles the request of a machine to drain or undrain its own instance.
+
+use std::sync::Arc;
+
+use controllers::services::drain::{DrainAction, DrainAuthor, DrainRefusal, plan_drain};
+use http::HeaderMap;
+use model::Timestamp;
+use store::{CommitError, ReadError};
+
+use super::update::{ATTEMPTS_MAX, Reporter};
+use crate::admission::admit_reporter;
+use crate::context::SharedContext;
+use crate::credentials::{AdmissionError, PresentedToken};
+use crate::proxy_id::ProxyId;
+
+/// Why a machine could not drain or undrain its instance.
+#[derive(Debug, thiserror::Error)]
+pub enum MachineDrainError {
+    /// The token is not valid for the Dataplane.
+    #[error(transparent)]
+    Token(AdmissionError),
+    /// A user has written the Dataplane, or another token has registered it.
+    #[error(
+        "the Dataplane {0} was not registered with the token of this machine: use `kumactl drain instance` and \
+         `kumactl undrain instance`"
+    )]
+    NotRegistered(ProxyId),
+    /// The store of a zone on Kubernetes does not keep the drain of a stopped proxy.
+    #[error("a control plane on Kubernetes cannot drain instances: stop the proxy instead")]
+    Kubernetes,
+    /// The action is not possible for this instance.
+    #[error(transparent)]
+    Refused(#[from] DrainRefusal),
+    /// The replica cannot read the newest state.
+    #[error("the store of the control plane is unavailable, so try again later: {0}")]
+    Read(#[from] ReadError),
+    /// The store has not confirmed the write.
+    #[error("the control plane could not store the change, so try again: {0}")]
+    Commit(#[from] CommitError),
+}
+
+impl From<AdmissionError> for MachineDrainError {
+    fn from(error: AdmissionError) -> Self {
+        match error {
+            AdmissionError::NotRegistered(id) | AdmissionError::OtherToken(id) => Self::NotRegistered(id),
+            other => Self::Token(other),
+        }
+    }
+}
+
+/// A token that may send the stop notice for a Dataplane may also drain it, because both only end the calls to that instance.
+pub(crate) async fn handle_drain_request(
+    shared: &SharedContext,
+    headers: &HeaderMap,
+    id: &ProxyId,
+    action: DrainAction<'_>,
+) -> Result<(), MachineDrainError> {
+    let token = PresentedToken::from_headers(headers, Timestamp::now())?;
+    // The first check keeps anonymous clients from causing consistent reads.
+    admit_reporter(shared, Arc::clone(&token), id)?;
+    if shared.settings.kubernetes {
+        return Err(MachineDrainError::Kubernetes);
+    }
+    let key = id.dataplane();
+    let mut retries = 1..ATTEMPTS_MAX;
+    loop {
+        let state = shared.store.caught_up().await?;
+        let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
+        let reporter = Reporter { stops: true, ..Reporter::new(id, &token, grants, "") };
+        if let Some(stored) = state.get(&key) {
+            reporter.check(shared, &state, stored)?;
+        }
+        let planned = plan_drain(&state, &shared.settings.site(), &key, action, DrainAuthor::Machine, Timestamp::now());
+        let Some(txn) = planned? else { return Ok(()) };
+        match shared.store.commit(token.guard(txn, &state)).await {
+            Ok(committed) => {
+                tracing::info!(proxy = %id, revision = %committed.revision, ?action, "a machine changed its maintenance");
+                return Ok(());
+            }
+            Err(CommitError::Guard(_) | CommitError::Unknown) if retries.next().is_some() => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+}
