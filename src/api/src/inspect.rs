@@ -66,6 +66,10 @@ pub(crate) fn add(routes: &mut Routes) {
         .summary("List the policies that select a proxy")
         .returns::<proxies::SelectingPolicies>();
     routes
+        .get_forwarded(&dataplane_path("_connections"), Needs::ViewStats, admin_pages::count_connections)
+        .summary("Count the open inbound connections of a running Envoy")
+        .returns::<api_types::InboundConnections>();
+    routes
         .get_forwarded(&dataplane_path("{type}"), Needs::ViewEnvoyPage, admin_pages::ask)
         .summary("Get the configuration, statistics or clusters of a running Envoy")
         .description("`type` is `xds`, `stats` or `clusters`. The response is that of Envoy's admin API.")

@@ -13,7 +13,7 @@
 //! | `state` | what all requests share: services, queues and the limits of streams |
 //! | `openapi` | the OpenAPI document, from the descriptions of routes and the schemas of kinds |
 //! | `resources` | read, list, write and delete resources |
-//! | `writes` | several writes at once: `/preview`, `/apply`, and the control of rollouts |
+//! | `writes` | several writes at once: `/preview`, `/apply`, and the control of rollouts; draining an instance |
 //! | `streams` | watches of lists, and the live stream of the web interface |
 //! | `status` | `/faults`, `/propagation`, `/check`, `/replicas`, `_identity` and `/zones/_vitals` |
 //! | `inspect` | policies, rules, configuration and admin pages of a proxy; insights |

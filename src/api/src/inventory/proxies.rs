@@ -76,6 +76,7 @@ pub(super) async fn one(call: Call) -> Answer {
         summary: proxy.summary(&reports),
         labels: proxy.dataplane.map(|it| it.meta.labels.clone()).unwrap_or_default(),
         ports,
+        drain: proxy.stored.spec.and_then(Dataplane::drain).cloned(),
         services: services.map(|it| (it.key.name.to_string(), namespaced_name(&Kri::from_resource(it)))).collect(),
         faults,
         warnings,

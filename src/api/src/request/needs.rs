@@ -34,6 +34,8 @@ pub(crate) enum Needs {
     WriteMeshAndSecrets,
     /// To read the Envoy configuration of the Dataplane `{name}`.
     ViewConfigDump,
+    /// To read the Envoy statistics of the Dataplane `{name}`.
+    ViewStats,
     /// To read the page `{type}` of the Envoy of the Dataplane `{name}`.
     ViewEnvoyPage,
     /// A verb that belongs to no mesh.
@@ -74,6 +76,7 @@ impl Needs {
                 .iter()
                 .try_for_each(|it| permissions.check(it)),
             Self::ViewConfigDump => check_named(&ViewConfigDump, DATAPLANE),
+            Self::ViewStats => check_named(&ViewStats, DATAPLANE),
             Self::ViewEnvoyPage => match path.get("type") {
                 "xds" => check_named(&ViewConfigDump, DATAPLANE),
                 "stats" => check_named(&ViewStats, DATAPLANE),
@@ -100,6 +103,7 @@ impl Needs {
             Self::Write(verbs, _) => list(verbs),
             Self::WriteMeshAndSecrets => "`UPDATE` on the Mesh and its Secrets".to_owned(),
             Self::ViewConfigDump => list(&[ViewConfigDump]),
+            Self::ViewStats => list(&[ViewStats]),
             Self::ViewEnvoyPage => format!("{}, depending on `type`", list(&AccessVerb::VIEWS)),
             Self::Verb(verb) => format!("`{verb}`"),
             Self::Administrator => "the role `admin` for the whole control plane".to_owned(),

@@ -7,6 +7,7 @@ pub(crate) mod list;
 pub(crate) mod mesh_defaults;
 pub(crate) mod put;
 pub(crate) mod read;
+mod readiness;
 pub(crate) mod rules;
 pub(crate) mod sources;
 pub(crate) mod writable;

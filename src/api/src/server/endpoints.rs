@@ -53,6 +53,7 @@ pub(crate) fn table(settings: &Settings) -> Routes {
     }
     crate::writes::apply::add(&mut routes);
     crate::writes::rollout::add(&mut routes);
+    crate::writes::drain::add(&mut routes);
     routes.section = "Inspection";
     inspect::add(&mut routes);
     crate::inventory::routes::add(&mut routes);

@@ -10,6 +10,7 @@
 //! | `answers` | explanations, previews, live traffic, the search, and the lists of services, proxies and policies |
 //! | `checks` | the codes of `kumactl check`, with their meanings and remedies |
 //! | `control_plane` | the identity of a control plane, its replicas, its Raft group, credentials and the rotation of CAs |
+//! | `drain.rs` | the maintenance of an instance, and its open connections |
 //! | `history.rs` | the writes of users, and their rollbacks |
 //! | `status` | faults, the propagation of a write, checks, zones, and the replicas and zones that did not answer |
 //! | `tokens.rs` | join tokens and revocation |
@@ -18,6 +19,7 @@
 mod answers;
 pub mod checks;
 mod control_plane;
+mod drain;
 mod history;
 mod status;
 mod tokens;
@@ -41,6 +43,7 @@ pub use control_plane::permissions::*;
 pub use control_plane::raft::*;
 pub use control_plane::replicas::*;
 pub use control_plane::rotation::*;
+pub use drain::*;
 pub use history::*;
 pub use status::check::*;
 pub use status::faults::*;

@@ -22,6 +22,9 @@ pub enum AdminPageError {
     /// Envoy did not answer.
     #[error(transparent)]
     Admin(#[from] EnvoyAdminError),
+    /// The statistics lack the listener of an inbound.
+    #[error("Envoy reports no listener for port {0}")]
+    NoListener(u32),
     /// The response is not JSON, so secrets in it cannot be masked.
     #[error("could not read the configuration dump: {0}")]
     Unreadable(#[from] serde_json::Error),

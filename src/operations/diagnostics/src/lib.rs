@@ -11,6 +11,7 @@
 //! | `zone_answers` | the list of questions that a zone answers, each with its handler |
 //! | `envoy_admin` | the client for Envoy's own admin API, and the masking of secrets in its dumps |
 //! | `admin_pages` | the pages of that API, from a proxy of this zone or through its zone |
+//! | `connections` | the open inbound connections of a proxy |
 //! | `config` | the configuration that a proxy should run |
 //! | `explain` | which policy set a value, and what happens to a request |
 //! | `neighbors` | who may call a service, and which services it may call |
@@ -25,6 +26,7 @@
 mod admin_pages;
 mod check;
 mod config;
+mod connections;
 mod envoy_admin;
 mod explain;
 mod history_questions;

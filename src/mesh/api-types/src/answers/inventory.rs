@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::Labels;
+use model::kinds::dataplane::InstanceDrain;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -83,6 +84,8 @@ pub enum ProxyHealth {
     Unknown,
     /// An inbound is not ready.
     NotReady,
+    /// It is out of service for maintenance, and may also be offline.
+    Drained,
     /// It has not acknowledged the newest configuration yet.
     Pending,
     /// It is connected and ready, and runs the newest configuration.
@@ -130,6 +133,9 @@ pub struct ProxyDetails {
     pub summary: ProxySummary,
     pub labels: Labels,
     pub ports: Vec<ProxyPort>,
+    /// Set while it is out of service for maintenance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain: Option<InstanceDrain>,
     /// The MeshServices that select it: their stored names, each with `name[.namespace]`.
     pub services: BTreeMap<String, String>,
     /// What is not in effect on it.

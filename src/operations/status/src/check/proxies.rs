@@ -3,11 +3,11 @@
 use analysis::observed::has_audit_rules;
 use api_types::checks::{CheckCode, codes};
 use api_types::{CheckItem, Impact, PendingProxyStatus};
-use model::kinds::dataplane::{Dataplane, Inbound, InboundState};
+use model::kinds::dataplane::{Dataplane, InboundState, InstanceDrain, RedirectState};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_identity;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH, MESH_IDENTITY, MESH_SERVICE, MESH_TRAFFIC_PERMISSION};
-use model::{Kind, Resource};
+use model::{FaultReason, Kind, Resource};
 use rbac::MeshFilter;
 use store::State;
 
@@ -45,7 +45,8 @@ pub(super) fn check_connections(report: &mut Report, impact: &Impact, pending: &
     }
 }
 
-/// Proxies without mTLS, a ready application or a supported version. A global control plane has copies of all that this reads.
+/// Drained instances, and proxies without mTLS, a ready application or a supported version. A global control plane has copies
+/// of all that this reads.
 pub(super) fn check_stored(report: &mut Report, state: &State, meshes: &MeshFilter) {
     for mesh in state.list_kind(MESH).map(|mesh| &*mesh.key.name).filter(|mesh| meshes.contains(mesh)) {
         let mut plaintext = state.in_mesh(DATAPLANE, mesh).filter(|dataplane| !has_identity(state, dataplane));
@@ -53,6 +54,9 @@ pub(super) fn check_stored(report: &mut Report, state: &State, meshes: &MeshFilt
             let message =
                 format!("{} ({}, such as {:?})", codes::NO_MTLS.meaning, plaintext.count() + 1, first.key.name);
             report.add(codes::NO_MTLS, CheckItem::new("", message).about(MESH, "", mesh));
+        }
+        for item in state.in_mesh(DATAPLANE, mesh).filter_map(|dataplane| drained_instance(dataplane)) {
+            report.add(FaultReason::InstanceDrained.into(), item);
         }
         for policy in state.in_mesh(MESH_TRAFFIC_PERMISSION, mesh).filter(|it| has_audit_rules(it)) {
             let item = CheckItem::new("", "it is in audit mode: the callers in allowWithShadowDeny are still allowed");
@@ -73,18 +77,47 @@ pub(super) fn check_stored(report: &mut Report, state: &State, meshes: &MeshFilt
     }
 }
 
-/// An offline proxy has its own code.
+/// An offline proxy, a drained instance and missing iptables rules have their own codes.
 fn unready_instance(state: &State, insight: &Resource) -> Option<CheckItem> {
     insight.spec::<DataplaneInsight>().filter(|it| it.is_online())?;
     let dataplane = state.get(&model::Key { kind: DATAPLANE, ..insight.key.clone() })?;
-    unready_inbound(dataplane.spec::<Dataplane>()?)?;
-    let item = CheckItem::new("", "the proxy is online, but its application is not ready");
+    let spec = dataplane.spec::<Dataplane>().filter(|spec| spec.drain().is_none() && !lacks_redirection(spec))?;
+    let item = CheckItem::new("", describe_unready(spec)?);
     Some(item.about(DATAPLANE, &dataplane.key.mesh, &dataplane.key.name))
 }
 
-/// The first inbound that should get calls, but is not ready.
-pub(crate) fn unready_inbound(dataplane: &Dataplane) -> Option<&Inbound> {
-    dataplane.inbounds().iter().find(|it| it.state != InboundState::Ignored && !it.is_ready())
+fn drained_instance(dataplane: &Resource) -> Option<CheckItem> {
+    let drain = dataplane.spec::<Dataplane>()?.drain()?;
+    let message = format!("{} (since {:.0})", describe_drain(drain), drain.since);
+    let item = CheckItem { since: Some(drain.since), ..CheckItem::new("", message) };
+    Some(item.about(DATAPLANE, &dataplane.key.mesh, &dataplane.key.name))
+}
+
+/// Removes the drained instances from the offline proxies, because maintenance often includes stopping the proxy.
+pub(super) fn excuse_drained(impact: &mut Impact, state: &State) {
+    impact.offline.retain(|proxy| {
+        state.spec(&model::Key::new(DATAPLANE, &proxy.mesh, &proxy.name)).and_then(Dataplane::drain).is_none()
+    });
+}
+
+/// Names the author and the reason of a drain.
+pub(crate) fn describe_drain(InstanceDrain { reason, user, .. }: &InstanceDrain) -> String {
+    if user.is_empty() { format!("drained on its machine: {reason}") } else { format!("drained by {user}: {reason}") }
+}
+
+/// Explains the first inbound that should get calls, but is not ready.
+pub(crate) fn describe_unready(dataplane: &Dataplane) -> Option<String> {
+    let inbound = dataplane.inbounds().iter().find(|it| it.state != InboundState::Ignored && !it.is_ready())?;
+    let port = inbound.port;
+    Some(match &inbound.service_probe {
+        _ if lacks_redirection(dataplane) => format!("port {port} gets no calls while the iptables rules are missing"),
+        Some(probe) => format!("the workload is not ready on port {port}: the probe `{probe}` does not pass"),
+        None => format!("the workload is not ready on port {port}"),
+    })
+}
+
+fn lacks_redirection(dataplane: &Dataplane) -> bool {
+    dataplane.redirection().is_some_and(|it| it.state == Some(RedirectState::Missing))
 }
 
 pub(crate) fn has_identity(state: &State, dataplane: &Resource) -> bool {

@@ -2,7 +2,7 @@
 
 use api_types::{DiskSpace, Impact, ReplicaHealth, UnappliedStatus};
 use model::kinds::dataplane_insight::DataplaneInsight;
-use model::registry::DATAPLANE_INSIGHT;
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH};
 use model::{Key, Labels, Spec, Timestamp};
 use serde_json::{from_value, json};
 use store::{State, Txn};
@@ -89,6 +89,36 @@ fn a_connected_proxy_of_an_older_version_is_reported() {
         let mut state = State::new();
         state.apply(&txn, Timestamp::UNIX_EPOCH, 0).unwrap();
         assert_eq!(codes(|report| check_stored(report, &state, &rbac::MeshFilter::All)), expected);
+    }
+}
+
+#[test]
+fn an_instance_without_calls_is_reported_once_with_its_cause() {
+    let failing = "the workload is not ready on port 80: the probe `http:/health` does not pass";
+    let drained = "drained by alice: new disk (since 1970-01-01T00:00:00Z)";
+    for (field, value, expected) in [
+        ("address", json!("10.0.0.1"), Some(failing)),
+        ("drain", json!({"reason": "new disk", "user": "alice"}), Some(drained)),
+        ("transparentProxying", json!({"state": "Missing"}), None),
+    ] {
+        let inbound = json!({"port": 80, "state": "NotReady", "serviceProbe": {"http": {"path": "/health"}}});
+        let resources = [
+            (Key::global(MESH, "m"), json!({})),
+            (Key::new(DATAPLANE, "m", "web"), json!({"networking": {"inbound": [inbound], field: value}})),
+            (
+                Key::new(DATAPLANE_INSIGHT, "m", "web"),
+                json!({"subscriptions": [{"connectTime": Timestamp::UNIX_EPOCH}]}),
+            ),
+        ];
+        let mut state = State::new();
+        for (key, spec) in resources {
+            let spec = key.kind.codec.admit(spec).unwrap();
+            state.apply(&Txn::new().put(key, Labels::new(), spec), Timestamp::UNIX_EPOCH, 0).unwrap();
+        }
+        let mut report = Report::default();
+        check_stored(&mut report, &state, &rbac::MeshFilter::All);
+        let items = report.findings.iter().flat_map(|it| &it.items).filter(|it| it.origins[0].name == "web");
+        assert_eq!(Vec::from_iter(items.map(|it| it.message.as_str())), expected.as_slice());
     }
 }
 

@@ -6,7 +6,7 @@ use api_types::{PropagationTotal, ProxyHealth, UnappliedStatus, UnreachablePeer}
 use model::FaultReason;
 use model::kinds::dataplane::Dataplane;
 
-use crate::check::proxies::unready_inbound;
+use crate::check::proxies::{describe_drain, describe_unready};
 
 /// What is stored about a proxy.
 #[derive(Clone, Copy, Default)]
@@ -67,12 +67,14 @@ impl<'a> ProxyReports<'a> {
         });
         if let Some(why) = doubt {
             (ProxyHealth::Unknown, why)
+        } else if let Some(drain) = proxy.spec.and_then(Dataplane::drain) {
+            (ProxyHealth::Drained, describe_drain(drain) + if is_offline { "; the proxy is offline" } else { "" })
         } else if is_offline {
             (ProxyHealth::Offline, "it is down, or keeps the configuration that it had".to_owned())
         } else if !proxy.is_connected {
             (ProxyHealth::Unknown, "no connection is recorded yet".to_owned())
-        } else if let Some(inbound) = proxy.spec.and_then(unready_inbound) {
-            (ProxyHealth::NotReady, format!("the workload is not ready on port {}", inbound.port))
+        } else if let Some(why) = proxy.spec.and_then(describe_unready) {
+            (ProxyHealth::NotReady, why)
         } else if let Some(ms) = self.pending_ms.get(proxy.name) {
             (ProxyHealth::Pending, format!("it has not acknowledged the newest configuration for {} s", ms / 1000))
         } else if self.is_behind {
