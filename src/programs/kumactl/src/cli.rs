@@ -3,6 +3,7 @@
 mod auth;
 mod config;
 mod convert;
+mod drain;
 mod explain;
 mod generate;
 mod history;
@@ -24,6 +25,7 @@ use jiff::Timestamp;
 pub(crate) use auth::{AuthCommand, CanIFlags, OtherUser};
 pub(crate) use config::{AddFlags, ConfigCommand, ControlPlanesCommand, LoginFlags};
 pub(crate) use convert::ConvertFlags;
+pub(crate) use drain::{DrainCommand, InstanceFlags, UndrainCommand};
 pub(crate) use explain::ExplainCommand;
 pub(crate) use generate::{GenerateCommand, OfflineFlags, PermissionsFlags};
 pub(crate) use history::{HistoryFlags, RollbackFlags};
@@ -54,6 +56,7 @@ impl Documented for Cli {
     const GROUPS: &'static [(&'static str, &'static [&'static str])] = &[
         ("Read and change resources", &["get", "apply", "diff", "delete", "wait", "rollout", "history", "rollback"]),
         ("Troubleshoot", &["status", "check", "inspect", "explain", "top", "search"]),
+        ("Maintain machines", &["drain", "undrain"]),
         ("Manage access and certificates", &["auth", "generate", "revoke", "rotate"]),
         ("Operate the control plane", &["raft", "backup"]),
         ("Install and migrate", &["install", "uninstall", "export", "convert"]),
@@ -119,6 +122,16 @@ pub(crate) enum Command {
     Delete(DeleteFlags),
     /// Show what applying or deleting resources would change (exit code 0: nothing; 1: something; 2: error)
     Diff(DiffFlags),
+    /// Take an instance out of service for maintenance
+    Drain {
+        #[command(subcommand)]
+        command: DrainCommand,
+    },
+    /// Return a drained instance to service
+    Undrain {
+        #[command(subcommand)]
+        command: UndrainCommand,
+    },
     /// Explain the values of a proxy, or what happens to a request
     Explain {
         #[command(subcommand)]

@@ -123,6 +123,8 @@ async fn execute(cli: Cli) -> Result<()> {
         Command::Auth { command } => commands::config::auth::run(&command, &client()?).await,
         Command::Apply(flags) => commands::write::apply::run(&flags, client()).await,
         Command::Diff(flags) => commands::write::diff::run(&flags, &client()?).await,
+        Command::Drain { command } => commands::write::drain::drain(command, &client()?).await,
+        Command::Undrain { command } => commands::write::drain::undrain(command, &client()?).await,
         Command::History(flags) => commands::write::history::run(&flags, &client()?, now).await,
         Command::Rollback(flags) => commands::write::rollback::run(&flags, &client()?).await,
         Command::Rollout { command } => commands::rollout::run(&command, &client()?, now).await,

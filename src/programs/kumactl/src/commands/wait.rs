@@ -59,6 +59,15 @@ pub(super) async fn for_resources(keys: &[Key], timeout: Duration, client: &Clie
     for_all(&keys.iter().map(Awaited::Resource).collect::<Vec<_>>(), timeout, client).await
 }
 
+/// Waits until the callers of an instance run a write of its Dataplane, by default the last. The instance's own proxy may be
+/// offline or faulty.
+pub(super) async fn for_callers(key: &Key, revision: Option<u64>, timeout: Duration, client: &Client) -> Result<()> {
+    let write = revision.map_or(Awaited::Resource(key), Awaited::Revision);
+    let (text, _) = until_everywhere(write, Some(key), Instant::now() + timeout, timeout, client).await?;
+    println!("{text}");
+    Ok(())
+}
+
 /// A write to wait for.
 #[derive(Clone, Copy)]
 enum Awaited<'a> {
@@ -71,7 +80,7 @@ async fn for_all(writes: &[Awaited<'_>], timeout: Duration, client: &Client) -> 
     let deadline = Instant::now() + timeout;
     let (mut denies_calls, mut shown) = (false, BTreeSet::new());
     for write in writes {
-        let (text, denies) = until_everywhere(*write, deadline, timeout, client).await?;
+        let (text, denies) = until_everywhere(*write, None, deadline, timeout, client).await?;
         denies_calls |= denies;
         // The resources of one `apply` share a revision.
         if shown.insert(text.clone()) {
@@ -84,9 +93,11 @@ async fn for_all(writes: &[Awaited<'_>], timeout: Duration, client: &Client) -> 
     Ok(())
 }
 
-/// Waits until a write is in effect. Returns a text that says so, and whether it denies calls.
+/// Waits until a write is in effect. Returns a text that says so, and whether it denies calls. The proxy `excused` may be
+/// offline or have faults.
 async fn until_everywhere(
     write: Awaited<'_>,
+    excused: Option<&Key>,
     deadline: Instant,
     timeout: Duration,
     client: &Client,
@@ -110,7 +121,10 @@ async fn until_everywhere(
         let verdict = if is_busy || answer.status == StatusCode::NOT_FOUND && may_arrive {
             Verdict::NotYet(format!("{:#}", answer.error()))
         } else {
-            let report: PropagationTotal = answer.json()?.decode()?;
+            let mut report: PropagationTotal = answer.json()?.decode()?;
+            if let Some(dataplane) = excused {
+                remove_proxy(&mut report.impact, dataplane);
+            }
             denies_calls = report.impact.denies_calls;
             judge(&report)
         };
@@ -129,6 +143,14 @@ async fn until_everywhere(
         }
         tokio::time::sleep(AGAIN_PAUSE.min(left)).await;
     }
+}
+
+fn remove_proxy(impact: &mut Impact, dataplane: &Key) {
+    let is_other = |mesh: &str, name: &str| (mesh, name) != (&*dataplane.mesh, &*dataplane.name);
+    // The instance may have been the last connected proxy of its mesh. Offline callers stay in `offline`.
+    impact.outages.offline_meshes.clear();
+    impact.offline.retain(|proxy| is_other(&proxy.mesh, &proxy.name));
+    impact.unapplied.retain(|it| is_other(&it.mesh, &it.dataplane) && !it.origins.iter().any(|it| it.is(dataplane)));
 }
 
 /// The result of a report, as text.

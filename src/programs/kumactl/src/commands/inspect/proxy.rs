@@ -176,7 +176,7 @@ fn policy_table(policies: &AppliedPolicies, format: Format) -> String {
 }
 
 /// One line for each fact that is known.
-fn format_details(ProxyDetails { summary, labels, ports, services, faults, warnings }: &ProxyDetails) -> String {
+fn format_details(ProxyDetails { summary, labels, ports, services, faults, warnings, .. }: &ProxyDetails) -> String {
     let ProxySummary { name, status, message, zone, address, workload, kuma_dp_version, envoy_version, .. } = summary;
     let connection = match (&summary.connect_time, &summary.disconnect_time) {
         (_, Some(time)) => Some(format!("closed at {time}")),

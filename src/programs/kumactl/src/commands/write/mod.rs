@@ -3,6 +3,7 @@
 pub(crate) mod apply;
 pub(crate) mod delete;
 pub(crate) mod diff;
+pub(crate) mod drain;
 pub(crate) mod history;
 pub(crate) mod mtls;
 mod preview_text;

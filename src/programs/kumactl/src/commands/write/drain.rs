@@ -1,0 +1,129 @@
+//! `kumactl drain instance` and `kumactl undrain instance`.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use api_types::{DrainOutcome, DrainRequest, InboundConnections, PortConnections, ProxyDetails, ProxyHealth};
+use model::Key;
+use model::registry::DATAPLANE;
+use serde::Serialize;
+use tokio::time::{Instant, sleep};
+
+use crate::cli::{DrainCommand, InstanceFlags, UndrainCommand};
+use crate::client::{Client, escaped};
+use crate::commands::unfinished::NotEverywhere;
+use crate::commands::wait;
+use crate::names::Subject;
+use crate::resources::{self, item_path};
+
+/// Pause between two counts of the connections.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The command fails when this many counts in a row have failed.
+const FAILED_COUNTS_MAX: usize = 3;
+
+/// Drains an instance, and waits until callers have the change and their connections are closed.
+///
+/// # Errors
+/// If the drain is refused, or if the instance may still have connections. The error then says that it is drained.
+pub(crate) async fn drain(command: DrainCommand, client: &Client) -> Result<()> {
+    let DrainCommand::Instance { instance, reason, force } = command;
+    let name = &instance.name;
+    let deadline = Instant::now() + instance.timeout;
+    let outcome = send(&instance, "_drain", &DrainRequest { reason, force }, client).await?;
+    println!("{name} is drained");
+    let delivered = wait_for_callers(&instance, &outcome, client).await;
+    delivered.with_context(|| format!("{name} is drained, but some callers may still send it calls"))?;
+    wait_for_connections(&instance, deadline, client).await?;
+    println!("{name} has no open connections. When the work is done, run: {}", format_undrain(&instance));
+    Ok(())
+}
+
+/// Returns an instance to service, and says whether it gets calls.
+///
+/// # Errors
+/// If the control plane refuses, or the change does not reach the callers.
+pub(crate) async fn undrain(command: UndrainCommand, client: &Client) -> Result<()> {
+    let UndrainCommand::Instance(instance) = command;
+    let name = &instance.name;
+    let outcome = send(&instance, "_undrain", &serde_json::Map::new(), client).await?;
+    println!("{name} {}", if outcome.revision.is_some() { "is no longer drained" } else { "was not drained" });
+    let path = format!("/meshes/{}/_proxies/{}", escaped(&instance.mesh), escaped(name));
+    let proxy = client.fetch::<ProxyDetails>(&path).await?.summary;
+    if !matches!(proxy.status, ProxyHealth::Online | ProxyHealth::Pending) {
+        let problem = match proxy.status {
+            ProxyHealth::NotReady => "still gets no calls",
+            ProxyHealth::Offline => "is offline",
+            _ => "may still get no calls",
+        };
+        eprintln!("Warning: {name} {problem}: {}", proxy.message);
+        return Ok(());
+    }
+    let delivered = wait_for_callers(&instance, &outcome, client).await;
+    delivered.with_context(|| format!("{name} is not drained, but some callers may not know that"))
+}
+
+async fn send(instance: &InstanceFlags, action: &str, body: &impl Serialize, client: &Client) -> Result<DrainOutcome> {
+    resources::require(Subject::Kind(DATAPLANE), &instance.mesh, &instance.name, client).await?;
+    client.post(&build_path(instance, action), body).await?.decode()
+}
+
+/// Without a new revision, this waits for the last write, because an earlier command may have ended before that arrived.
+async fn wait_for_callers(instance: &InstanceFlags, outcome: &DrainOutcome, client: &Client) -> Result<()> {
+    let key = Key::new(DATAPLANE, &instance.mesh, &instance.name);
+    wait::for_callers(&key, outcome.revision, instance.timeout, client).await
+}
+
+/// Prints the open connections whenever their number changes, until there are none.
+async fn wait_for_connections(instance: &InstanceFlags, deadline: Instant, client: &Client) -> Result<()> {
+    let name = &instance.name;
+    let mut shown = String::new();
+    let mut failures = 0;
+    loop {
+        let left = deadline.saturating_duration_since(Instant::now());
+        match client.fetch::<InboundConnections>(&build_path(instance, "_connections")).await {
+            Ok(InboundConnections { ports }) if ports.iter().all(|port| port.open == 0) => return Ok(()),
+            Ok(InboundConnections { ports }) => {
+                let open = format_open(&ports);
+                if left.is_zero() {
+                    return Err(NotEverywhere::Late(format!(
+                        "{name} is drained, but after {:?} it still has open connections: {open}\nThe mesh does not close \
+                         them, and calls to the instance's own address still arrive. Close them in the application or its \
+                         clients, or run this command again to wait longer.",
+                        instance.timeout
+                    ))
+                    .into());
+                }
+                if open != shown {
+                    println!("waiting for open connections: {open}");
+                }
+                shown = open;
+                failures = 0;
+            }
+            Err(error) => {
+                failures += 1;
+                if failures == FAILED_COUNTS_MAX || left.is_zero() {
+                    bail!(
+                        "{name} is drained, but its open connections cannot be counted: {error:#}\nThey are read from \
+                         Envoy's admin port, 9901 by default. On the machine, `ss -tn` lists them."
+                    );
+                }
+            }
+        }
+        sleep(PAUSE.min(left)).await;
+    }
+}
+
+fn build_path(instance: &InstanceFlags, action: &str) -> String {
+    format!("{}/{action}", item_path(DATAPLANE, &escaped(&instance.mesh), &escaped(&instance.name)))
+}
+
+fn format_open(ports: &[PortConnections]) -> String {
+    let used = ports.iter().filter(|port| port.open > 0);
+    Vec::from_iter(used.map(|PortConnections { port, open }| format!("{open} on port {port}"))).join(", ")
+}
+
+fn format_undrain(InstanceFlags { name, mesh, .. }: &InstanceFlags) -> String {
+    let flag = if mesh == "default" { String::new() } else { format!(" --mesh {mesh}") };
+    format!("kumactl undrain instance {name}{flag}")
+}
