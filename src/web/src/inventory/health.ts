@@ -22,6 +22,7 @@ export const PROXY_STATUS: Record<Schema<"ProxyHealth">, Status> = {
   Offline: { tone: "warn", label: "Offline" },
   Unknown: { tone: "warn", label: "Unknown" },
   NotReady: { tone: "warn", label: "Not ready" },
+  Drained: { tone: "warn", label: "Drained" },
   Pending: { tone: "warn", label: "Pending" },
   Online: { tone: "ok", label: "Online" },
 };

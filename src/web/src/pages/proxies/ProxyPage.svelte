@@ -16,6 +16,8 @@
   import { config } from "../../session/config";
   import { session } from "../../session/session.svelte";
   import { capitalize } from "../../text/format";
+  import Time from "../../text/Time.svelte";
+  import DrainButton from "./DrainButton.svelte";
   import EnvoyOutput from "./EnvoyOutput.svelte";
   import ProxyOverview from "./ProxyOverview.svelte";
   import ProxyValues from "./ProxyValues.svelte";
@@ -59,6 +61,7 @@
       values={{ mesh, zone, namespace, dataplane, service }}
     />
     <ExplainButton from={storedName} />
+    <DrainButton {mesh} proxy={details.data} />
   {/if}
 </PageHeader>
 
@@ -71,6 +74,7 @@
         It does not run all of the newest configuration. <a href={links.now()}>Now</a> shows the remedy, and who else is affected.
       {:else}
         {capitalize(proxy.message)}.
+        {#if proxy.drain}The maintenance began <Time at={proxy.drain.since} />.{/if}
       {/if}
     </Answer>
     {#each proxy.faults as item}{@render fault(item, "bad")}{/each}
