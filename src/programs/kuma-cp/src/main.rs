@@ -123,13 +123,15 @@ fn execute(cli: Cli) -> Result<()> {
 fn run_control_plane(loaded: Result<Loaded>, log_flags: &LogFlags) -> Result<()> {
     let runtime = runtime()?;
     let export = match &loaded {
-        Ok(loaded) => runtime.block_on(async { SpanExport::start(&loaded.settings.tree) })?,
-        Err(_) => None,
+        Ok(loaded) => runtime.block_on(async { SpanExport::start(&loaded.settings.tree) }),
+        Err(_) => Ok(None),
     };
-    let log_levels = log::start(log_flags, export.as_ref())?;
+    // Errors in the settings are returned after the warnings, which may explain them.
+    let log_levels = log::start(log_flags, export.as_ref().ok().and_then(Option::as_ref))?;
     for warning in ::settings::unknown_variables() {
         tracing::warn!("{warning}");
     }
+    let _export = export?;
     runtime.block_on(run::run(loaded?, log_levels))
 }
 

@@ -16,7 +16,8 @@ use tracing_subscriber::{Layer, Registry};
 
 use crate::server::certificates::hostname;
 
-/// The spans that are exported. The other spans of the log last as long as a stream or a task, so they would never be sent.
+/// The spans that are exported. The other spans only add context to the log, and most of them last as long as a stream or a
+/// task.
 const EXPORTED_SPANS: [&str; 5] = ["request", "admission", "commit", "apply_batch", "update_mesh"];
 
 /// How long a process that stops waits for the collector to take the last spans.
