@@ -1,4 +1,4 @@
-//! Who has called which port of a workload, and when last.
+//! The callers of each port of a workload, with the time of their last call.
 //!
 //! Histories can be merged in any order and any number of times, so each replica adds its own to the stored one.
 

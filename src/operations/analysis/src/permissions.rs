@@ -207,8 +207,7 @@ impl InboundAccess {
 
     /// The callers and conditions of all denials and grants, except for denials of everyone.
     pub(crate) fn list_entries(&self) -> impl Iterator<Item = (&Match, Option<&RequestConditions>)> {
-        let denials = self.permissions.list_denials().filter_map(|denial| Some((denial.callers?, denial.conditions)));
-        denials.chain(self.permissions.list_grants().map(|grant| (grant.callers, grant.conditions)))
+        self.permissions.list_entries()
     }
 
     fn evaluate(&self, caller: CallerIdentity<'_>, request: Option<&ArrivingRequest>) -> Evaluation<'_> {

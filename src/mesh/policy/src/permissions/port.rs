@@ -175,6 +175,12 @@ impl PortPermissions {
         self.list_grants_of_any_protocol().filter(|grant| self.can_apply(grant))
     }
 
+    /// The callers and conditions of all denials and grants, except for denials of everyone.
+    pub fn list_entries(&self) -> impl Iterator<Item = (&Match, Option<&RequestConditions>)> {
+        let denials = self.list_denials().filter_map(|denial| Some((denial.callers?, denial.conditions)));
+        denials.chain(self.list_grants().map(|grant| (grant.callers, grant.conditions)))
+    }
+
     /// The grants, including those that [`Self::can_apply`] refuses. An explanation names them as the reason for a denial.
     pub(super) fn list_grants_of_any_protocol(&self) -> impl Iterator<Item = PermissionGrant<'_>> {
         let entries = self.rules.iter().flat_map(|rule| {

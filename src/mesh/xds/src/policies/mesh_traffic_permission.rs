@@ -81,9 +81,7 @@ fn protect(listener: &mut ListenerResource, permissions: &PortPermissions) {
 }
 
 fn reads_server_name(permissions: &PortPermissions) -> bool {
-    let denied = permissions.list_denials().filter_map(|denial| denial.callers);
-    let granted = permissions.list_grants().map(|grant| grant.callers);
-    denied.chain(granted).any(|callers| callers.sni.is_some())
+    permissions.list_entries().any(|(callers, _)| callers.sni.is_some())
 }
 
 #[cfg(test)]

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::SeenCall;
 use call_stats::{CallerHistory, OTHER_PORTS, PortSection, UnixSeconds, WorkloadPort, has_identity};
-use model::kinds::dataplane::{ListenerType, ProxyRole};
+use model::kinds::dataplane::ProxyRole;
 use model::kinds::mesh_service::MeshServiceSelector;
 use model::labels::DISPLAY_NAME;
 use model::registry::MESH_EXTERNAL_SERVICE;
 use model::{Kri, Timestamp, sni};
-use xds::generators::dataplane::zone_listeners;
+use policy::permissions::PortRole;
 use xds::generators::transparent_proxy::NO_SERVICE_PORT;
 use xds::view::name_workload;
 use xds::{MeshView, Touched};
@@ -90,10 +90,9 @@ pub(super) fn index_ports<'a>(view: &'a MeshView, proxies: &Touched) -> BTreeMap
             }
         };
         let (all, served) = (InboundAccess::all(view, entry), view.list_served_ports(entry));
-        let egresses = zone_listeners(&entry.spec, ListenerType::ZoneEgress);
         for (key, section) in entry.subject.inbounds().filter(|(key, _)| key.port != u32::from(NO_SERVICE_PORT)) {
             let Some(access) = all.get(key) else { continue };
-            if egresses.iter().any(|egress| u32::from(egress.port) == key.port) {
+            if entry.find_port_role(key) == PortRole::ZoneEgress {
                 for kri in &external {
                     let access = access.clone().for_service(view.destination(kri).map(|it| &it.details));
                     add(PortSection::External(kri.to_string()), &access, vec![kri.clone()]);

@@ -11,7 +11,7 @@ use model::kinds::matches::{Match, SpiffeMatchType};
 use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry, RequestConditions};
 use model::registry::{DATAPLANE, KINDS, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TLS};
 use model::{Change, Kri, sni};
-use xds::generators::dataplane::zone_listeners;
+use policy::permissions::PortRole;
 use xds::generators::transparent_proxy::NO_SERVICE_PORT;
 use xds::view::Details;
 use xds::{MeshView, Touched};
@@ -239,7 +239,7 @@ fn servers(views @ [before, after]: [&MeshView; 2], touched: &Touched) -> Vec<Se
     let (by_inbound, mut classes) = (services_by_inbound(views), BTreeMap::new());
     for old in before.list_touched(touched) {
         let Some(new) = after.dataplane(old.name()) else { continue };
-        let (former, egresses) = (InboundAccess::all(before, old), zone_listeners(&new.spec, ListenerType::ZoneEgress));
+        let former = InboundAccess::all(before, old);
         for (inbound, access) in InboundAccess::all(after, new) {
             let moved = || {
                 former
@@ -248,7 +248,7 @@ fn servers(views @ [before, after]: [&MeshView; 2], touched: &Touched) -> Vec<Se
                     .map(|(_, access)| access)
             };
             let Some(former) = former.get(&inbound).or_else(moved) else { continue };
-            let is_egress = egresses.iter().any(|egress| u32::from(egress.port) == inbound.port);
+            let is_egress = new.find_port_role(&inbound) == PortRole::ZoneEgress;
             let services = if is_egress { Some(&external) } else { by_inbound.get(&(&**new.name(), inbound.port)) };
             for service in services.map_or(&[None][..], Vec::as_slice) {
                 let server_name = service.as_ref().and_then(|kri| sni::server_name(kri).ok());
