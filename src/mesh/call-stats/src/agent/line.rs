@@ -36,6 +36,8 @@ pub enum LogFormat {
     Connection,
     /// A connection for which a listener has no filter chain.
     Unmatched,
+    /// A connection to an HTTP port, when it ends. Only a failed handshake counts, because that has no request to be logged.
+    Handshake,
 }
 
 /// How a server names the caller, in the last field of a line.
@@ -77,6 +79,7 @@ impl LogFormat {
             Self::Connection => format!("{STATE}\t%UPSTREAM_TRANSPORT_FAILURE_REASON%\t%BYTES_SENT%"),
             Self::FailedConnect => "FailedConnect".to_owned(),
             Self::Unmatched => "TcpConnectionEnd\t\tNR".to_owned(),
+            Self::Handshake => "TcpConnectionEnd\t\t\t%DOWNSTREAM_TRANSPORT_FAILURE_REASON%".to_owned(),
         };
         let caller = match caller {
             Some(CallerField::SpiffeId) => "\t%DOWNSTREAM_PEER_URI_SAN%",
@@ -132,6 +135,13 @@ impl<'a> CallLine<'a> {
         } else {
             self.caller == "true" && self.target.contains(GATEWAY_PORT_PREFIX)
         }
+    }
+
+    /// The address that the application has called, if the passthrough could not connect to it.
+    pub fn find_unreachable_address(&self) -> Option<std::net::SocketAddr> {
+        let has_failed =
+            self.side == CallSide::Passthrough && self.event == Event::ConnectionEnded && !self.is_connected;
+        self.hosts.parse().ok().filter(|_| has_failed)
     }
 
     /// Reads a line without its key and line break. `None` for other events, which a MeshProxyPatch can turn on.

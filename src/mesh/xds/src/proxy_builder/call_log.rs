@@ -45,6 +45,12 @@ pub(super) fn add_loggers(set: &mut ResourceSet) {
                 .access_log
                 .push(AccessLog { filter, ..build_logger(LogFormat::Unmatched, side, "", None) });
         }
+        // A TCP proxy logs a failed handshake itself, but an HTTP connection manager logs only requests.
+        let is_strict =
+            listener.origin == Origin::Inbound && listener.chains.iter().all(|chain| chain.terminates_tls());
+        if is_strict && listener.hcms_mut().next().is_some() {
+            listener.listener.access_log.push(build_logger(LogFormat::Handshake, side, &port, None));
+        }
         for chain in listener.chains.iter_mut().filter(|chain| port != OTHER_PORTS || chain.terminates_tls()) {
             let caller = if chain.terminates_tls() { CallerField::SpiffeId } else { CallerField::Address };
             let caller = matches!(side, CallSide::Inbound | CallSide::Egress).then_some(caller);
