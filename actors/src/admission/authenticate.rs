@@ -44,6 +44,10 @@ fn prove(
     let claims = credential.token.claims(settings, state, &claimant.id.mesh);
     let claims = claims.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
     let is_from_joining = JoinedMember::key_of_token(&credential.token.id()).is_some();
+    // The signature that was verified above also covers the copy of the member's record.
+    let member = is_from_joining.then(|| JoinedMember::read_claim(&credential.token.text)).flatten();
+    let join_labels = member.iter().flat_map(|member| member.grant.labels().keys()).cloned().collect();
     let issued = validity(&credential.token.text).map(|(issued, _)| issued);
-    Ok(claims.map_or(Proof::Unneeded, |claims| Proof::Token(TokenProof { claims, is_from_joining, issued })))
+    Ok(claims
+        .map_or(Proof::Unneeded, |claims| Proof::Token(TokenProof { claims, is_from_joining, join_labels, issued })))
 }

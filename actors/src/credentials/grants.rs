@@ -58,6 +58,12 @@ pub(crate) enum NotGranted {
     /// The proxy would become an endpoint of this workload's service, but the workload label is not granted.
     #[error("workloads have identities in this mesh, so an instance of {0:?} requires a workload-bound token")]
     Service(String),
+    /// A machine that has joined claims a label that its join token did not name.
+    #[error(
+        "the join token of this machine does not allow the label {0:?}: remove the label, or join again with a token from \
+         `kumactl generate join-token --label {0}`"
+    )]
+    JoinLabel(String),
     /// The Dataplane has a role that is not granted.
     #[error(
         "dataplane is {role}: use a token with the tag {label}={value}, or store the Dataplane first, with the \
@@ -102,6 +108,8 @@ pub(crate) struct TokenProof {
     /// Whether the token was issued to a machine in exchange for a join token. Such a machine picks its own name, so the token
     /// does not grant the display name label.
     pub(crate) is_from_joining: bool,
+    /// The keys of the labels that the join token of such a machine has named, with or without a value.
+    pub(crate) join_labels: BTreeSet<String>,
     pub(crate) issued: Option<Timestamp>,
 }
 
@@ -210,7 +218,28 @@ impl Grants {
         self.check_credential(state, claimant)?;
         self.check_identity(state, settings, claimant)?;
         self.check_listed_ids(state, settings, claimant)?;
-        self.check_roles(state, settings, claimant)
+        self.check_roles(state, settings, claimant)?;
+        self.check_join_labels(state, settings, claimant)
+    }
+
+    /// Checks that the inline Dataplane of a joined machine has only granted labels, and those that its join token allows.
+    fn check_join_labels(
+        &self,
+        state: &State,
+        settings: &ActorSettings,
+        claimant: Claimant<'_>,
+    ) -> Result<(), NotGranted> {
+        let Some(token) = self.token().filter(|token| token.is_from_joining && claimant.created.is_none()) else {
+            return Ok(());
+        };
+        let granted = find_granted_labels(token, state, settings, claimant);
+        let is_allowed =
+            |key: &String| key == DISPLAY_NAME || granted.contains_key(key) || token.join_labels.contains(key);
+        claimant
+            .labels
+            .keys()
+            .find(|key| !is_allowed(key))
+            .map_or(Ok(()), |key| Err(NotGranted::JoinLabel(key.clone())))
     }
 
     /// Checks that a changed Dataplane still belongs to the connected proxy, and that its roles are granted. The identity is

@@ -44,7 +44,7 @@ fn claims(edit: impl FnOnce(&mut DataplaneClaims)) -> DataplaneClaims {
 }
 
 /// Why a proxy is refused that brings its Dataplane along; `None` when it is let in.
-async fn refusal(world: &World, token: &str, document: &str) -> Option<String> {
+pub(crate) async fn refusal(world: &World, token: &str, document: &str) -> Option<String> {
     let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, document)], &[token]).await;
     proxy.begin().await;
     let refused = proxy.refused_or_served().await.map(|status| status.message().to_owned());

@@ -8,6 +8,7 @@ mod grants;
 mod health;
 mod identity;
 mod ingress_replica;
+mod join_labels;
 mod outages;
 mod own_dataplane;
 mod propagation;

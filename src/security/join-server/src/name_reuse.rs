@@ -13,7 +13,7 @@ use store::State;
 /// How long a machine may need from its join until its proxy connects.
 const START_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
-/// Checks that the holder of a name is gone, and that the new machine is its successor: it has the same grant or the same
+/// Checks that the holder of a name is gone, and that the new machine is its successor: it has the same purpose or the same
 /// address. Otherwise any join token could lock out the machines of other workloads while they reboot.
 pub(crate) fn check_name_is_free(
     state: &State,
@@ -24,7 +24,7 @@ pub(crate) fn check_name_is_free(
 ) -> Result<(), JoinRefusal> {
     let (mesh, name) = (holder.grant.mesh(), &holder.name);
     let has_its_address = holder.address == Some(address) && !address.is_loopback();
-    let is_successor = holder.grant == *grant || has_its_address || holder.expires <= now;
+    let is_successor = holder.grant.has_same_purpose(grant) || has_its_address || holder.expires <= now;
     let key = Key::new(DATAPLANE, mesh, name);
     let is_connected = state.is_proxy_online(&key);
     let is_expected = match state.get(&key) {

@@ -9,7 +9,7 @@ use join_client::{JoinGrant, JoinRefusal, JoinToken, TrustAnchors};
 use model::kri::display_name;
 use model::names::dns_1035_label;
 use model::registry::{MESH, MESH_GATEWAY, ZONE};
-use model::{Key, Timestamp, Violations};
+use model::{Key, Labels, Timestamp, Violations, labels};
 use store::{State, Txn};
 
 use crate::addresses::{self, JoinAddressError, TokenAddresses};
@@ -19,6 +19,9 @@ use crate::signing::find_issuer_key;
 
 /// Members ask at most once a second, so a shorter lifetime leaves no time for a retry. It is refused.
 const LIFETIME_MIN_S: u32 = 10;
+
+/// Each request of a member carries its labels twice, in its token.
+const LABELS_MAX: usize = 16;
 
 const NO_ROOT: &str = "the certificate file of the server has no root CA, so members are locked out when its last \
     certificate is replaced: append the root CA to that file";
@@ -136,6 +139,7 @@ fn find_violations(request: &JoinTokenRequest, own_zone: Option<&str>, state: &S
     for message in dns_1035_label(name) {
         violations.add(field, message);
     }
+    violations.append(check_labels(grant));
     match (grant, own_zone) {
         (JoinGrant::Zone { .. }, Some(own)) => {
             violations.add("zone", format!("this is the control plane of zone {own:?}: ask the global control plane"));
@@ -172,6 +176,20 @@ fn find_violations(request: &JoinTokenRequest, own_zone: Option<&str>, state: &S
     violations
 }
 
+fn check_labels(grant: &JoinGrant) -> Violations {
+    let given = grant.labels().iter().map(|(key, value)| (key.clone(), value.clone().unwrap_or_default()));
+    let given = Labels::from_iter(given);
+    let mut violations = labels::check_syntax(&given);
+    for key in given.keys().filter(|key| labels::is_reserved(key) || key.contains(".kuma.io/")) {
+        violations
+            .add(format!("labels[{key:?}]"), "has a reserved prefix: use a key without a prefix, or with your own");
+    }
+    if given.len() > LABELS_MAX {
+        violations.add("labels", format!("must be at most {LABELS_MAX}"));
+    }
+    violations
+}
+
 fn warn_of_existing_zone(state: &State, zone: &str) -> Option<String> {
     if records::member(state, "", zone).is_some() {
         return Some(format!(
@@ -182,4 +200,25 @@ fn warn_of_existing_zone(state: &State, zone: &str) -> Option<String> {
     exists.then(|| {
         format!("zone {zone:?} already exists: while it is offline, whoever joins with this token takes its place")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn labels_must_be_well_formed_and_not_reserved() {
+        for (key, value, is_valid) in [
+            ("example.com/tier", Some("db"), true),
+            ("rack", None, true),
+            ("tier", Some("a b"), false),
+            ("", None, false),
+            ("kuma.io/zone", Some("east"), false),
+            ("k8s.kuma.io/namespace", None, false),
+        ] {
+            let labels = [(key.to_owned(), value.map(str::to_owned))].into();
+            let grant = JoinGrant::Workload { mesh: "default".to_owned(), workload: "web".to_owned(), labels };
+            assert_eq!(check_labels(&grant).is_empty(), is_valid, "{key}");
+        }
+    }
 }

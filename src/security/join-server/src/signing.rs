@@ -75,10 +75,11 @@ pub(crate) fn sign(member: &JoinedMember, key: &SigningKey) -> Result<String, Jo
         JoinGrant::ZoneEgress { .. } => Some((LISTENER_ZONE_EGRESS, ENABLED)),
         JoinGrant::Gateway { gateway, .. } => Some((GATEWAY, gateway.as_str())),
     };
+    let fixed_labels = grant.labels().iter().filter_map(|(label, value)| Some((label.as_str(), value.as_deref()?)));
     let claims = DataplaneClaims {
         name,
         mesh: grant.mesh().to_owned(),
-        tags: role.into_iter().map(|(label, value)| (label.to_owned(), vec![value.to_owned()])).collect(),
+        tags: fixed_labels.chain(role).map(|(label, value)| (label.to_owned(), vec![value.to_owned()])).collect(),
         proxy_type: String::new(),
         workload: grant.workload().to_owned(),
     };

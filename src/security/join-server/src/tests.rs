@@ -46,7 +46,7 @@ fn token(state: &mut State, grant: JoinGrant, uses: u32) -> JoinToken {
 }
 
 fn workload(name: &str) -> JoinGrant {
-    JoinGrant::Workload { mesh: "default".to_owned(), workload: name.to_owned() }
+    JoinGrant::Workload { mesh: "default".to_owned(), workload: name.to_owned(), labels: [].into() }
 }
 
 fn request(token: &JoinToken, name: &str) -> RedeemRequest {
@@ -97,6 +97,21 @@ fn a_join_takes_nothing_that_belongs_to_another() {
         Spec::from_typed(serde_json::from_value::<ZoneInsight>(online).unwrap()).unwrap(),
     );
     assert_eq!(join(state, &request(&west, "")), Err(JoinRefusal::ZoneOnline("west".into())));
+}
+
+#[test]
+fn a_machine_that_joins_with_other_labels_keeps_its_id_and_gets_the_new_labels() {
+    let state = &mut State::new();
+    let first = request(&token(state, workload("web"), 1), "a");
+    let before = join(state, &first).unwrap();
+    let stored = serde_json::to_value(&before.grant).unwrap();
+    assert_eq!(stored, json!({"workload": {"mesh": "default", "workload": "web"}}));
+
+    let labels = [("tier".to_owned(), Some("db".to_owned()))].into();
+    let grant = JoinGrant::Workload { mesh: "default".to_owned(), workload: "web".to_owned(), labels };
+    let second = RedeemRequest { token: token(state, grant.clone(), 1), ..first };
+    let after = join(state, &second).unwrap();
+    assert_eq!((after.token_id, after.grant), (before.token_id, grant));
 }
 
 #[test]

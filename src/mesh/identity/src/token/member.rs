@@ -3,6 +3,7 @@
 //! All tokens of a member have the same id (`jti`), and are valid only while its record exists. So one deletion revokes all of
 //! them, and no list grows when machines come and go. A record is a Config, and contains nothing secret.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -33,7 +34,14 @@ pub enum JoinGrant {
     /// The control plane of a zone.
     Zone { zone: String },
     /// An instance of a workload.
-    Workload { mesh: String, workload: String },
+    Workload {
+        mesh: String,
+        workload: String,
+        /// The labels of its Dataplane, besides the reserved ones. A label with a value is required. A label without a value is
+        /// optional, and the machine chooses the value.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        labels: BTreeMap<String, Option<String>>,
+    },
     /// A zone ingress. With `replica`, it runs a replica of its control plane.
     ZoneIngress { mesh: String, replica: bool },
     /// A zone egress.
@@ -65,6 +73,22 @@ impl JoinGrant {
         }
     }
 
+    /// The labels that the proxy must have, and those without a value, which it may choose. Empty unless this is a workload.
+    pub fn labels(&self) -> &BTreeMap<String, Option<String>> {
+        static NONE: BTreeMap<String, Option<String>> = BTreeMap::new();
+        if let Self::Workload { labels, .. } = self { labels } else { &NONE }
+    }
+
+    /// Whether two grants differ at most in their labels.
+    pub fn has_same_purpose(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Workload { .. }, Self::Workload { .. }) => {
+                self.mesh() == other.mesh() && self.workload() == other.workload()
+            }
+            _ => self == other,
+        }
+    }
+
     /// The program whose command `join` takes such a token.
     pub fn program(&self) -> &'static str {
         if self.zone().is_some() { "kuma-cp" } else { "kuma-dp" }
@@ -85,7 +109,7 @@ impl fmt::Display for JoinGrant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Zone { zone } => write!(f, "zone {zone:?}"),
-            Self::Workload { mesh, workload } => write!(f, "workload {workload:?} of mesh {mesh:?}"),
+            Self::Workload { mesh, workload, .. } => write!(f, "workload {workload:?} of mesh {mesh:?}"),
             Self::ZoneIngress { mesh, .. } => write!(f, "a zone ingress of mesh {mesh:?}"),
             Self::Gateway { mesh, gateway } => write!(f, "gateway {gateway:?} of mesh {mesh:?}"),
             Self::ZoneEgress { mesh } => write!(f, "a zone egress of mesh {mesh:?}"),

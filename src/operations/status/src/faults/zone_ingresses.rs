@@ -53,7 +53,7 @@ mod tests {
             Txn::new().put(Key::global(MESH, "m"), Labels::new(), Spec::from_typed(serde_json::json!({})).unwrap());
         for (name, grant) in [
             ("ingress", JoinGrant::ZoneIngress { mesh: mesh(), replica: false }),
-            ("web", JoinGrant::Workload { mesh: mesh(), workload: "zoneIngress".to_owned() }),
+            ("web", JoinGrant::Workload { mesh: mesh(), workload: "zoneIngress".to_owned(), labels: [].into() }),
         ] {
             let member = JoinedMember {
                 name: name.to_owned(),

@@ -19,6 +19,9 @@ pub(crate) struct JoinTokenFlags {
     /// for a machine that runs this workload; ask the control plane of its zone
     #[arg(long, group = "grant")]
     pub(crate) workload: Option<String>,
+    /// KEY=VALUE: a label that the machines of the workload get; KEY: a label whose value they may choose; can be repeated
+    #[arg(long, value_name = "KEY[=VALUE]", conflicts_with_all = ["zone", "gateway", "zone_ingress", "zone_egress"])]
+    pub(crate) label: Vec<String>,
     /// for an instance of this MeshGateway
     #[arg(long, group = "grant")]
     pub(crate) gateway: Option<String>,

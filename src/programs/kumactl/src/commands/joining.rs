@@ -1,5 +1,6 @@
 //! `kumactl generate join-token` and `kumactl revoke`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -23,7 +24,7 @@ pub(crate) async fn generate(flags: JoinTokenFlags, client: &Client) -> Result<(
     let grant = match (flags.zone, flags.workload, flags.gateway) {
         (Some(zone), ..) => JoinGrant::Zone { zone },
         (.., Some(gateway)) => JoinGrant::Gateway { mesh, gateway },
-        (_, Some(workload), _) => JoinGrant::Workload { mesh, workload },
+        (_, Some(workload), _) => JoinGrant::Workload { mesh, workload, labels: parse_labels(&flags.label)? },
         _ if flags.zone_ingress => JoinGrant::ZoneIngress { mesh, replica },
         _ if flags.zone_egress => JoinGrant::ZoneEgress { mesh },
         _ => bail!("one of --zone NAME, --workload NAME, --gateway NAME, --zone-ingress and --zone-egress is required"),
@@ -48,6 +49,18 @@ pub(crate) async fn generate(flags: JoinTokenFlags, client: &Client) -> Result<(
     eprintln!("Run this command on the new machine, which must reach {}.{hint}", addresses.join(" or "));
     println!("{} join {token}", grant.program());
     Ok(())
+}
+
+/// Reads the flags `--label KEY=VALUE` and `--label KEY`. The control plane validates the keys and values.
+fn parse_labels(flags: &[String]) -> Result<BTreeMap<String, Option<String>>> {
+    let mut labels = BTreeMap::new();
+    for flag in flags {
+        let (key, value) = flag.split_once('=').map_or((flag.as_str(), None), |(key, value)| (key, Some(value)));
+        if labels.insert(key.to_owned(), value.map(str::to_owned)).is_some() {
+            bail!("--label {key} is given twice: name one value, or no value to let the machine choose");
+        }
+    }
+    Ok(labels)
 }
 
 /// Revokes a member or a token.
@@ -92,5 +105,17 @@ async fn post<A: DeserializeOwned>(client: &Client, path: &str, request: &impl S
             bail!("the control plane does not support this command: it is Kuma's, or an older version")
         }
         response => response?.decode(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_label_has_a_fixed_value_or_none_and_is_given_once() {
+        let labels = parse_labels(&["tier=db", "rack", "empty="].map(str::to_owned)).unwrap();
+        assert_eq!(serde_json::to_string(&labels).unwrap(), r#"{"empty":"","rack":null,"tier":"db"}"#);
+        assert!(parse_labels(&["tier=db", "tier"].map(str::to_owned)).is_err());
     }
 }

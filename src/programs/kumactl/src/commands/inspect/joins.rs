@@ -58,5 +58,13 @@ pub(super) fn format_members(list: &JoinedMemberList, format: Format, now: Times
 }
 
 fn format_grant(grant: &JoinGrant) -> String {
-    grant.zone().map_or_else(|| format!("{}/{}", grant.mesh(), grant.workload()), |zone| format!("zone {zone}"))
+    if let Some(zone) = grant.zone() {
+        return format!("zone {zone}");
+    }
+    let workload = format!("{}/{}", grant.mesh(), grant.workload());
+    if grant.labels().is_empty() {
+        return workload;
+    }
+    let labels = grant.labels().iter().map(|(key, value)| format!("{key}={}", value.as_deref().unwrap_or("*")));
+    format!("{workload} ({})", Vec::from_iter(labels).join(","))
 }

@@ -1,0 +1,73 @@
+//! The labels that a machine may claim after it has joined with a join token.
+
+use std::collections::BTreeMap;
+
+use identity::token::{
+    DataplaneClaims, JoinGrant, JoinedMember, KeyRing, MemberClaims, issue_with_id, latest_signing_key,
+};
+use jiff::SignedDuration;
+use model::Timestamp;
+use model::kinds::config::Config;
+use model::registry::SECRET;
+use model::{Labels, Spec};
+use store::{Store, Txn};
+
+use crate::admission::world_with_tokens;
+use crate::grants::refusal;
+use crate::world::{World, dataplane_document, settings};
+
+/// Stores the record of the machine `web`, and returns its token.
+async fn join(world: &World, labels: BTreeMap<String, Option<String>>) -> String {
+    let tags = labels.iter().filter_map(|(key, value)| Some((key.clone(), vec![value.clone()?]))).collect();
+    let key = JoinedMember::key("default", "web");
+    let member = JoinedMember {
+        name: "web".into(),
+        grant: JoinGrant::Workload { mesh: "default".into(), workload: "web".into(), labels },
+        token_id: JoinedMember::new_token_id(&key),
+        join_token_id: String::new(),
+        secret_hash: String::new(),
+        lifetime_s: 3600,
+        expires: Timestamp::MAX,
+        follows_replicas: true,
+        joined: None,
+        address: None,
+        serial: None,
+    };
+    let record = Spec::from_typed(Config { config: serde_json::to_string(&member).unwrap() }).unwrap();
+    world.store.commit(Txn::new().put(key, Labels::new(), record)).await.unwrap();
+    let state = world.store.snapshot();
+    let secrets = state.in_mesh(SECRET, "default").map(|secret| &**secret);
+    let signing_key = latest_signing_key(&KeyRing::dataplane("default"), secrets).unwrap();
+    let claims = DataplaneClaims {
+        name: "web".into(),
+        mesh: "default".into(),
+        workload: "web".into(),
+        tags,
+        ..Default::default()
+    };
+    let claims = MemberClaims { claims, member: &member };
+    issue_with_id(&claims, member.token_id.clone(), SignedDuration::from_hours(1), &signing_key, Timestamp::now())
+        .unwrap()
+}
+
+async fn claim(world: &World, token: &str, labels: &[(&str, &str)]) -> Option<String> {
+    refusal(world, token, &dataplane_document("web", &[labels, &[("kuma.io/workload", "web")]].concat())).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_joined_machine_has_only_the_labels_of_its_join_token() {
+    let (world, _) = world_with_tokens(settings()).await;
+    let token = join(&world, BTreeMap::new()).await;
+    assert_eq!(claim(&world, &token, &[]).await, None);
+    for key in ["tier", "k8s.kuma.io/namespace"] {
+        let refused = claim(&world, &token, &[(key, "db")]).await.unwrap();
+        assert!(refused.contains(&format!("does not allow the label {key:?}")), "{refused}");
+    }
+
+    let token = join(&world, [("tier".into(), Some("db".into())), ("rack".into(), None)].into()).await;
+    assert_eq!(claim(&world, &token, &[("tier", "db")]).await, None);
+    assert_eq!(claim(&world, &token, &[("tier", "db"), ("rack", "r7")]).await, None);
+    assert!(claim(&world, &token, &[]).await.is_some() && claim(&world, &token, &[("tier", "web")]).await.is_some());
+    let refused = claim(&world, &token, &[("tier", "db"), ("team", "payments")]).await.unwrap();
+    assert!(refused.contains("--label team"), "{refused}");
+}
