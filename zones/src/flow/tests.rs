@@ -428,3 +428,11 @@ fn a_policy_that_breaks_its_schema_stays_in_its_zone() {
     policy.spec = (kind.codec.restore)(&policy.spec.json().replace('7', "0")).unwrap();
     assert!(!sent(&policy, "west"));
 }
+
+#[test]
+fn instances_without_a_sidecar_stay_in_their_zone() {
+    let copy = |spec| to_global(&resource(registry::MESH_SERVICE, "a", &[], spec), &ZoneIdentity::new("east")).unwrap();
+    let ports = json!([{"port": 80, "targetPort": 80}]);
+    let listing = copy(json!({"ports": ports, "instancesWithoutSidecar": ["10.0.0.1"]}));
+    assert_eq!(listing.spec, copy(json!({"ports": ports})).spec);
+}

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::kinds::dataplane_insight::DataplaneInsight;
-use model::kinds::mesh_service::MeshServiceStatus;
+use model::kinds::mesh_service::{MeshService, MeshServiceStatus};
 use model::kri::display_name;
 use model::labels::{DELETION_GRACE_PERIOD_STARTED_AT, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, ZONE};
 use model::{Key, Resource, Spec, registry};
@@ -49,7 +49,14 @@ pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCop
     labels.insert(ORIGIN.to_owned(), ORIGIN_ZONE.to_owned());
     labels.insert(ZONE.to_owned(), zone.name.to_string());
     let name = copy_name(&key.mesh, &key.name, &mut labels);
-    let spec = if kind == registry::DATAPLANE_INSIGHT { without_heartbeats(resource)? } else { resource.spec.clone() };
+    let spec = match resource.spec::<MeshService>().filter(|service| !service.instances_without_sidecar.is_empty()) {
+        // Only callers in this zone reach these instances, and Kuma and older releases do not know the field.
+        Some(service) => {
+            Spec::from_typed(MeshService { instances_without_sidecar: Vec::new(), ..service.clone() }).ok()?
+        }
+        None if kind == registry::DATAPLANE_INSIGHT => without_heartbeats(resource)?,
+        None => resource.spec.clone(),
+    };
     let status = match resource.status::<MeshServiceStatus>().filter(|status| status.endpoints.is_some()) {
         // Endpoints are left out: they change often, and other zones call the zone ingress instead.
         Some(status) => Spec::from_typed(MeshServiceStatus { endpoints: None, ..status.clone() }).ok(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api_types::{ServiceHealth, ServicePortSummary, ServiceSummary, UnappliedList, UnappliedStatus, UnreachablePeer};
-use model::kinds::mesh_service::{DataplaneProxies, MeshServiceStatus};
+use model::kinds::mesh_service::{DataplaneProxies, MeshServiceStatus, ServiceEndpoints};
 use model::labels::ZONE;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE};
 use model::{FaultReason, Key, Kri, Resource};
@@ -43,6 +43,8 @@ struct ServiceFacts<'a> {
     state: &'a State,
     unreachable: &'a [UnreachablePeer],
     faults: BTreeMap<Key, &'a UnappliedStatus>,
+    /// The warnings about instances without a sidecar. They are shown, but leave the status of their service as it is.
+    plaintext_warnings: Vec<&'a UnappliedStatus>,
     /// Whether this zone gets no news of other zones.
     is_disconnected: bool,
 }
@@ -52,11 +54,16 @@ impl<'a> ServiceFacts<'a> {
         let faults =
             list.items.iter().flat_map(|item| item.origins.iter().filter_map(move |it| Some((it.key()?, item))));
         let is_disconnected = list.items.iter().any(|it| it.reason == FaultReason::ZoneDisconnected);
-        Self { state, unreachable: &list.unknown, faults: faults.collect(), is_disconnected }
+        let plaintext_warnings =
+            list.warnings.iter().filter(|it| it.reason == FaultReason::PlaintextEndpoints).collect();
+        Self { state, unreachable: &list.unknown, faults: faults.collect(), plaintext_warnings, is_disconnected }
     }
 
     fn summary(&self, service: &Arc<Resource>) -> ServiceSummary {
         let (kri, (status, message)) = (Kri::from_resource(service), self.health(service));
+        let warnings =
+            self.plaintext_warnings.iter().filter(|it| it.origins.iter().any(|origin| origin.is(&service.key)));
+        let message = warnings.fold(message, |text, warning| format!("{text}; {:.500}", warning.message));
         let (ports, addresses) =
             Destination::read(service).map(|it| (it.ports, [it.hostnames, it.vips].concat())).unwrap_or_default();
         let ports =
@@ -105,6 +112,9 @@ impl<'a> ServiceFacts<'a> {
             }
             (true, 0) => (ServiceHealth::Unavailable, "no instance is ready".to_owned()),
             (true, _) => (ServiceHealth::Unavailable, counted),
+            (false, 0) if ServiceEndpoints::from_spec(service).is_some() => {
+                (ServiceHealth::Available, "the health of its instances is not checked".to_owned())
+            }
             (false, 0) if service.is_local() => (ServiceHealth::Available, "it has ready instances".to_owned()),
             (false, 0) => (ServiceHealth::Available, format!("as last reported by zone {own}")),
             (false, _) if healthy.min(connected) < total => (ServiceHealth::Degraded, counted),

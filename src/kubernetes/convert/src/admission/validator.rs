@@ -61,6 +61,9 @@ pub fn check_resource(
     if is_for_clients && !is_privileged && !settings.trusts_producers {
         violations.append(producer::validate(resource.kind, &resource.spec, &request.namespace));
     }
+    if let Some(service) = resource.spec.get::<MeshService>() {
+        violations.append(service.check_site(&settings.site));
+    }
     if let Some(service) = resource.spec.get::<MeshService>().filter(|_| !is_of_operator(request, settings)) {
         check_selector(&service.selector, &request.namespace, &mut violations);
     }

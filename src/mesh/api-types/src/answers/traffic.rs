@@ -125,6 +125,9 @@ pub struct InstanceTraffic {
     pub zone: String,
     /// The name of its Dataplane on this control plane, if that exists.
     pub dataplane: Option<String>,
+    /// Whether the service lists it as a Pod or machine without a sidecar, so that its calls are not encrypted.
+    #[serde(default)]
+    pub plaintext: bool,
     pub traffic: TrafficRates,
 }
 

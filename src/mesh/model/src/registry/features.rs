@@ -3,18 +3,27 @@
 
 use std::collections::BTreeSet;
 
-use super::{KINDS, MESH_TRAFFIC_PERMISSION};
+use super::{KINDS, MESH_SERVICE, MESH_TRAFFIC_PERMISSION};
 use crate::descriptor::{Kind, Since};
+use crate::kinds::mesh_service::MeshService;
 use crate::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
 use crate::resource::Spec;
 
 /// The fields that must not be ignored. Add a line for each new one; new kinds need none.
-const FIELDS: [ReleaseFeature; 1] = [ReleaseFeature {
-    name: "conditions of permissions",
-    since: Since::Release0_2,
-    kind: MESH_TRAFFIC_PERMISSION,
-    is_used_by: has_conditions,
-}];
+const FIELDS: [ReleaseFeature; 2] = [
+    ReleaseFeature {
+        name: "conditions of permissions",
+        since: Since::Release0_2,
+        kind: MESH_TRAFFIC_PERMISSION,
+        is_used_by: has_conditions,
+    },
+    ReleaseFeature {
+        name: "instances without a sidecar",
+        since: Since::Release0_3,
+        kind: MESH_SERVICE,
+        is_used_by: |spec| spec.get::<MeshService>().is_some_and(|spec| !spec.instances_without_sidecar.is_empty()),
+    },
+];
 
 /// A kind, or some fields of one.
 #[derive(Clone, Copy, Debug)]

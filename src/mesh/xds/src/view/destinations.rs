@@ -208,6 +208,8 @@ pub(super) struct Destinations {
     by_listed: OrdMap<Arc<str>, OrdSet<Key>>,
     /// Local services by the addresses of their Pods without sidecars.
     by_plaintext_address: OrdMap<Arc<str>, OrdSet<Key>>,
+    /// The `instancesWithoutSidecar` of local services, in the form of a list of Kubernetes.
+    pub(super) listed_machines: OrdMap<Key, Arc<ServiceEndpoints>>,
     /// Services of other zones, by zone.
     remote: OrdMap<Arc<str>, OrdSet<Key>>,
     /// MeshMultiZoneServices by their MeshServices.

@@ -1,6 +1,7 @@
 //! The endpoints of each port of a destination, and their SPIFFE IDs.
 
 mod instances;
+mod machines;
 mod plaintext;
 pub(super) mod topology;
 

@@ -158,9 +158,16 @@ impl<'a> Fold<'a> {
         }
     }
 
-    /// Notes a change of the endpoints that Kubernetes lists, given the old and the new version of a service.
+    /// Notes a change of the endpoints that Kubernetes or the operator lists, given the old and the new version of a service.
     fn listed_endpoints(&mut self, key: &Key, versions: [Option<&Arc<Resource>>; 2]) {
+        let machines = versions[1].and_then(|service| ServiceEndpoints::from_spec(service)).map(Arc::new);
+        let former_machines = match &machines {
+            Some(machines) => self.view.destinations.listed_machines.insert(key.clone(), Arc::clone(machines)),
+            None => self.view.destinations.listed_machines.remove(key),
+        };
         let [old, new] = versions.map(|service| ServiceEndpoints::from_service(service?));
+        let old = old.or(former_machines.as_deref());
+        let new = new.or(machines.as_deref());
         if old != new {
             self.view.destinations.relist_plaintext(key, [old, new]);
             let [old, new] = versions.map(|it| it.map(|it| ServiceEndpoints::dataplanes_of(it)).unwrap_or_default());

@@ -7,6 +7,7 @@ use api_types::{EndpointRole, TrafficService};
 use call_stats::{PASSTHROUGH, SeriesSubject};
 use model::kinds::dataplane::{Dataplane, Inbound, ListenerType};
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneService;
+use model::kinds::mesh_service::ServiceEndpoints;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::{ENV, NAMESPACE, ZONE};
 use model::registry::{
@@ -52,6 +53,8 @@ pub struct MeshDirectory {
     /// The MeshServices of each multizone service, and the other way round.
     members: BTreeMap<String, Vec<String>>,
     parents: BTreeMap<String, Vec<String>>,
+    /// The Pods and machines that services list as having no sidecar, as `IP:port`.
+    without_sidecar: BTreeSet<String>,
     /// The policies by which servers deny calls.
     pub(super) access_policies: BTreeMap<Key, Arc<Resource>>,
     others: Vec<Arc<Resource>>,
@@ -66,6 +69,14 @@ struct ProxyIndex {
     addresses: BTreeMap<(String, String), Vec<String>>,
     /// The zone behind each address of a zone ingress.
     ingresses: BTreeMap<String, String>,
+}
+
+/// The endpoints that a service lists as having no sidecar, as `IP:port`.
+fn list_without_sidecar(service: &Resource) -> Vec<String> {
+    let machines = ServiceEndpoints::from_spec(service);
+    let listed = ServiceEndpoints::from_service(service).or(machines.as_ref());
+    let instances = listed.into_iter().flat_map(|listed| &listed.pods).filter(|it| it.without_sidecar);
+    instances.flat_map(|it| it.ports.values().map(|port| host_port(&it.address, port))).collect()
 }
 
 impl MeshDirectory {
@@ -109,6 +120,7 @@ impl MeshDirectory {
             gateways,
             members,
             parents,
+            without_sidecar: services.iter().flat_map(|service| list_without_sidecar(service)).collect(),
             access_policies,
             others,
             index: OnceLock::new(),
@@ -196,6 +208,11 @@ impl MeshDirectory {
             zone: kri.zone.to_string(),
             namespace: kri.namespace.to_string(),
         }
+    }
+
+    /// Whether calls to an endpoint are in plaintext because it has no sidecar. A global control plane does not know that.
+    pub(super) fn lacks_sidecar(&self, endpoint: &CalledEndpoint) -> bool {
+        endpoint.role == EndpointRole::Address && self.without_sidecar.contains(&endpoint.name)
     }
 
     pub(super) fn is_gateway(&self, service: &str) -> bool {

@@ -149,6 +149,7 @@ impl TrafficFacts<'_> {
                     .directory
                     .find_dataplane(&endpoint.zone, &endpoint.name)
                     .map(|it| it.key.name.to_string()),
+                plaintext: self.directory.lacks_sidecar(&endpoint),
                 name: endpoint.name,
                 role: endpoint.role,
                 zone: endpoint.zone,

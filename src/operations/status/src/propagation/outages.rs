@@ -56,15 +56,16 @@ fn had_proxies(service: &Resource) -> bool {
     service.label(MANAGED_BY) == Some(GENERATOR) || has_dataplanes(service)
 }
 
-/// Whether a MeshService has Dataplanes, or Pods without a sidecar.
+/// Whether a MeshService has Dataplanes, or Pods or machines without a sidecar.
 pub fn has_instances(service: &Resource) -> bool {
     has_dataplanes(service) || states_without_sidecar(service).next().is_some()
 }
 
-/// The state of a service does not count these Pods, because other zones cannot call them.
+/// The state of a service does not count these instances, because other zones cannot call them.
 fn states_without_sidecar(service: &Resource) -> impl Iterator<Item = EndpointState> {
     let pods = ServiceEndpoints::from_service(service).into_iter().flat_map(|listed| &listed.pods);
-    pods.filter(|pod| pod.without_sidecar).map(|pod| pod.state)
+    let machines = ServiceEndpoints::from_spec(service).into_iter().flat_map(|listed| listed.pods);
+    pods.filter(|pod| pod.without_sidecar).map(|pod| pod.state).chain(machines.map(|machine| machine.state))
 }
 
 fn has_dataplanes(service: &Resource) -> bool {

@@ -130,6 +130,7 @@ impl Tables {
             let role = match it.role {
                 EndpointRole::ZoneIngress => " (zone ingress)",
                 EndpointRole::ZoneEgress => " (zone egress)",
+                EndpointRole::Address if it.plaintext => " (no sidecar, plaintext)",
                 EndpointRole::Instance | EndpointRole::Address => "",
             };
             (row![it.name.clone() + role, it.zone], &it.traffic)
@@ -247,6 +248,7 @@ mod tests {
                 role: EndpointRole::ZoneIngress,
                 zone: zone.clone(),
                 dataplane: None,
+                plaintext: false,
                 traffic: traffic.clone(),
             }],
             callers: vec![TrafficEdge { caller, zone, port, service: service(), traffic, ..TrafficEdge::default() }],

@@ -23,10 +23,14 @@
     columns={["Name", "Zone", ...RATE_COLUMNS, "Failures"]}
     rows={pageOf(instances, "instances", ROWS)}
   >
-    {#snippet row({ name, role, zone, dataplane, traffic })}
+    {#snippet row({ name, role, zone, dataplane, plaintext, traffic })}
       <td class="nowrap">
         {#if dataplane}<a href={links.proxy(session.mesh, dataplane)}>{name}</a>{:else}{name}{/if}
-        {#if role !== "instance"}<Badge label={ROLES[role]} />{/if}
+        {#if plaintext}
+          <Badge tone="warn" label="No sidecar, plaintext" />
+        {:else if role !== "instance"}
+          <Badge label={ROLES[role]} />
+        {/if}
       </td>
       <td class="nowrap">{zone}</td>
       <RateCells {traffic} />

@@ -17,7 +17,7 @@ use crate::view::MeshView;
 use crate::view::destinations::{Destination, Port};
 
 impl MeshView {
-    /// The Pods of a service that have no sidecar on some port, in any state.
+    /// The Pods of a service that have no sidecar on some port, in any state, or the machines that it lists.
     pub(in crate::view) fn pods_without_sidecar(&self, service: &Destination) -> impl Iterator<Item = &PodEndpoint> {
         self.listed_endpoints(service).into_iter().flat_map(|listed| &listed.pods).filter(|pod| pod.without_sidecar)
     }
@@ -28,9 +28,12 @@ impl MeshView {
         forbidding_policy(self.policies.for_kind(MESH_TLS)?, &self.settings.zone, &service.kri.namespace)
     }
 
-    /// The Pods behind a port that may be called in plaintext, in any state, each with its own port.
+    /// The Pods or machines behind a port that may be called in plaintext, in any state, each with its own port.
     pub(in crate::view) fn plaintext_pods(&self, service: &Destination, port: &Port) -> Vec<(&PodEndpoint, u16)> {
         let listed = self.listed_endpoints(service).filter(|_| self.plaintext_forbidden_by(service).is_none());
+        if listed.is_some() && self.listed_machines(service).is_some() {
+            return self.list_plaintext_machines(service, port);
+        }
         let pods = listed.into_iter().flat_map(|listed| listed.list_for_port(&port.section));
         pods.filter(|(pod, port)| pod.without_sidecar && !self.has_got_sidecar(pod, *port)).collect()
     }
@@ -62,7 +65,8 @@ impl MeshView {
     pub(super) fn plaintext_endpoints(&self, service: &Destination, port: &Port) -> Vec<(&PodEndpoint, Endpoint)> {
         let zone = &*service.kri.zone;
         let tags = [PLAINTEXT_TAG, (MESH, &*self.mesh), (ZONE, zone), (NAMESPACE, &*service.kri.namespace)];
-        let tags = model::Labels::from(tags.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        let mut tags = model::Labels::from(tags.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        tags.retain(|key, value| key != NAMESPACE || !value.is_empty());
         let endpoint = |pod: &PodEndpoint, port| Endpoint {
             address: pod.address.clone(),
             port,

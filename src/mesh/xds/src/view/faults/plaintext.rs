@@ -1,4 +1,4 @@
-//! Finds the services whose Pods are called in plaintext, or not at all, because they have no sidecar.
+//! Finds the services whose Pods or machines are called in plaintext, or not at all, because they have no sidecar.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +15,10 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Fault>) {
     let mut by_service = BTreeMap::new();
     let keys: BTreeSet<_> = view.destinations.with_plaintext().collect();
     for service in keys.into_iter().filter_map(|key| view.destinations.get(key)) {
+        if view.listed_machines(service).is_some() {
+            found.extend(report_machines(view, service));
+            continue;
+        }
         let is_forbidden = view.plaintext_forbidden_by(service).is_some();
         let called = view.pods_without_sidecar(service).filter(|pod| pod.state != EndpointState::NotReady);
         // A Pod in the network of its node cannot have a sidecar, so it is no problem as long as it gets calls.
@@ -56,4 +60,47 @@ fn report(view: &MeshView, service: &Destination, name: &str, pods: &BTreeSet<&s
     }
     // Without identities, all calls are plaintext.
     (!view.identities.is_empty()).then(|| Fault::new(&service.key, PlaintextEndpoints, message))
+}
+
+/// Reports the listed machines that have no sidecar, and those that have joined and should leave the list.
+fn report_machines(view: &MeshView, service: &Destination) -> Option<Fault> {
+    let machines = service.ports.iter().flat_map(|port| view.list_machines(service, port));
+    let unjoined = machines.filter(|machine| machine.dataplane.is_none());
+    let unjoined = BTreeSet::from_iter(unjoined.map(|machine| machine.endpoint.address.as_str()));
+    let listed = view.pods_without_sidecar(service).map(|machine| machine.address.as_str());
+    let joined = BTreeSet::from_iter(listed.filter(|address| !unjoined.contains(address)));
+    let policy = view.plaintext_forbidden_by(service).filter(|_| !unjoined.is_empty());
+    let of_unjoined = describe_addresses(&unjoined).map(|addresses| match policy {
+        Some(policy) => format!(
+            "instances have no sidecar ({addresses}) and get no calls from the mesh, because the MeshTLS {:?} is Strict: \
+             run kuma-dp join there, or make that MeshTLS Permissive",
+            policy.display_name()
+        ),
+        None => format!(
+            "instances have no sidecar ({addresses}) and are called in plaintext, without permissions: run kuma-dp join there"
+        ),
+    });
+    let of_joined = describe_addresses(&joined).map(|addresses| {
+        format!(
+            "instances have joined ({addresses}), but count as having no sidecar again when their Dataplanes are \
+             deleted: remove their addresses from spec.instancesWithoutSidecar"
+        )
+    });
+    let message = Vec::from_iter(of_unjoined.into_iter().chain(of_joined)).join("; ");
+    match policy {
+        Some(_) => Some(Fault::new(&service.key, PlaintextForbidden, message)),
+        // Without identities, all calls are plaintext.
+        None => (!view.identities.is_empty()).then(|| Fault::new(&service.key, PlaintextEndpoints, message)),
+    }
+}
+
+/// Names the first few addresses; `None` if there are none.
+fn describe_addresses(addresses: &BTreeSet<&str>) -> Option<String> {
+    const NAMED_MAX: usize = 5;
+    let named = Vec::from_iter(addresses.iter().copied().take(NAMED_MAX)).join(", ");
+    match addresses.len() {
+        0 => None,
+        1..=NAMED_MAX => Some(named),
+        count => Some(format!("{named} and {} more", count - NAMED_MAX)),
+    }
 }

@@ -1,4 +1,4 @@
-//! Services that have Pods with and without sidecars.
+//! Services that have Pods or machines with and without sidecars.
 
 use model::FaultReason::{self, PlaintextEndpoints, PlaintextForbidden};
 use serde_json::{Value, json};
@@ -168,4 +168,65 @@ fn nobody_is_told_to_delete_the_backend_of_a_gateway() {
         "targetRef": {"kind": "MeshGateway", "labels": {"kuma.io/display-name": "edge"}},
         "to": [{"targetRef": {"kind": "Mesh"}, "rules": [rule]}]}}));
     assert_eq!((suggests_deletion(&world), reasons(&world)), (false, vec![PlaintextEndpoints]));
+}
+
+const MACHINES: &str = "kri_msvc_m_east__web_http";
+
+fn list_machines(addresses: &[&str]) -> Value {
+    let mut web = service("web", "web", "241.0.0.1");
+    web["spec"]["instancesWithoutSidecar"] = json!(addresses);
+    web
+}
+
+/// The Dataplane of the machine at [`BARE`].
+fn join_machine(state: &str, presence: &str) -> Value {
+    let mut machine = dataplane("web", BARE);
+    machine["name"] = json!("machine");
+    machine["spec"]["networking"]["inbound"][0]["state"] = json!(state);
+    machine["status"] = json!({"presence": presence});
+    machine
+}
+
+#[test]
+fn a_listed_machine_is_called_in_plaintext_until_its_service_selects_a_dataplane_there() {
+    let mut world = world_with(list_machines(&[BARE]));
+    world.put(&dataplane("stranger", BARE));
+    assert_eq!(called(&mut world, "client", MACHINES), json!({MESHED: false, BARE: true}));
+    assert!(!sent(&mut world, "client", Cluster, MACHINES).to_string().contains("http2ProtocolOptions"));
+    assert_eq!(reasons(&world), [PlaintextEndpoints]);
+    world.put(&join_machine("NotReady", "Pending"));
+    assert_eq!(called(&mut world, "client", MACHINES), json!({MESHED: false}));
+    world.put(&join_machine("Ready", "Serving"));
+    assert_eq!(called(&mut world, "client", MACHINES), json!({MESHED: false, BARE: false}));
+    assert!(world.view.unapplied().iter().any(|it| it.message.contains("remove their addresses")));
+    world.delete(&join_machine("Ready", "Serving"));
+    assert_eq!(called(&mut world, "client", MACHINES), json!({MESHED: false, BARE: true}));
+    world.put(&list_machines(&[]));
+    assert_eq!((called(&mut world, "client", MACHINES), reasons(&world)), (json!({MESHED: false}), vec![]));
+}
+
+#[test]
+fn the_only_machine_keeps_its_calls_while_it_joins() {
+    let mut world = world_with(list_machines(&[BARE]));
+    world.delete(&dataplane("web", MESHED));
+    assert_eq!(called(&mut world, "client", MACHINES), json!({BARE: true}));
+    world.put(&join_machine("NotReady", "Pending"));
+    assert_eq!(called(&mut world, "client", MACHINES), json!({BARE: true}));
+    world.put(&join_machine("NotReady", "Serving"));
+    assert_eq!(called(&mut world, "client", MACHINES), json!({BARE: false}));
+    world.put(&list_machines(&[]));
+    assert_eq!(called(&mut world, "client", MACHINES), json!({}));
+}
+
+#[test]
+fn strict_mtls_forbids_calls_to_listed_machines_also_while_they_join() {
+    let mut world = world_with(list_machines(&[BARE]));
+    world.put(&mesh_tls("strict", Some("Strict"), None));
+    assert_eq!(
+        (called(&mut world, "client", MACHINES), reasons(&world)),
+        (json!({MESHED: false}), vec![PlaintextForbidden])
+    );
+    world.delete(&dataplane("web", MESHED));
+    world.put(&join_machine("NotReady", "Pending"));
+    assert_eq!(called(&mut world, "client", MACHINES), json!({}));
 }
