@@ -4,6 +4,7 @@
 //! |---|---|
 //! | faults of resources, and the state of replicas, zones, proxies and settings | `check` and `faults` in the crate `status` |
 //! | failing and slow calls | `traffic/check.rs` |
+//! | callers that strict mTLS would refuse | `traffic/plaintext.rs` |
 //! | the clocks of proxies | `proxy_clocks.rs` |
 //! | the providers for single sign-on | the crate `oidc` |
 
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use api_types::checks::{CheckCode, CheckReport, codes};
 use api_types::{CheckItem, UnappliedStatus};
+use model::FaultReason;
 use oidc::{OidcAuthenticator, ProviderError};
 use rbac::MeshFilter;
 use serde_json::Value;
@@ -44,14 +46,18 @@ impl Inspector {
     /// If this replica cannot collect its own status. Other replicas and zones that do not answer are findings.
     pub async fn check(&self, request: CheckRequest<'_>) -> Result<CheckReport<CheckItem>, StatusError> {
         let CheckRequest { state, ref meshes, settings, oidc, items_max, timeout, .. } = request;
-        let (report, calls, clock_faults, provider_errors) = futures::join!(
+        let (report, calls, plaintext_callers, clock_faults, provider_errors) = futures::join!(
             with_timeout(timeout, self.status.check(state, meshes, settings, items_max)),
             Box::pin(with_timeout(timeout, self.check_visible_calls(&request))),
+            Box::pin(with_timeout(timeout, self.check_plaintext_callers(state, &request.meshes_with_calls))),
             self.check_proxy_clocks(),
             oidc.check(timeout),
         );
         let mut report = report?;
         report.add_traffic(calls);
+        for item in plaintext_callers.into_iter().take(items_max.unwrap_or(usize::MAX)) {
+            report.add(FaultReason::PlaintextCallers.into(), item);
+        }
         for fault in clock_faults.iter().filter(|fault| meshes.contains(&fault.key.mesh)) {
             report.add(fault.reason.into(), UnappliedStatus::from(fault).into());
         }

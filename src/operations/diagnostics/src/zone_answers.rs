@@ -25,6 +25,7 @@ use crate::preview::PreviewQuestion;
 use crate::rollouts::{CandidatesQuestion, StageQuestion};
 use crate::search::SearchQuestion;
 use crate::traffic::callers::{AuditQuestion, CallersQuestion};
+use crate::traffic::plaintext::PlaintextCallersQuestion;
 
 /// The timeout of one wait for proxies that have not answered. After it the wait is repeated.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(25);
@@ -51,6 +52,7 @@ fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatch
         .on(|ZoneTrafficQuestion(query)| status.collect_zone_traffic(query))
         .on(|question: CallersQuestion| zone.review_own_callers(question))
         .on(|question: AuditQuestion| zone.audit_own_callers(question))
+        .on(|question: PlaintextCallersQuestion| zone.list_plaintext_ports(question))
         .on(|HistoryQuestion(filter)| ready(zone.history.page(&state(), &filter)))
         .on(|ChangeQuestion { revision, filter }| ready(zone.history.change(&state(), revision, &filter)))
         .try_on(|question: CandidatesQuestion| zone.list_own_candidates(question))

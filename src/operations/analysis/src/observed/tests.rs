@@ -109,3 +109,29 @@ fn a_proxy_cannot_claim_callers_for_another_identity() {
         assert_eq!((report.policies.len(), report.restricted.len()), (policies, 1 - policies), "{id}");
     }
 }
+
+#[test]
+fn only_recent_plaintext_callers_of_permissive_ports_are_named() {
+    let permissive = [named("MeshTLS", "open", json!({"rules": [{"default": {"mode": "Permissive"}}]}))];
+    let describe = |stored: &[Value], now| {
+        ask(stored, |facts| describe_plaintext_callers(facts.view, record(facts.view, &inbound_port()), now))
+    };
+    assert_eq!(describe(&permissive, 70), ["api:8080 has accepted calls without mTLS from 10.1.1.1 (10s ago)"]);
+    assert!(describe(&permissive, 7200).is_empty() && describe(&[], 70).is_empty());
+}
+
+#[test]
+fn a_plaintext_caller_with_a_dataplane_is_named_only_while_it_bypasses_its_proxy() {
+    let permissive = [named("MeshTLS", "open", json!({"rules": [{"default": {"mode": "Permissive"}}]}))];
+    ask(&permissive, |facts| {
+        let caller = facts.view.dataplane("web-1").unwrap();
+        let joined = u32::try_from(caller.resource.meta.creation_time.as_second()).unwrap();
+        for (last_call, now, is_named) in [(0, 10, false), (20, 30, true), (20, 300, false)] {
+            let mut history = CallerHistory::default();
+            let port = facts.view.dataplane("api-2").unwrap().identify_port(inbound_port());
+            history.add(port, caller.spec.address().to_owned(), joined + last_call);
+            let text = describe_plaintext_callers(facts.view, history, joined + now).concat();
+            assert_eq!((text.contains("web-1"), text.is_empty()), (is_named, !is_named), "{text}");
+        }
+    });
+}

@@ -126,7 +126,7 @@ impl Inspector {
     }
 
     /// Computes with all callers of this zone on a blocking thread. Also returns the replicas that did not answer.
-    async fn examine_callers<T: Send + 'static>(
+    pub(super) async fn examine_callers<T: Send + 'static>(
         &self,
         mesh: String,
         compute: impl FnOnce(&State, &MeshView, CallerHistory) -> T + Send + 'static,

@@ -4,4 +4,5 @@ pub(crate) mod callers;
 mod check;
 mod collect;
 mod diagnosis;
+pub(crate) mod plaintext;
 pub(crate) mod report;
