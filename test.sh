@@ -79,7 +79,7 @@ is_root() { [ "$(id -u)" = 0 ] || { skipped_steps+=("$1: needs root"); return 1;
 
 has_conda() { command -v micromamba || command -v mamba || command -v conda; } >/dev/null
 
-# Installs Debian packages, which only root can. None of them may be a system service.
+# Installs Debian packages, which only root can. None of them may enable a system service.
 install_packages() {
     [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return 0
     dpkg --status "$@" >/dev/null 2>&1 ||
@@ -87,13 +87,13 @@ install_packages() {
             DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-upgrade --no-install-recommends "$@" >/dev/null; }
 }
 
-# conda-forge has no promtool, and Debian's package would start a Prometheus server. So it is only unpacked.
-unpack_promtool() (
-    ! command -v promtool >/dev/null && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return 0
-    mkdir -p "$target/tools" && cd "$target/tools" &&
-        apt-get update -qq && apt-get download -qq -o APT::Sandbox::User=root prometheus &&
-        dpkg-deb --fsys-tarfile prometheus_*.deb | tar --extract --strip-components=2 ./usr/bin/promtool &&
-        rm prometheus_*.deb
+# unpack_program PACKAGE PATH: takes one program from a Debian package whose installation would start a server.
+unpack_program() (
+    ! command -v "${2##*/}" >/dev/null && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return 0
+    mkdir -p "$target/tools/bin" && cd "$target/tools/bin" &&
+        apt-get update -qq && apt-get download -qq -o APT::Sandbox::User=root "$1" &&
+        dpkg-deb --fsys-tarfile "$1"_*.deb | tar --extract --strip-components=3 ".$2" &&
+        rm "$1"_*.deb
 )
 
 # install_conda_tools [PACKAGE...]: all tools, or only these. Without conda, only the test runner can be had.
@@ -108,9 +108,9 @@ install_conda_tools() {
 install_tools() {
     deploy/sandbox/fetch-envoy.sh "$target/debug" && install_conda_tools "${conda_packages[@]}" || return
     [ $mode != short ] || return 0
-    install_packages chromium curl faketime firefox-esr fonts-inter iproute2 iptables libnss3-tools openssl pebble procps \
-        python3-aiohttp python3-grpcio python3-websockets strace &&
-        unpack_promtool
+    install_packages chromium curl faketime firefox-esr fonts-inter iproute2 iptables libnss3-tools nftables openssl pebble \
+        procps python3-aiohttp python3-grpcio python3-websockets strace ufw &&
+        unpack_program prometheus /usr/bin/promtool && unpack_program nginx /usr/sbin/nginx
 }
 
 # The tests are built first, because Cargo may have to download crates.
@@ -226,7 +226,7 @@ step tests run_tests --profile $profile
 
 step fuzzing tests/isolate.sh "$target/debug/fuzz" --seed 1 --inputs 15000
 step fleets run_fleets
-# Debian would start containerd and nginx as system services, so they are not installed here.
+# Debian would start containerd as a system service, so it is not installed here.
 is_root "real Pods" && PATH=$PATH:/usr/sbin can_run "real Pods" containerd nginx go && step "real Pods" test_pods
 is_root packages && step packages test_packages
 finish

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use controllers::services::drain::DrainAction;
 use http::HeaderMap;
 use model::registry::MESH;
 use store::{KindFilter, ReconnectPeriod, Revision, Store};
@@ -16,7 +17,7 @@ use crate::arbiters::{Arbiters, RuntimeError};
 use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, PresentedToken};
 use crate::dataplane::expire_traffic;
-use crate::health::{self, HealthService, InstanceState, Watchers};
+use crate::health::{self, HealthService, InboundReachability, InstanceState, MachineDrainError, Watchers};
 use crate::mesh;
 use crate::propagation::commit_latency::PropagationLatency;
 use crate::propagation::{ConnectedProxy, Propagation, RevisionQuery};
@@ -89,6 +90,19 @@ impl ControlPlane {
         health::handle_stop_notice(&self.shared, headers, id, agent_id).await
     }
 
+    /// Drains or undrains an instance at the request of its machine. `headers` contain the proxy's token.
+    ///
+    /// # Errors
+    /// When the token has not registered the Dataplane, the action is refused, or the store is unavailable.
+    pub async fn change_drain(
+        &self,
+        headers: &HeaderMap,
+        id: &ProxyId,
+        action: DrainAction<'_>,
+    ) -> Result<(), MachineDrainError> {
+        health::handle_drain_request(&self.shared, headers, id, action).await
+    }
+
     /// Returns whether the proxy is already among the endpoints that its callers use. `agent_id` identifies the `kuma-dp`
     /// process that runs the proxy, and `headers` contain the proxy's token.
     ///
@@ -101,6 +115,19 @@ impl ControlPlane {
         agent_id: &str,
     ) -> Result<InstanceState, AdmissionError> {
         health::read_instance_state(&self.shared, headers, id, agent_id).await
+    }
+
+    /// Connects to the inbounds of a proxy whose request has come from `peer`.
+    ///
+    /// # Errors
+    /// The token in `headers` is not valid for the proxy.
+    pub async fn check_inbounds(
+        &self,
+        headers: &HeaderMap,
+        id: &ProxyId,
+        peer: std::net::IpAddr,
+    ) -> Result<InboundReachability, AdmissionError> {
+        health::check_inbounds(&self.shared, headers, id, peer).await
     }
 
     /// Checks that the token in `headers` is valid for the stored Dataplane of this proxy.

@@ -102,7 +102,7 @@ pub use control_plane::ControlPlane;
 pub use credentials::{AdmissionError, RegistrationError};
 pub use dataplane::read_traffic_clock;
 pub use dns_resolver::{DnsResolver, SystemResolver, host_name_of};
-pub use health::{HealthService, InstanceState};
+pub use health::{HealthService, InboundReachability, InstanceState, MachineDrainError};
 pub use ingress_replica::{GroupDialer, IngressReplica, IngressReplicaError};
 pub use propagation::commit_latency::PropagationLatency;
 pub use propagation::{

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use identity::token::STANDBY_KEY_HASH;
 use jiff::SignedDuration;
 use model::Timestamp;
-use model::kinds::dataplane::registering_token;
+use model::kinds::dataplane::{Registration, registering_token};
 use model::kinds::dataplane_insight::{DataplaneInsight, NodeMetadata};
 use model::kinds::mesh_identity::{self, path_template};
 use model::labels::WORKLOAD;
@@ -103,7 +103,7 @@ pub(crate) async fn admit(
     let metadata = Arc::new(metadata);
     let raw_metadata = raw_metadata.ok_or(AdmissionError::NoMetadata)?;
     if let Some(key_hash) = &credential.standby_key_hash {
-        let dataplane = check_standby(shared, &state, &id, inline.as_ref(), &grants, key_hash)?;
+        let dataplane = check_standby(shared, &state, &id, inline.as_ref(), &grants, key_hash, metadata.agent_id())?;
         let (slot, token) = (ConnectionSlot::standby(shared, id.clone()), StreamToken { id, token: credential });
         return Ok(Admitted { slot, metadata, raw_metadata, grants, dataplane, deferred: None, token });
     }
@@ -147,6 +147,7 @@ fn check_standby(
     inline: Option<&InlineDataplane>,
     grants: &Grants,
     key_hash: &str,
+    agent_id: &str,
 ) -> Result<OwnDataplane, AdmissionError> {
     let settings = &shared.settings;
     let stored = state.get(&id.dataplane()).ok_or_else(|| AdmissionError::NotFound(id.clone()))?;
@@ -160,9 +161,15 @@ fn check_standby(
     grants.check_stored(state, settings, id, stored)?;
     let own = match inline {
         Some(inline) => {
-            let labels = inline.stored_labels(settings);
-            let spec = inline.stored_spec(settings, Some(stored))?;
+            register::precheck(shared, inline, grants)?;
             let token_ids = registering_token(stored).map(str::to_owned).into_iter().collect();
+            // A reload can change the Dataplane. The new one is registered when its Envoy takes over the main stream.
+            let is_own =
+                stored.status::<Registration>().is_some_and(|it| !agent_id.is_empty() && it.agent_id == agent_id);
+            let (labels, spec) = match is_own {
+                true => (stored.meta.labels.clone(), stored.spec.clone()),
+                false => (inline.stored_labels(settings), inline.stored_spec(settings, Some(stored))?),
+            };
             OwnDataplane::inline(grants, labels, spec, token_ids, state.revision())
         }
         None => OwnDataplane::stored(grants),

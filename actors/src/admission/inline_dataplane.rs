@@ -113,12 +113,16 @@ impl InlineDataplane {
         settings: &ActorSettings,
         stored: Option<&Resource>,
     ) -> Result<Spec, RegistrationError> {
+        self.merge_spec(stored, settings.health.is_some())
+    }
+
+    /// Returns the spec with the stored maintenance, which outlasts the proxy's process, and optionally with the stored health.
+    pub(crate) fn merge_spec(&self, stored: Option<&Resource>, keeps_health: bool) -> Result<Spec, RegistrationError> {
         let invalid = |why: serde_json::Error| RegistrationError::Invalid(why.to_string());
         let Some(given) = self.spec.get::<Dataplane>() else { return Ok(self.spec.clone()) };
-        let mut dataplane = given.clone();
-        if settings.health.is_some() {
-            dataplane = health::brought(dataplane, stored.and_then(|stored| stored.spec()));
-        }
+        let stored = stored.and_then(|stored| stored.spec::<Dataplane>());
+        let mut dataplane = if keeps_health { health::brought(given.clone(), stored) } else { given.clone() };
+        dataplane.set_drain(stored.and_then(Dataplane::drain).cloned());
         if dataplane == *given { Ok(self.spec.clone()) } else { Spec::from_typed(dataplane).map_err(invalid) }
     }
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use controllers::selectors::is_drained;
+use identity::token::JoinedMember;
 use model::kinds::dataplane::{Dataplane, Presence, Registration, registering_token};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::labels::NAMESPACE;
@@ -121,7 +123,7 @@ fn choose_spec(
 ) -> Result<Spec, RegistrationError> {
     let stored = state.get(&inline.id.dataplane()).map(Arc::as_ref);
     if is_resumed && ReconnectPeriod::find(state).is_some() && stored.is_none_or(|it| it.meta.owner.is_some()) {
-        return Ok(inline.spec.clone());
+        return inline.merge_spec(stored, false);
     }
     inline.stored_spec(&shared.settings, stored)
 }
@@ -171,6 +173,10 @@ fn check_replacement(
     grants: &Grants,
     stored: &Resource,
 ) -> Result<(), RegistrationError> {
+    // Only one joined machine has this name. If it has joined again with other labels, its token does not match its old Dataplane.
+    if grants.is_from_joining() && registering_token(stored).and_then(JoinedMember::key_of_token).is_some() {
+        return Ok(());
+    }
     let settings = &shared.settings;
     grants.check(state, settings, Claimant::stored(&inline.id, stored)).map_err(|_| RegistrationError::Override)?;
     if !is_protected_from(grants, stored) {
@@ -273,7 +279,8 @@ pub(super) fn build_deregistration(
     if shared.publisher(&id.mesh).has(&id.name) || shared.draining.is_cancelled() {
         return None;
     }
-    let stored = state.get(&id.dataplane())?;
+    // Maintenance often includes stopping the proxy, and the drain must outlast that.
+    let stored = state.get(&id.dataplane()).filter(|stored| !is_drained(stored))?;
     let txn = match registering_token(stored) {
         Some(registered) => (registered == token.id()).then(Txn::new)?,
         // A Dataplane that a user has written may be deleted only if the proxy's token is still valid.

@@ -87,8 +87,8 @@ pub enum AdmissionError {
     /// A standby stream does not come from the `kuma-dp run` process that last connected as this proxy.
     #[error("this kuma-dp is not the one that has last connected as {0}, so it cannot reload")]
     ForeignStandby(ProxyId),
-    /// A standby stream sends a Dataplane that differs from the registered one.
-    #[error("the Dataplane {0} differs from the registered one, and a reload cannot change it: restart the proxy")]
+    /// A standby stream sends a Dataplane that differs from the one that another process has registered.
+    #[error("another process has registered a different Dataplane {0}, so a reload is not possible: restart the proxy")]
     ChangedStandby(ProxyId),
     /// The client closed the stream during admission.
     #[error("the stream was closed while it was waiting for admission")]

@@ -187,6 +187,11 @@ impl Grants {
         self.token().is_some()
     }
 
+    /// Whether the credential was issued to a machine in exchange for a join token.
+    pub(crate) fn is_from_joining(&self) -> bool {
+        matches!(&self.proof, Proof::Token(token) if token.is_from_joining)
+    }
+
     /// Whether the credential is a dataplane token that names no Dataplane, and is therefore valid for any name.
     pub(crate) fn is_for_any_name(&self) -> bool {
         self.token().is_some_and(|token| token.claims.name.is_empty())

@@ -5,7 +5,7 @@
 use model::kinds::dataplane::{Dataplane, registering_token};
 use model::{Labels, Resource, Spec};
 use store::{Revision, State};
-use xds::health::stopping;
+use xds::health::without_health;
 
 use super::error::AdmissionError;
 use super::grants::Grants;
@@ -68,6 +68,6 @@ pub(crate) fn is_protected_from(grants: &Grants, stored: &Resource) -> bool {
 
 /// Whether the stored Dataplane has these labels and this spec, ignoring its health.
 pub(crate) fn is_same_but_for_health(stored: &Resource, labels: &Labels, spec: &Spec) -> bool {
-    let without_health = |spec: &Spec| spec.get::<Dataplane>().map(|it| stopping(it).unwrap_or_else(|| it.clone()));
-    stored.meta.labels == *labels && (stored.spec == *spec || without_health(&stored.spec) == without_health(spec))
+    let plain = |spec: &Spec| spec.get::<Dataplane>().map(without_health);
+    stored.meta.labels == *labels && (stored.spec == *spec || plain(&stored.spec) == plain(spec))
 }

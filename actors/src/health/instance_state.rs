@@ -1,11 +1,17 @@
 //! Tells a starting `kuma-dp` whether its instance has become an endpoint that other proxies can call. `kuma-dp` does not
 //! report readiness before then.
 
+use std::io::ErrorKind;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures::future::join_all;
 use http::HeaderMap;
 use model::Timestamp;
-use model::kinds::dataplane::Presence;
+use model::kinds::dataplane::{Dataplane, Inbound, InboundState, Presence};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 use xds::health::pending_probes;
 
 use super::update::Reporter;
@@ -14,13 +20,18 @@ use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, PresentedToken};
 use crate::proxy_id::ProxyId;
 
+/// Allows for one lost SYN.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Whether the store shows that a proxy has finished starting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InstanceState {
     /// The proxy has its configuration, and its probes have passed.
     InService,
-    /// The proxy receives no calls yet. The list contains the hosts and ports whose probes have not passed, and may be empty.
+    /// The proxy receives no calls yet. The list contains the hosts and ports whose TCP probes have not passed, and may be empty.
     OutOfService(Vec<(String, u16)>),
+    /// The instance is out of service for maintenance, with this reason.
+    Drained(String),
     /// The store has no quorum, or is unreachable.
     Unknown,
 }
@@ -41,7 +52,48 @@ pub(crate) async fn read_instance_state(
         state.get(&id.dataplane()).filter(|it| !reporter.is_registered_by_other_agent(it) && reporter.may_probe(it));
     let Some(stored) = own else { return Ok(InstanceState::OutOfService(Vec::new())) };
     reporter.check(shared, &state, stored)?;
-    let probes = shared.settings.health.and(stored.spec()).map(pending_probes).unwrap_or_default();
-    let is_in_service = probes.is_empty() && Presence::from_dataplane(stored) == Presence::Serving;
-    Ok(if is_in_service { InstanceState::InService } else { InstanceState::OutOfService(probes) })
+    let Some(dataplane) = stored.spec::<Dataplane>() else { return Ok(InstanceState::OutOfService(Vec::new())) };
+    if let Some(drain) = dataplane.drain() {
+        return Ok(InstanceState::Drained(drain.reason.clone()));
+    }
+    let is_checked = shared.settings.health.is_some();
+    let is_pending = |it: &Inbound| it.service_probe.is_some() && !it.is_ready() && it.state != InboundState::Ignored;
+    if is_checked && dataplane.inbounds().iter().any(is_pending) {
+        return Ok(InstanceState::OutOfService(pending_probes(dataplane)));
+    }
+    let is_serving = Presence::from_dataplane(stored) == Presence::Serving;
+    Ok(if is_serving { InstanceState::InService } else { InstanceState::OutOfService(Vec::new()) })
+}
+
+/// Whether the control plane can connect to each inbound of a proxy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum InboundReachability {
+    /// All inbounds accept connections.
+    Reachable,
+    /// The connection to this socket has failed with this error.
+    Unreachable(SocketAddr, String),
+    /// The Dataplane has another address than the request has come from, so no connection was attempted.
+    NotChecked,
+}
+
+/// Connects to the inbounds of a proxy, but only at `peer`, so that a proxy cannot make the control plane connect to other machines.
+pub(crate) async fn check_inbounds(
+    shared: &SharedContext,
+    headers: &HeaderMap,
+    id: &ProxyId,
+    peer: IpAddr,
+) -> Result<InboundReachability, AdmissionError> {
+    admit_reporter(shared, PresentedToken::from_headers(headers, Timestamp::now())?, id)?;
+    let stored = shared.store.snapshot().spec::<Dataplane>(&id.dataplane()).cloned();
+    let Some(dataplane) = stored.filter(|it| it.address().parse() == Ok(peer) && !peer.is_loopback()) else {
+        return Ok(InboundReachability::NotChecked);
+    };
+    let ports = dataplane.inbounds().iter().filter_map(|inbound| u16::try_from(inbound.port).ok());
+    let attempts = ports.map(async |port| {
+        let socket = SocketAddr::new(peer, port);
+        let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(socket)).await;
+        let error = connected.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())).err()?;
+        Some(InboundReachability::Unreachable(socket, error.kind().to_string()))
+    });
+    Ok(join_all(attempts).await.into_iter().flatten().next().unwrap_or(InboundReachability::Reachable))
 }

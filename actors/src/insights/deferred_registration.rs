@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::kinds::dataplane::{Registration, registering_token};
+use model::kinds::dataplane::{Dataplane, InstanceDrain, Registration, registering_token};
 use model::{Resource, Spec};
 
 use crate::credentials::is_same_but_for_health;
@@ -23,6 +23,11 @@ impl DeferredRegistration {
     /// proxy.
     pub(crate) fn applies_to(&self, stored: &Resource) -> bool {
         registering_token(stored) == registering_token(&self.known)
+            && drain(&stored.spec) == drain(&self.spec)
             && is_same_but_for_health(stored, &self.known.meta.labels, &self.spec)
     }
+}
+
+fn drain(spec: &Spec) -> Option<&InstanceDrain> {
+    spec.get::<Dataplane>()?.drain()
 }

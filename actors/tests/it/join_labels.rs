@@ -12,9 +12,9 @@ use model::registry::SECRET;
 use model::{Labels, Spec};
 use store::{Store, Txn};
 
-use crate::admission::world_with_tokens;
+use crate::admission::{RESOURCE, world_with_tokens};
 use crate::grants::refusal;
-use crate::world::{World, dataplane_document, settings};
+use crate::world::{Proxy, World, dataplane_document, settings};
 
 /// Stores the record of the machine `web`, and returns its token.
 async fn join(world: &World, labels: BTreeMap<String, Option<String>>) -> String {
@@ -23,7 +23,7 @@ async fn join(world: &World, labels: BTreeMap<String, Option<String>>) -> String
     let member = JoinedMember {
         name: "web".into(),
         grant: JoinGrant::Workload { mesh: "default".into(), workload: "web".into(), labels },
-        token_id: JoinedMember::new_token_id(&key),
+        token_id: format!("{}.same-for-each-join", key.name),
         join_token_id: String::new(),
         secret_hash: String::new(),
         lifetime_s: 3600,
@@ -70,4 +70,19 @@ async fn a_joined_machine_has_only_the_labels_of_its_join_token() {
     assert!(claim(&world, &token, &[]).await.is_some() && claim(&world, &token, &[("tier", "web")]).await.is_some());
     let refused = claim(&world, &token, &[("tier", "db"), ("team", "payments")]).await.unwrap();
     assert!(refused.contains("--label team"), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_machine_that_joins_with_another_label_replaces_its_dataplane() {
+    let (world, _) = world_with_tokens(settings()).await;
+    let mut proxies = Vec::new();
+    for tier in ["db", "cache"] {
+        let token = join(&world, [("tier".into(), Some(tier.into()))].into()).await;
+        let document = dataplane_document("web", &[("kuma.io/workload", "web"), ("tier", tier)]);
+        let mut proxy =
+            Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, &document)], &[&token]).await;
+        proxy.begin().await;
+        assert_eq!(proxy.refused_or_served().await.map(|status| status.message().to_owned()), None, "{tier}");
+        proxies.push(proxy);
+    }
 }

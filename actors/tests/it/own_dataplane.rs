@@ -77,7 +77,7 @@ async fn a_standby_stream_needs_the_key_the_token_and_the_dataplane_of_the_proxy
     for (token, key, document, reason) in [
         (&token, "guess", &document, "not the one that has last connected"),
         (&issue(claims("other")), "key", &document, "authentication failed"),
-        (&token, "key", &dataplane_document("web", &[("team", "a")]), "a reload cannot change it"),
+        (&token, "key", &dataplane_document("web", &[("team", "a")]), "a reload is not possible"),
     ] {
         let refusal = connect_standby(&world, token, key, document).await.end().await;
         assert!(refusal.message().contains(reason), "{refusal}");

@@ -3,8 +3,9 @@
 use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
-use model::kinds::dataplane::{Dataplane, InboundState, Presence, Registration};
+use model::kinds::dataplane::{Dataplane, Presence, Registration};
 use model::kinds::mesh_rollout::MeshRollout;
+use model::kinds::mesh_service::MeshService;
 use model::kinds::mesh_trust::rollout::{TRUST_ZONES, keep_rollout_labels, trusts_zones};
 use model::kinds::references::{authority_secrets, explain_foreign_origin, has_own_authority, takes_stored_authority};
 use model::labels::{self, LabelSubject, Site};
@@ -13,7 +14,7 @@ use rbac::AccessVerb;
 use store::{Op, Put, Revision, Snapshot, State, StatusChange, Txn};
 
 use super::write::{self, Checked};
-use super::{admission, mesh_defaults, rules, sources};
+use super::{admission, mesh_defaults, readiness, rules, sources};
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
@@ -58,7 +59,8 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     let title = if stored.is_some() { UPDATE } else { CREATE };
     let named = rules::check_kind_name(key, stored.is_none());
     named.into_result().map_err(|violations| Problem::invalid(title, violations))?;
-    let spec = prepare(key, body.spec.clone(), stored.is_none()).map_err(|e| Problem::internal(title, e))?;
+    let (spec, readiness_warnings) = prepare(key, &body.spec, stored, title)?;
+    warnings.extend(readiness_warnings);
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
     warnings.extend((key.kind.codec.warn)(&document));
     warnings.extend(body.mesh_warning(key.kind));
@@ -132,6 +134,9 @@ fn check(
     let Submission { type_name, mesh, name, labels, .. } = body;
     let mut violations = rules::check(&rules::Claims { type_name, mesh, name, labels }, key, call.settings());
     violations.append(labels::check_owned(labels, computed, stored.map(|stored| &stored.meta.labels)));
+    if let Some(service) = body.spec.get::<MeshService>() {
+        violations.append(service.check_site(&call.settings().site));
+    }
     if violations.is_empty()
         && let Some(stored) = stored
         && let Some(reason) = explain_foreign_origin(stored, &call.settings().site)
@@ -160,20 +165,22 @@ fn compute_labels(key: &Key, body: &Submission, site: &Site) -> Result<Labels, P
         .map_err(|error| Problem::invalid_because("Could not compute labels for a resource", error.to_string()))
 }
 
-/// Fields of a spec that the control plane sets.
-fn prepare(key: &Key, spec: Spec, creates: bool) -> Result<Spec, serde_json::Error> {
-    let Some(dataplane) = spec.get::<Dataplane>().filter(|_| key.kind == registry::DATAPLANE) else {
-        return Ok(spec);
-    };
-    let mut dataplane = dataplane.clone();
-    if let Some(networking) = &mut dataplane.networking {
-        // An inbound with a probe receives no traffic before the first successful probe.
-        for inbound in networking.inbound.iter_mut().filter(|inbound| creates && inbound.service_probe.is_some()) {
-            inbound.state = InboundState::NotReady;
-            inbound.health.get_or_insert_default().ready = false;
-        }
+/// Sets the fields of a spec that the control plane decides, and returns the spec with the warnings about them.
+fn prepare(key: &Key, spec: &Spec, stored: Option<&Resource>, title: &str) -> Result<(Spec, Vec<String>), Problem> {
+    // Until the controller had restored the identities, callers would reject all instances of the service.
+    if let Some(service) = spec.get::<MeshService>().filter(|service| service.identities.is_empty())
+        && let Some(MeshService { state, identities, .. }) = stored.and_then(Resource::spec::<MeshService>)
+        && !identities.is_empty()
+    {
+        let service = MeshService { state: state.clone(), identities: identities.clone(), ..service.clone() };
+        return Ok((Spec::from_typed(service).map_err(|error| Problem::internal(title, error))?, Vec::new()));
     }
-    Spec::from_typed(dataplane)
+    let Some(mut dataplane) = spec.get::<Dataplane>().filter(|_| key.kind == registry::DATAPLANE).cloned() else {
+        return Ok((spec.clone(), Vec::new()));
+    };
+    let prepared = readiness::prepare(key, &mut dataplane, stored.and_then(Resource::spec));
+    let warnings = prepared.map_err(|violations| Problem::invalid(title, violations))?;
+    Ok((Spec::from_typed(dataplane).map_err(|error| Problem::internal(title, error))?, warnings))
 }
 
 /// A Dataplane that a user has written is not deleted any more when the token that registered it is revoked. A new one waits for

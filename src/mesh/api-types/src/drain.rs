@@ -23,9 +23,14 @@ pub struct DrainOutcome {
 
 /// The connections that callers have open to a proxy.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct InboundConnections {
     /// One item for each inbound.
     pub ports: Vec<PortConnections>,
+    /// Whether the application also has connections that bypass the proxy.
+    pub has_bypassing: bool,
+    /// Whether a previous process of the proxy may have further connections, because of a reload in the last hour.
+    pub was_reloaded: bool,
 }
 
 /// The open connections of one inbound.

@@ -19,13 +19,19 @@ pub fn selects(service: &MeshService, dataplane: &Resource) -> bool {
     has_inbounds && by_name.or_else(by_labels).unwrap_or(false)
 }
 
+/// Whether a stored Dataplane is out of service for maintenance. Such a Dataplane is kept while its proxy is offline.
+pub fn is_drained(dataplane: &Resource) -> bool {
+    dataplane.spec::<Dataplane>().is_some_and(|spec| spec.drain().is_some())
+}
+
 /// Whether a dataplane has a ready inbound for every port of the service.
 pub fn serves_all_ports(service: &MeshService, dataplane: &Dataplane) -> bool {
     use model::kinds::dataplane::InboundState;
     service.ports.iter().all(|port| {
         let target = port.target_port.as_ref();
         target.is_some_and(|target| {
-            dataplane.inbounds().iter().any(|i| i.is_target_port(target) && i.state == InboundState::Ready)
+            let mut inbounds = dataplane.inbounds().iter();
+            inbounds.any(|it| it.is_target_port(target) && it.state == InboundState::Ready && !it.lacks_role(target))
         })
     })
 }

@@ -34,6 +34,8 @@ pub enum Since {
     Release0_1,
     /// Release 0.2.0 of this project.
     Release0_2,
+    /// Release 0.3.0 of this project.
+    Release0_3,
 }
 
 /// Whether the `rules` of a policy apply to the listeners of a gateway.

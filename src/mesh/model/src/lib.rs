@@ -51,7 +51,7 @@ pub use descriptor::{Descriptor, Form, GatewayRules, KdsFlags, Kind, Scope, Sinc
 pub use document::json_size::{parsed_json_len, to_bounded_json};
 pub use fault::{Expiry, Fault, FaultReason};
 pub use identifiers::kri::Kri;
-pub use identifiers::{address, jwt, kri, names, sni, spiffe, version};
+pub use identifiers::{address, instances, jwt, kri, names, sni, spiffe, version};
 pub use jiff::Timestamp;
 pub use key::Key;
 pub use meta::{Labels, Meta};

@@ -18,7 +18,7 @@
 //! | `nack_cause` | finds the stored resource that made Envoy reject its configuration |
 //! | `policies` | one file for each policy, and their list in `registry.rs` |
 //! | `policies/failover` | defaults that move traffic away from unresponsive endpoints: pings, keepalives, retries, outlier detection |
-//! | `policies/pod_addresses` | calls to the addresses of Pods: the table of their identities, and the mTLS tunnel |
+//! | `policies/instance_addresses` | calls to the addresses of Pods and machines: the table of their identities, and the mTLS tunnel |
 //! | `proxy_builder` | from the view of a mesh to the configuration of one proxy, in parts that proxies share |
 //! | `proxy_config` | the encoded configuration of one proxy |
 //! | `redact` | hides the values of Secrets in the configurations and errors that people see |

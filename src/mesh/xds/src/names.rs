@@ -28,7 +28,7 @@ pub(crate) const BACKEND_CERTIFICATE: &str = "system_gateway_backend_certificate
 pub const SPIRE_AGENT: &str = "system_identity_sds-spire-agent";
 /// Cluster for direct connections to other dataplanes.
 pub const DIRECT_ACCESS: &str = "direct_access";
-/// Cluster and filter chain for calls to the addresses of Pods.
+/// Cluster and filter chain for calls to the addresses of Pods and machines.
 pub const POD_ADDRESSES: &str = "self_pod_addresses";
 /// Key in the filter state for the SPIFFE IDs of the Pod that a connection goes to.
 pub const POD_IDENTITY_KEY: &str = "kuma.pod_identity";

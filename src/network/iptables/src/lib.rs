@@ -16,9 +16,9 @@ mod reply_route;
 mod rules;
 
 pub use exclusions::{BadExclusion, BadRange, Family};
-pub use installation::MachineRules;
+pub use installation::{MachineRules, remove_passthrough_address};
 pub use machine::{has_ipv6, name_servers};
 pub use programs::{Programs, ProgramsError, ProgramsOfFamilies, find};
-pub use removal::{is_own, remove, without_own};
+pub use removal::{KernelRules, is_own, remove, without_own};
 pub use reply_route::find_ip;
-pub use rules::{Machine, rules};
+pub use rules::{CONTAINER_DNS_PORT, DeclaredTraffic, Machine, SOURCE_PORTS, rules};

@@ -41,6 +41,11 @@ pub enum ProgramsError {
          mode to ipv4"
     )]
     OpenIpv6(Box<Self>),
+    /// iptables cannot read a table, so our rules in it could not be found again.
+    #[error(
+        "iptables cannot read the table {0}, because nft has added rules to it: move these to a table with another name"
+    )]
+    ForeignTable(String),
     /// There are chains of ours whose rules have no comments.
     #[error(
         "rules of the chains KUMA_MESH* have no comments, so it is unknown which of them belong to Kuma: remove them by hand"
@@ -147,6 +152,11 @@ fn mode_of(program: &Path) -> Option<Mode> {
 }
 
 impl Programs {
+    /// Whether the rules are stored in nftables, which announces its changes.
+    pub fn uses_nftables(&self) -> bool {
+        self.mode == Mode::Nft
+    }
+
     /// The current rules.
     ///
     /// # Errors
@@ -157,20 +167,13 @@ impl Programs {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Adds rules, or replaces all rules.
+    /// Runs commands in the format of `iptables-restore`, and keeps the other rules.
     ///
     /// # Errors
     /// The error output of the program.
-    pub(crate) fn restore(
-        &self,
-        rules: &str,
-        replaces: bool,
-        (wait, wait_interval): (u32, u32),
-    ) -> Result<(), ProgramsError> {
+    pub(crate) fn restore(&self, rules: &str, (wait, wait_interval): (u32, u32)) -> Result<(), ProgramsError> {
         let mut command = Command::new(&self.restore);
-        if !replaces {
-            command.arg("--noflush");
-        }
+        command.arg("--noflush");
         if self.mode == Mode::Legacy {
             command.arg(format!("--wait={wait}")).arg(format!("--wait-interval={wait_interval}"));
         }

@@ -1,11 +1,13 @@
 //! The rules, in the format of `iptables-restore`.
 
 mod conntrack;
+mod declared_ports;
 mod port_owner;
 mod source_address;
 
 use transparent_proxy::{DirectionConfig, TproxySettings};
 
+pub use self::declared_ports::{CONTAINER_DNS_PORT, DeclaredTraffic, SOURCE_PORTS};
 use crate::exclusions::{BadExclusion, Family, excluded_ips, uid_exclusions, virtual_networks};
 
 /// Prefix of the rules' comments. It marks the rules that `uninstall` removes.
@@ -78,17 +80,31 @@ impl Chain<'_> {
 /// If an exclusion or a network is invalid.
 pub fn rules(config: &TproxySettings, machine: &Machine, family: Family) -> Result<String, BadExclusion> {
     let maker = Maker { config, machine, family };
-    let mut text = String::new();
-    for (table, mut lines) in [("raw", maker.raw()), ("nat", maker.nat()?), ("mangle", maker.mangle()?)] {
-        maker.preserve_source_addresses(table, &mut lines);
-        if !lines.is_empty() {
-            text.push_str(&format!("* {table}\n{}\nCOMMIT\n", lines.join("\n")));
-        }
-    }
-    Ok(text)
+    Ok(maker.join_tables([("raw", maker.raw()), ("nat", maker.nat()?), ("mangle", maker.mangle()?)]))
+}
+
+/// The same for a machine that redirects only `traffic`.
+pub(crate) fn rules_for_declared(
+    config: &TproxySettings,
+    machine: &Machine,
+    family: Family,
+    traffic: &DeclaredTraffic,
+) -> String {
+    Maker { config, machine, family }.redirect_declared(traffic)
 }
 
 impl Maker<'_> {
+    fn join_tables<const COUNT: usize>(&self, tables: [(&str, Vec<String>); COUNT]) -> String {
+        let mut text = String::new();
+        for (table, mut lines) in tables {
+            self.preserve_source_addresses(table, &mut lines);
+            if !lines.is_empty() {
+                text.push_str(&format!("* {table}\n{}\nCOMMIT\n", lines.join("\n")));
+            }
+        }
+        text
+    }
+
     fn chain<'b>(&self, name: &'static str, lines: &'b mut Vec<String>) -> Chain<'b> {
         Chain { name, comments: !self.config.comments.disabled, inserted: 0, lines }
     }

@@ -1,14 +1,19 @@
 //! Counts the open inbound connections of a proxy, from the statistics of its Envoy.
 
 use api_types::{InboundConnections, PortConnections};
-use model::Key;
-use model::kinds::dataplane::{Dataplane, Inbound, InboundState};
+use model::kinds::dataplane::{Dataplane, Inbound, InboundState, RedirectState};
+use model::kinds::dataplane_insight::DataplaneInsight;
+use model::registry::DATAPLANE_INSIGHT;
+use model::{Key, Timestamp};
 use status::AdminRequest;
 use store::State;
 use xds::names;
 
 use crate::admin_pages::AdminPageError;
 use crate::inspector::Inspector;
+
+/// The default of `kuma-dp run --reload-drain-time`.
+const RELOAD_DRAIN_TIME_S: i64 = 3600;
 
 impl Inspector {
     /// Asks the Envoy of a proxy for the open connections of each inbound.
@@ -24,11 +29,24 @@ impl Inspector {
             let open = find_open(&stats, inbound).ok_or(AdminPageError::NoListener(inbound.port))?;
             Ok(PortConnections { port: inbound.port, open })
         });
-        Ok(InboundConnections { ports: ports.collect::<Result<_, AdminPageError>>()? })
+        // A reload opens a new stream.
+        let insight = state.spec::<DataplaneInsight>(&Key { kind: DATAPLANE_INSIGHT, ..key.clone() });
+        let connected = insight.and_then(|insight| insight.last_subscription()?.connect_time);
+        let is_new_stream =
+            connected.is_none_or(|time| time.0.duration_until(Timestamp::now()).as_secs() < RELOAD_DRAIN_TIME_S);
+        Ok(InboundConnections {
+            ports: ports.collect::<Result<_, AdminPageError>>()?,
+            has_bypassing: dataplane.redirection().is_some_and(|it| it.state == Some(RedirectState::Bypassed)),
+            was_reloaded: is_new_stream
+                && read_gauge(&stats, "server.hot_restart_epoch").is_some_and(|epoch| epoch > 0),
+        })
     }
 }
 
 fn find_open(stats: &str, inbound: &Inbound) -> Option<u64> {
-    let gauge = format!("listener.{}.downstream_cx_active: ", names::inbound(&inbound.section_name()));
-    stats.lines().find_map(|line| line.strip_prefix(&gauge)?.parse().ok())
+    read_gauge(stats, &format!("listener.{}.downstream_cx_active", names::inbound(&inbound.section_name())))
+}
+
+fn read_gauge(stats: &str, name: &str) -> Option<u64> {
+    stats.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": ")?.parse().ok())
 }

@@ -41,7 +41,10 @@ pub(crate) fn router(bootstrap: Arc<BootstrapService>, proxies: Router) -> Route
 pub(crate) fn connected_routes(proxies: ControlPlane, grpc: Router) -> Router {
     Router::new()
         .route("/service-check", post(lifecycle::check_service))
+        .route("/inbound-check", post(lifecycle::check_inbounds))
         .route("/stopping", post(lifecycle::take_stop_notice))
+        .route("/drain", post(lifecycle::drain))
+        .route("/undrain", post(lifecycle::undrain))
         .route("/token-check", post(token_check::answer))
         .with_state(proxies)
         .merge(grpc)

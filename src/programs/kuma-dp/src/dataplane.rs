@@ -3,23 +3,25 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, bail};
+use model::kinds::dataplane::Dataplane;
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::generation::Generation;
+use crate::health::commands::ProbeCommands;
 use crate::settings::Settings;
 
 /// Go's zero time, which kuma-dp sends where a resource has none yet.
 const ZERO_TIME: &str = "0001-01-01T00:00:00Z";
 
 /// A Dataplane given by the operator.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Debug)]
 pub(crate) struct DataplaneResource {
     pub(crate) mesh: String,
     pub(crate) name: String,
-    /// Its REST form as JSON text.
+    /// Its REST form as JSON text, without the commands of its probes.
     pub(crate) json: String,
-    /// `networking.address`, as far as it is a text.
-    pub(crate) address: Option<String>,
+    pub(crate) commands: ProbeCommands,
     /// The random id with which this proxy registers it.
     pub(crate) agent_id: String,
 }
@@ -69,7 +71,12 @@ fn parse(template: &str, variables: &BTreeMap<String, String>) -> Result<Datapla
     let mesh = text_field(&mut fields, "mesh")?;
     let name = text_field(&mut fields, "name")?;
     check_name(&mesh, &name)?;
-    let address = fields.get("networking").and_then(|n| n.get("address")).and_then(Value::as_str).map(str::to_owned);
+    // The control plane explains what is wrong with a spec that cannot be read.
+    let mut spec = Dataplane::deserialize(&fields).unwrap_or_default();
+    let commands = ProbeCommands::take(&mut spec);
+    if !commands.is_empty() {
+        fields.insert("networking".to_owned(), serde_json::to_value(spec.networking)?);
+    }
     for computed in ["creationTime", "modificationTime", "kri"] {
         fields.remove(computed);
     }
@@ -83,7 +90,7 @@ fn parse(template: &str, variables: &BTreeMap<String, String>) -> Result<Datapla
         mesh,
         name,
         json: rest.to_string(),
-        address,
+        commands,
         agent_id: Generation::current().inheritance.agent_id.clone(),
     })
 }
@@ -122,7 +129,6 @@ mod tests {
         )
         .unwrap();
         assert_eq!((resource.mesh.as_str(), resource.name.as_str()), ("demo", "web-1"));
-        assert_eq!(resource.address.as_deref(), Some("10.0.0.1"));
         let json: Value = serde_json::from_str(&resource.json).unwrap();
         assert_eq!(json["creationTime"], ZERO_TIME);
         assert_eq!(json["labels"]["a"], "b");

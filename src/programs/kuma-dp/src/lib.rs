@@ -14,10 +14,11 @@
 //! | `envoy` | the Envoy process: its binary, its admin API, start and stop; the local replica of an ingress |
 //! | `generation` | whether this process is the previous or the new one in a reload, and the sockets that it inherits |
 //! | `health` | readiness of the proxy, and probes of the application |
-//! | `joining` | `join` and `leave`: preconditions, the state directory, the user, the systemd unit, iptables rules and the process that updates them, renewal of the token |
+//! | `joining` | `join`, `leave` and `drain`: the survey of the host, the description of the service, the state directory, the user, the systemd units, the watcher of the iptables rules, renewal of the token |
 //! | `machine` | information about the host, and files that only their owner can read |
 //! | `metrics` | the merged metrics of Envoy and the application |
 //! | `otel` | access logs, traces and metrics sent to an OpenTelemetry collector |
+//! | `redirection` | what the proxy of a joined machine asks the watcher to redirect, and learns from it |
 //! | `reload` | handles signals, and replaces the agent and Envoy without downtime |
 //! | `relay` | forwards Envoy's xDS streams to the control plane, or answers them from the cache |
 //! | `settings` | flags, environment and configuration file |
@@ -41,6 +42,7 @@ mod log;
 mod machine;
 mod metrics;
 mod otel;
+mod redirection;
 mod relay;
 mod reload;
 mod run;
@@ -89,8 +91,7 @@ fn execute(cli: Cli) -> anyhow::Result<()> {
         Command::Run(flags) => match flags.state_dir.clone() {
             Some(directory) => runtime.block_on(joining::agent::run(&directory, *flags, &cli.log.log_level)),
             None => {
-                let proxy =
-                    async |flags| Box::pin(run::run(flags, &cli.log.log_level, run::RenewalLink::default())).await;
+                let proxy = async |flags| Box::pin(run::run(flags, &cli.log.log_level, run::JoinLink::default())).await;
                 runtime.block_on(reload::supervise(*flags, std::env::args_os().skip(1).collect(), proxy))
             }
         },
@@ -101,7 +102,9 @@ fn execute(cli: Cli) -> anyhow::Result<()> {
         }
         Command::Join(flags) => runtime.block_on(joining::join_command::run(*flags, &cli.log.log_level)),
         Command::Leave(flags) => runtime.block_on(joining::leave_command::run(&flags)),
-        Command::Redirect(flags) => runtime.block_on(joining::rule_updates::run(&flags)),
+        Command::Redirect(flags) => runtime.block_on(joining::rules::watcher::run(&flags)),
+        Command::Drain(flags) => runtime.block_on(joining::drain_command::drain(&flags)),
+        Command::Undrain(flags) => runtime.block_on(joining::drain_command::undrain(&flags)),
         Command::Wait(flags) => runtime.block_on(wait::run(&flags)),
         Command::Docs(command) => Ok(command.run::<Cli>()?),
         Command::Version { detailed } => {

@@ -1,15 +1,18 @@
 //! `kuma-dp run`: from settings to a running proxy.
 
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use identity::token::{STANDBY_KEY_HASH, short_hash};
+use model::instances::KnownInstances;
 use model::kinds::references::without_private_keys;
 use model::version::{RELEASE, VERSION};
 use serde_json::{Map, json};
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -28,14 +31,17 @@ use crate::envoy::process::Invocation;
 use crate::envoy::replica::LocalReplica;
 use crate::envoy::stream_status::StreamStatus;
 use crate::envoy::{binary, connection_limit, source_address, workers};
-use crate::generation::Generation;
+use crate::generation::{Generation, Phase};
+use crate::health::commands::ProbeCommands;
 use crate::health::probes;
 use crate::health::readiness::{self, Readiness};
+use crate::health::service_probes::ServiceProbes;
 use crate::lifecycle::{Components, Drain};
 use crate::machine::{self, RESOLV_CONF, private_files, socket_path};
 use crate::metrics::{self, MetricsHandler, OwnMetrics, Scraper, SharedConfig};
 use crate::otel::{self, OtelHandler, SharedPlan};
-use crate::relay::{CallReporter, XdsSource};
+use crate::redirection::{DeclaredPort, RedirectRequester, RulesMonitor};
+use crate::relay::{AddressTableReader, CallReporter, XdsSource};
 use crate::reload::{self, Handover};
 use crate::settings::flags::RunFlags;
 use crate::settings::{Settings, TransparentProxy, env};
@@ -43,25 +49,34 @@ use crate::settings::{Settings, TransparentProxy, env};
 /// How long Envoy's admin interface may take.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Connects a joined proxy to the renewal of its membership. The default is for other proxies.
+/// How many failed calls can wait for [`RedirectRequester`]. Further ones are dropped, because a client that retries fails again.
+const FAILED_CALLS_MAX: usize = 64;
+
+/// Connects a joined proxy to the join of its membership, and to the watcher of its iptables rules. The default is for other
+/// proxies.
 #[derive(Default)]
-pub(crate) struct RenewalLink {
+pub(crate) struct JoinLink {
     /// The addresses of the membership, as for `--cp-address`.
     pub(crate) url: Option<watch::Receiver<String>>,
     /// Notified when the control plane announces other replicas.
     pub(crate) replicas_changed: Arc<Notify>,
     /// Receives the virtual IP ranges, if only they are redirected.
     pub(crate) virtual_ranges: Option<VirtualRangesFile>,
+    pub(crate) rules: Option<Arc<RulesMonitor>>,
+    /// The file for the [`crate::redirection::RedirectRequest`], and the ports to ask for.
+    pub(crate) redirect_request: Option<(PathBuf, BTreeSet<DeclaredPort>)>,
+    /// Whether containers send their DNS queries to the proxy.
+    pub(crate) serves_containers: bool,
 }
 
 /// Runs the proxy until it is told to stop.
 ///
 /// # Errors
 /// Whatever keeps the proxy from running; the message says what to do.
-pub(crate) async fn run(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Result<()> {
+pub(crate) async fn run(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<()> {
     let generation = Generation::current();
     let proxy = tokio::select! {
-        prepared = prepare(flags, log_level, renewal) => prepared?,
+        prepared = prepare(flags, log_level, join) => prepared?,
         () = generation.retired() => return Ok(()),
         () = generation.stop_signal() => anyhow::bail!("stopped while fetching the bootstrap configuration"),
     };
@@ -135,7 +150,7 @@ struct Proxy {
     bootstrap: Bootstrap,
     xds: XdsSource,
     stream: StreamStatus,
-    renewal: RenewalLink,
+    join: JoinLink,
     replica: Option<LocalReplica>,
     dns: Option<(DnsTask, SharedRecords)>,
     /// Answers the probes of the application until it is dropped.
@@ -144,13 +159,14 @@ struct Proxy {
     own_metrics: OwnMetrics,
     /// `None` when the operator has stored the Dataplane.
     stop_notice: Option<StopNotice>,
+    commands: ProbeCommands,
 }
 
-async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Result<Proxy> {
+async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Proxy> {
     let has_replica = flags.replica;
     let mut settings = settle(flags, log_level, server::limits::raise_open_files())?;
     // Other addresses are the choice of the operator.
-    settings.control_plane.learned_url = renewal.url.clone().filter(|url| *url.borrow() == settings.control_plane.url);
+    settings.control_plane.learned_url = join.url.clone().filter(|url| *url.borrow() == settings.control_plane.url);
     tracing::info!(settings = %serde_json::to_string(&settings)?, "effective configuration");
     let resource = dataplane::load(&settings)?;
     if let Some(resource) = &resource {
@@ -163,7 +179,7 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
     let credentials = CredentialSources::open(&settings, &work_dir).await?;
     let own_metrics = OwnMetrics::install()?;
     // The queries of the machine may be redirected here already, so DNS must not wait for a control plane.
-    let dns = if settings.dns.enabled { Some(start_dns(&settings)?) } else { None };
+    let dns = if settings.dns.enabled { Some(start_dns(&settings, join.serves_containers)?) } else { None };
     // Nor must probes: the kubelet would kill the application of a sidecar that restarts.
     let mut probes = probes::start(&settings, std::env::var("INSTANCE_IP").ok().as_deref())?;
     let replica =
@@ -191,7 +207,8 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
     // A Dataplane that only the control plane has may want redirection.
     let has_transparent_proxy = is_redirected || resource.is_none();
     let client = ProxyClient::new(&settings, credentials);
-    let stop_notice = resource.map(|resource| StopNotice::new(client.clone(), resource.agent_id));
+    let (stop_notice, commands) =
+        resource.map(|resource| (StopNotice::new(client.clone(), resource.agent_id), resource.commands)).unzip();
     Ok(Proxy {
         mesh: settings.dataplane.mesh.clone(),
         name: settings.dataplane.name.clone(),
@@ -204,24 +221,39 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
         bootstrap,
         xds,
         stream: StreamStatus::default(),
-        renewal,
+        join,
         replica,
         dns,
         _probes: probes,
         client,
         own_metrics,
         stop_notice,
+        commands: commands.unwrap_or_default(),
     })
 }
 
-fn start_dns(settings: &Settings) -> Result<(DnsTask, SharedRecords)> {
+fn start_dns(settings: &Settings, serves_containers: bool) -> Result<(DnsTask, SharedRecords)> {
     let port = u16::try_from(settings.dns.proxy_port).context("--dns-proxy-port")?;
-    let addresses = listen_addresses(settings.dataplane_runtime.transparent_proxy.as_ref(), port);
+    let mut addresses = listen_addresses(settings.dataplane_runtime.transparent_proxy.as_ref(), port);
+    if serves_containers {
+        addresses.push((Ipv4Addr::UNSPECIFIED, iptables::CONTAINER_DNS_PORT).into());
+    }
     let records = SharedRecords::default();
     let upstreams = Upstreams::from_resolv_conf(RESOLV_CONF);
     let server = DnsServer::bind(&addresses, records.clone(), upstreams, &settings.dns)?;
     let serve = Generation::current().while_serving(CancellationToken::new(), |stop| server.run(stop));
     Ok((AbortOnDropHandle::new(tokio::spawn(background::named("dns-server", serve))), records))
+}
+
+/// Runs until `stop`, and then until the queries of the machine no longer come here.
+async fn serve_dns(mut server: DnsTask, stop: CancellationToken, rules: Option<Arc<RulesMonitor>>) -> Result<()> {
+    if let Some(ended) = stop.run_until_cancelled(&mut server).await {
+        return ended?;
+    }
+    if let Some(rules) = rules.filter(|_| Generation::current().phase() == Phase::Serving) {
+        rules.wait_for_direct_dns().await;
+    }
+    Ok(())
 }
 
 async fn request(
@@ -283,18 +315,27 @@ impl Proxy {
         let own_admin = self.handover.as_ref().map(|handover| handover.admin.clone());
         let admin_address = own_admin.or_else(|| AdminAddress::from_bootstrap(&self.bootstrap.value));
         let waits_for_dns = self.dns.is_some() && self.has_transparent_proxy;
-        let readiness = Arc::new(Readiness::new(waits_for_dns, admin_address.as_ref())?);
+        let readiness =
+            Arc::new(Readiness::new(waits_for_dns, admin_address.as_ref())?.with_rules(self.join.rules.clone()));
         let mut components = Components::default();
-        let (reporter, call_log) = CallReporter::start(readiness.terminating.clone())?;
+        let (failed_calls, failures) = mpsc::channel(FAILED_CALLS_MAX);
+        let (reporter, call_log) = CallReporter::start(readiness.terminating.clone(), failed_calls)?;
+        let addresses = AddressTableReader::default();
+        if let Some((file, ports)) = self.join.redirect_request.take() {
+            let dns = self.dns.as_ref().map(|(_, records)| records.clone());
+            let publish_names =
+                Box::new(move |known: &KnownInstances| dns.iter().for_each(|dns| dns.replace_instances(&known.names)));
+            let requester = RedirectRequester { file, ports, table: addresses.subscribe(), failures, publish_names };
+            components.add_serving("redirect-requester", |stop| requester.run(stop));
+        }
         self.start(&mut components, admin_address.as_ref(), &readiness, call_log)?;
         let admin = admin_address.map(|address| AdminClient::new(&address, ADMIN_TIMEOUT)).transpose()?;
         let (name, mesh) = (self.name.clone(), self.mesh.clone());
         let time = self.settings.dataplane.drain_time;
-        let Self { dns, stop_notice, xds, stream, .. } = self;
-        xds.start(&mut components, stream, Arc::clone(&readiness), reporter);
+        let Self { dns, stop_notice, xds, stream, join, .. } = self;
+        xds.start(&mut components, stream, Arc::clone(&readiness), reporter, addresses);
         if let Some((server, _)) = dns {
-            let stop = components.stop_token();
-            components.add("dns-server", async move { stop.run_until_cancelled(server).await.unwrap_or(Ok(Ok(())))? });
+            components.add("dns-server", serve_dns(server, components.stop_token(), join.rules));
         }
         tracing::info!(mesh, dataplane = name, "starting the data plane proxy");
         components.run(Drain { readiness, stop_notice, admin, time }).await
@@ -345,7 +386,7 @@ impl Proxy {
         if let Some((_, records)) = &self.dns {
             handlers.push(Box::new(DnsHandler::new(records.clone(), Arc::clone(readiness))));
         }
-        if let Some(file) = &self.renewal.virtual_ranges {
+        if let Some(file) = &self.join.virtual_ranges {
             handlers.push(Box::new(file.clone()));
         }
         let metrics_config = SharedConfig::default();
@@ -366,7 +407,7 @@ impl Proxy {
     }
 
     fn add_readiness(
-        &self,
+        &mut self,
         components: &mut Components,
         admin: Option<&AdminAddress>,
         readiness: &Arc<Readiness>,
@@ -378,10 +419,13 @@ impl Proxy {
         // A Pod is put into service because it is ready.
         if let Some(admin) = admin.filter(|_| !in_kubernetes) {
             let agent_id = self.stop_notice.as_ref().map(|notice| notice.agent_id.clone()).unwrap_or_default();
+            let rules = self.join.rules.clone();
+            let probes =
+                Arc::new(ServiceProbes::new(std::mem::take(&mut self.commands), rules.clone(), self.is_redirected));
             let check =
-                Arc::new(ServiceCheck { client: self.client.clone(), agent_id, is_redirected: self.is_redirected });
+                Arc::new(ServiceCheck { client: self.client.clone(), agent_id, probes: Arc::clone(&probes), rules });
             let envoy = AdminClient::new(admin, ADMIN_TIMEOUT)?;
-            routes = Arc::clone(&check).routes();
+            routes = Arc::clone(&check).routes().merge(probes.routes());
             // A reload does not take the instance out of service.
             if Generation::current().inheritance.predecessor.is_none() {
                 components.add("service-check", check.gate(Arc::clone(readiness), envoy, stop.clone()));
@@ -399,7 +443,7 @@ impl Proxy {
         AnnouncementHandler {
             version,
             hosts: watch::Sender::default(),
-            replicas_changed: Arc::clone(&self.renewal.replicas_changed),
+            replicas_changed: Arc::clone(&self.join.replicas_changed),
         }
     }
 

@@ -6,6 +6,7 @@ pub(crate) mod env;
 pub(crate) mod flags;
 pub(crate) mod join_flags;
 pub(crate) mod removed;
+pub(crate) mod service_flags;
 pub(crate) mod transparent_proxy;
 mod validate;
 

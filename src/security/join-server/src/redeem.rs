@@ -58,7 +58,10 @@ pub(crate) fn redeem(
     let mut txn = records::put(Txn::new(), state, JoinTokenRecord::key(&join_token_id), &record)?;
     let other = previous.as_ref().filter(|_| own.is_none());
     // A member that joins again for the same purpose keeps its id, and so its connection.
-    let kept = own.filter(|own| own.grant == *grant);
+    let kept = own.filter(|own| own.grant.has_same_purpose(grant));
+    // A machine that is reinstalled during maintenance stays drained.
+    let predecessor = other.filter(|other| other.grant == *grant);
+    let drained = predecessor.and_then(|predecessor| records::find_drained(state, predecessor));
     if grant.zone().is_some() {
         if other.is_some_and(|other| other.expires > now) {
             return Err(JoinRefusal::ZoneTaken(name.to_owned()));
@@ -69,7 +72,9 @@ pub(crate) fn redeem(
     } else if kept.is_none() {
         check_machine_name(name)?;
         other.map(|holder| check_name_is_free(state, holder, grant, attempt.address, now)).transpose()?;
-        txn = records::free_dataplane(txn, state, mesh, name, previous.as_ref())?;
+        if drained.is_none() {
+            txn = records::free_dataplane(txn, state, mesh, name, previous.as_ref())?;
+        }
     }
     let key = JoinedMember::key(mesh, name);
     let (token_id, serial) = if let Some(kept) = kept {
@@ -93,6 +98,9 @@ pub(crate) fn redeem(
         address: Some(attempt.address),
         serial,
     };
+    if let Some(drained) = drained {
+        txn = records::hand_over(txn, drained, &member)?;
+    }
     let txn = records::put(txn, state, key, &member)?;
     Ok((member, txn))
 }

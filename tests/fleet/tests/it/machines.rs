@@ -1,21 +1,29 @@
 //! Machines join with one command, renew their tokens, and leave.
 
 mod cache;
+mod existing_fleet;
+mod firewalls;
 mod gateway;
+mod half_a_fleet;
+mod maintenance;
 mod mtls;
 mod readiness;
 mod redirection;
 mod reload;
 mod replacement;
+mod service_file;
 mod source_address;
 
 use std::rc::Rc;
 use std::time::Instant;
 
-use fleet::resources::{allow_all, identity};
+use fleet::resources::{allow_all, identity, resource};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
+use serde_json::{Value, json};
 
 pub(crate) const SERVER: &str = "--service-port 8081 --protocol http";
+/// `leave` cannot delete the default user while the proxy of another test has its UID.
+const TRANSPARENT: &str = "--transparent-proxy --binary-path /run/envoy --user nobody";
 const TOKEN_FILE: &str = "lib/kuma-dp/credentials/token";
 
 /// A server that looks like SSH: its program is called `sshd`, and it keeps its connections. It echoes on port 2222, and
@@ -63,6 +71,25 @@ pub(crate) fn join(machine: &FleetMachine, token: &str, flags: &str) -> String {
         machine.log("dp").contains("\nReady")
     });
     machine.log("dp")
+}
+
+/// Waits until the output of a command has all these parts. Line breaks and indentation count as one space.
+#[track_caller]
+fn assert_prints(machine: &FleetMachine, command: &str, expected: &[&str]) {
+    let mut text = String::new();
+    until(&format!("`{command}` prints {expected:?}"), || {
+        let printed = machine.run(command).text;
+        if printed != text {
+            println!("$ {command}\n{printed}");
+        }
+        text = printed;
+        let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        expected.iter().all(|part| words.contains(part))
+    });
+}
+
+fn build_mesh_tls(mode: &str) -> Value {
+    resource("MeshTLS", "mode", json!({"rules": [{"default": {"mode": mode}}]}))
 }
 
 #[track_caller]
@@ -186,7 +213,7 @@ fn a_token_is_renewed_until_the_machine_is_revoked() {
 }
 
 #[test]
-fn transparent_proxying_keeps_ssh_and_is_removed_by_leave() {
+fn redirecting_all_traffic_keeps_ssh_and_is_removed_by_leave() {
     let Some(fleet) = Fleet::new() else { return };
     let (cp, vm, other) = (standalone(&fleet), fleet.machine("vm"), fleet.machine("other"));
     other.serve("127.0.0.1:8081");
@@ -201,7 +228,8 @@ fn transparent_proxying_keeps_ssh_and_is_removed_by_leave() {
     until("the sessions are open", || cp.log("ssh").contains("connected"));
     share_programs(&vm);
 
-    let (web, flags) = (token(&cp, "--workload web"), format!("{SERVER} --transparent-proxy --binary-path /run/envoy"));
+    let (web, flags) =
+        (token(&cp, "--workload web"), format!("{SERVER} --transparent-proxy --redirect-all --binary-path /run/envoy"));
     assert!(join(&vm, &web, &flags).contains("2222, 2223"));
     vm.write("speak", "");
     until("the open sessions continue", || cp.log("ssh").contains("hello again"));

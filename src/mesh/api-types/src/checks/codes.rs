@@ -190,6 +190,9 @@ codes! {
     INSTANCE_NOT_READY = Warning "InstanceNotReady":
         "the proxy is online, but its application is not ready, so other instances get its calls",
         "unless it is starting or stopping, check the application and its probe";
+    DUPLICATE_ADDRESS = Warning "DuplicateAddress":
+        "instances of different workloads claim the same address and port, so callers of that address accept either of them",
+        "correct the --address of the wrong instance, or revoke its machine";
     PROXY_OFFLINE = Warning "ProxyOffline":
         "the proxy is offline",
         "read the logs of `kuma-dp`, or delete the Dataplane if it is no longer used";

@@ -45,8 +45,8 @@ reasons! {
         "a permission or MeshTLS is not enforced: traffic is plaintext and open",
         "create a MeshIdentity that selects the proxies";
     PlaintextForbidden:
-        "Pods without a sidecar get no calls from the mesh",
-        "give them sidecars, or exempt their namespace",
+        "Pods or machines without a sidecar get no calls from the mesh",
+        "give them sidecars, or exempt them with a Permissive MeshTLS",
         "tasks/kubernetes/migration.md#forbid-plaintext";
     ApiServerRefused:
         "the Kubernetes API server cannot call a webhook or an APIService, because its port accepts only mTLS",
@@ -62,8 +62,28 @@ reasons! {
         "tasks/rollouts.md";
     PassthroughBypassed:
         "a MeshPassthrough is not enforced, because a machine redirects only the addresses of the mesh",
-        "join the machine without `--redirect-mesh-only`, or give it a MeshPassthrough with the mode `All`",
-        "install/machines.md#redirect-only-the-mesh";
+        "join the machine with `--redirect-all`, or give it a MeshPassthrough with the mode `All`",
+        "reference/machines.md#redirect-all-traffic";
+    RedirectionMissing:
+        "the iptables rules of a machine are missing, so its application is reachable without mTLS and gets no calls from the mesh",
+        "run `curl 127.0.0.1:9902/ready` on the machine, and fix the cause that it names",
+        "reference/machines.md#when-the-rules-are-deleted";
+    RedirectionBypassed:
+        "an application has connections that were opened without the iptables rules, and have no mTLS and permissions",
+        "restart the application or its clients, one instance at a time",
+        "tasks/machines/existing-fleet.md";
+    RedirectionRepaired:
+        "another program has deleted the iptables rules of a machine, so its application was open without mTLS until their repair",
+        "let the firewall keep the rules of other programs when it reloads",
+        "reference/machines.md#when-the-rules-are-deleted";
+    InstanceDrained:
+        "an instance is out of service for maintenance",
+        "when the work is done, run `kumactl undrain instance NAME`",
+        "tasks/machines/maintenance.md";
+    PlaintextCallers:
+        "a permissive port has callers without mTLS, which strict mTLS would refuse",
+        "join the machines that the message names before you turn on strict mTLS",
+        "tasks/machines/existing-fleet.md";
     IdentityNotReady:
         "a MeshIdentity issues no certificates",
         "fix its provider or CA";
@@ -179,8 +199,8 @@ reasons! {
         "reconnect or replace them, or delete their Dataplanes",
         "concepts/services.md#which-instances-get-calls";
     PlaintextEndpoints:
-        "Pods without a sidecar are called without mTLS and permissions",
-        "finish the migration",
+        "Pods or machines without a sidecar are called without mTLS and permissions",
+        "give them sidecars, and remove the machines that have joined from `instancesWithoutSidecar`",
         "tasks/kubernetes/migration.md";
     ExternalTrafficRefused:
         "calls to a node port, load balancer or external IP fail, because its port accepts only mTLS",

@@ -14,6 +14,7 @@ use store::ResourceTimers;
 
 use super::service_status::selected;
 use crate::pass::Pass;
+use crate::selectors::is_drained;
 use crate::settings::ControllerSettings;
 use crate::stale_insights::after;
 
@@ -100,7 +101,7 @@ pub(crate) fn reconcile(
                 pass.put_status(&dataplane.key, Presence::Offline(pass.system_time()).in_status_of(&dataplane));
                 pass.wake_at(term.next_retirement);
             }
-            Presence::Pending if !is_registered(&dataplane) => {}
+            Presence::Pending if !is_registered(&dataplane) || is_drained(&dataplane) => {}
             Presence::Pending | Presence::Offline(_) => {
                 pass.wake_at(term.next_retirement);
                 let changed = timers.observe(&dataplane.key, dataplane.meta.modification_time, now);
@@ -113,11 +114,11 @@ pub(crate) fn reconcile(
     retire(pass, &expired);
 }
 
-/// Deletes the expired Dataplanes that proxies registered. Those that users wrote wait for their proxies.
+/// Deletes the expired Dataplanes that proxies registered. Those that users wrote or drained wait for their proxies.
 fn retire(pass: &mut Pass, expired: &[Arc<Resource>]) {
     let called = called_dataplanes(pass, expired);
     for dataplane in expired.iter().filter(|dataplane| !called.contains(&dataplane.key)) {
-        if is_registered(dataplane) {
+        if is_registered(dataplane) && !is_drained(dataplane) {
             tracing::info!(dataplane = %dataplane.key, "deleting the Dataplane of an offline proxy");
             pass.delete(&dataplane.key);
         } else {
@@ -146,7 +147,7 @@ fn called_dataplanes(pass: &Pass, dataplanes: &[Arc<Resource>]) -> BTreeSet<Key>
         let Some(service) = local.and_then(|service| service.spec::<MeshService>()) else { continue };
         let instances = selected(pass, &key.mesh, service);
         for target in service.ports.iter().filter_map(|port| port.target_port.as_ref()) {
-            add(&instances, &|spec| spec.inbounds().iter().any(|it| it.is_ready() && it.is_target_port(target)));
+            add(&instances, &|spec| spec.inbounds().iter().any(|it| it.is_ready_for(target)));
         }
     }
     let zone_proxies = dataplanes.iter().filter(|it| it.spec().is_some_and(Dataplane::is_zone_proxy));
@@ -170,7 +171,7 @@ mod tests {
     use super::*;
     use crate::{Index, ReconcileState, WorkSet, reconcile_all};
 
-    const NAMES: [&str; 4] = ["web-inline", "web-applied", "db-inline", "ingress-inline"];
+    const NAMES: [&str; 5] = ["web-inline", "web-applied", "web-drained", "db-inline", "ingress-inline"];
 
     /// Two connected instances of `web`, and the disconnected proxies in `NAMES`.
     fn zone() -> State {
@@ -179,11 +180,14 @@ mod tests {
             let (key, (workload, how)) = (Key::new(DATAPLANE, "m", name), name.split_once('-').unwrap());
             let networking = match workload {
                 "ingress" => json!({"address": "10.0.0.1", "listeners": [{"type": "ZoneIngress", "port": 80}]}),
+                _ if how == "drained" => {
+                    json!({"address": "10.0.0.1", "inbound": [{"port": 80, "state": "NotReady"}], "drain": {}})
+                }
                 _ => json!({"address": "10.0.0.1", "inbound": [{"port": 80}]}),
             };
             let labels = Labels::from([(model::labels::WORKLOAD.to_owned(), workload.to_owned())]);
             txn = txn.put(key.clone(), labels, DATAPLANE.codec.admit(json!({"networking": networking})).unwrap());
-            if how == "inline" {
+            if ["inline", "drained"].contains(&how) {
                 let status = Registration { token_id: "id".to_owned(), ..Registration::default() };
                 txn = txn.put_status(key, Spec::from_typed(status).unwrap());
             } else if how != "applied" {
@@ -204,11 +208,12 @@ mod tests {
         let (mut state, mut leader) = (zone(), ReconcileState::default());
         let at = |second| Timestamp::from_second(second).unwrap();
         let (serving, offline) = (Some(Presence::Serving), Some(Presence::Offline(at(1041))));
+        let pending = Some(Presence::Pending);
         for (second, expected, db_state, next) in [
-            (1000, [serving; 4], ServiceState::Available, 1041),
-            (1041, [offline; 4], ServiceState::Unavailable, 1050),
-            (1050, [offline; 4], ServiceState::Unavailable, 1080),
-            (1170, [None, Some(Presence::Pending), offline, offline], ServiceState::Unavailable, 1200),
+            (1000, [serving; 5], ServiceState::Available, 1041),
+            (1041, [offline; 5], ServiceState::Unavailable, 1050),
+            (1050, [offline; 5], ServiceState::Unavailable, 1080),
+            (1170, [None, pending, pending, offline, offline], ServiceState::Unavailable, 1200),
         ] {
             let mut work_set = WorkSet::default();
             let index = Index::from_state(&state, &settings, &mut work_set);

@@ -105,10 +105,20 @@ reasons! {
     ConfinedToNamespace,
     /// The replica of a zone ingress cannot store changes, or generates another configuration than the control plane.
     ReplicaDegraded,
-    /// Pods of a service get no calls, because they have no sidecar and a MeshTLS forbids plaintext.
+    /// Instances of a service get no calls, because they have no sidecar and a MeshTLS forbids plaintext.
     PlaintextForbidden,
     /// The Kubernetes API server calls a webhook or an APIService on a port that accepts only mTLS.
     ApiServerRefused,
+    /// The iptables rules of a machine are missing, and `kuma-dp` cannot repair them.
+    RedirectionMissing,
+    /// Warning: an application has open connections that bypass its proxy.
+    RedirectionBypassed,
+    /// Warning: the iptables rules of a machine were missing for a moment, and `kuma-dp` has repaired them.
+    RedirectionRepaired,
+    /// Warning: an instance is out of service for maintenance.
+    InstanceDrained,
+    /// Warning: a permissive port has had callers without mTLS, which strict mTLS would refuse.
+    PlaintextCallers,
     /// Warning: a node port, load balancer or external IP leads to a port that accepts only mTLS.
     ExternalTrafficRefused,
     /// Warning: an Ingress leads to a port that accepts only mTLS, and its controller is not known to have a sidecar.
@@ -119,7 +129,7 @@ reasons! {
     CallersNotChecked,
     /// Warning: the control plane cannot write the `Ready` condition of policies on Kubernetes.
     StatusNotWritten,
-    /// Warning: Pods of a service are called without mTLS and permissions, because they have no sidecar.
+    /// Warning: instances of a service are called without mTLS and permissions, because they have no sidecar.
     PlaintextEndpoints,
     /// Warning: a selector matches nothing. That is normal until the workload is deployed.
     NoMatch,
@@ -185,6 +195,10 @@ impl FaultReason {
                 | Self::NotHttp
                 | Self::OfflineEndpoints
                 | Self::PlaintextEndpoints
+                | Self::PlaintextCallers
+                | Self::RedirectionBypassed
+                | Self::RedirectionRepaired
+                | Self::InstanceDrained
                 | Self::ExternalTrafficRefused
                 | Self::IngressRefused
                 | Self::ScrapeRefused

@@ -2,6 +2,7 @@
 //! JSON Web Tokens, and versions.
 
 pub mod address;
+pub mod instances;
 pub mod jwt;
 pub mod kri;
 pub mod names;

@@ -9,22 +9,28 @@ use super::registered::proto;
 use crate::codec::{Codec, restore};
 use crate::meta::Labels;
 
+mod drain;
 mod imported;
 mod inbound;
 mod listener;
 mod presence;
+mod probe;
+mod probe_request;
 mod registration;
 mod role;
 mod rules;
 mod transparent_proxying;
 
+pub use drain::InstanceDrain;
 pub use imported::ImportedGrant;
-pub use inbound::{Inbound, InboundHealth, InboundState, ServiceProbe, TcpProbe};
+pub use inbound::{Inbound, InboundHealth, InboundRole, InboundState};
 pub use listener::{Listener, ListenerState, ListenerType};
 pub use presence::{Presence, select_endpoints};
+pub use probe::{ExecProbe, GrpcProbe, HttpGetProbe, ListeningProbe, ServiceProbe, TcpProbe};
+pub use probe_request::{ProbeMethod, ProbeRequest};
 pub use registration::{Registration, registering_token};
 pub use role::ProxyRole;
-pub use transparent_proxying::{ReachableBackendRef, ReachableBackendRefs, TransparentProxying};
+pub use transparent_proxying::{ReachableBackendRef, ReachableBackendRefs, RedirectState, TransparentProxying};
 
 /// Describes one proxy: its address, the ports that it serves, and the services that it calls.
 #[skip_serializing_none]
@@ -36,9 +42,23 @@ pub struct Dataplane {
 }
 
 impl Dataplane {
-    /// Whether connections to addresses outside the virtual IP ranges bypass the proxy.
+    /// How the traffic of its workload is redirected, if the Dataplane describes that.
+    pub fn redirection(&self) -> Option<&TransparentProxying> {
+        self.networking.as_ref()?.transparent_proxying.as_ref()
+    }
+
+    /// Whether connections to addresses outside the mesh bypass the proxy.
     pub fn redirects_mesh_only(&self) -> bool {
-        self.networking.as_ref().and_then(|it| it.transparent_proxying.as_ref()).is_some_and(|it| it.redirect_mesh_only)
+        self.redirection().is_some_and(|it| it.redirect_mesh_only)
+    }
+
+    /// Whether incoming connections to this port are known to bypass the proxy.
+    pub fn is_port_bypassed(&self, port: u16) -> bool {
+        let is_declared = || self.inbounds().iter().any(|it| [it.port, it.workload_port()].contains(&port.into()));
+        self.redirection().is_some_and(|it| {
+            it.excluded_inbound_ports.iter().any(|it| [0, port].contains(it))
+                || it.declared_ports_only && !is_declared()
+        })
     }
 
     /// Its own address; empty when there is none.
@@ -99,6 +119,8 @@ pub struct Networking {
     /// Makes the proxy a zone ingress or a zone egress.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub listeners: Vec<Listener>,
+    /// Set while the instance is out of service for maintenance. `kumactl drain instance` sets this. Not in Kuma.
+    pub drain: Option<InstanceDrain>,
 }
 
 impl Networking {

@@ -1,6 +1,7 @@
 //! MeshService: a destination inside the mesh, and the dataplanes behind it.
 
 mod endpoints;
+mod without_sidecar;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -57,6 +58,10 @@ pub struct MeshService {
     /// The identities that callers accept from its proxies. The control plane sets this.
     #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "null_as_empty")]
     pub identities: Vec<ServiceIdentity>,
+    /// The IP addresses of instances that have no proxy yet. Callers in this zone reach them at the `targetPort`, without mTLS and
+    /// permissions. An address is skipped while a Dataplane has it. Only for Universal zones. Not in Kuma.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub instances_without_sidecar: Vec<String>,
 }
 
 fn null_as_empty<'de, D: serde::Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
@@ -105,7 +110,7 @@ pub struct MeshServicePort {
     pub name: Option<String>,
     /// The port number.
     pub port: i32,
-    /// The port or name of the inbound that gets the calls. Without it, no inbound does.
+    /// The port or name of the inbound that gets the calls, or the name of one of its roles. Without it, no inbound does.
     pub target_port: Option<IntOrString>,
     /// `tcp`, `http`, `http2` or `grpc`. Policies for HTTP have no effect on `tcp`.
     #[serde(skip_serializing_if = "is_default")]
@@ -226,6 +231,7 @@ impl SpecType for MeshService {
         if self.selector.dataplane_ref.is_some() && self.selector.dataplane_labels.is_some() {
             violations.add("spec.selector", "must specify only one of: dataplaneRef or dataplaneLabels");
         }
+        self.check_instances_without_sidecar(violations);
     }
 
     fn warnings(&self, document: &Document<'_>) -> Vec<String> {

@@ -59,7 +59,7 @@ impl ProxyContext<'_> {
         self.guard(part, set);
         self.preserve_source_addresses(set);
         if part == Part::Passthrough {
-            problems.unapplied.extend(self.divert_calls_to_pods(set));
+            problems.unapplied.extend(self.divert_calls_to_instances(set));
         }
         let left_out = remove_invalid(set);
         if self.inputs.metadata.reports_calls() {

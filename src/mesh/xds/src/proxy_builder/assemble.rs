@@ -95,8 +95,8 @@ pub(super) struct ProxyParts {
     pub(super) passthrough: Keyed<Arc<EncodedPart>>,
     /// `None` unless the proxy is the sidecar of a Pod, and has an identity.
     pub(super) other_ports: Option<Keyed<Arc<EncodedPart>>>,
-    /// `None` unless the proxy calls the addresses of Pods with mTLS.
-    pub(super) pod_table: Option<Keyed<Arc<Layer>>>,
+    /// `None` unless the proxy calls the addresses of instances with mTLS.
+    pub(super) address_table: Option<Keyed<Arc<Layer>>>,
     pub(super) documents: Keyed<Arc<DocumentsPart>>,
     pub(super) base: Keyed<Arc<EncodedPart>>,
     pub(super) secrets: Arc<EncodedPart>,
@@ -145,8 +145,8 @@ impl ProxyParts {
     }
 
     pub(super) fn filter_config(&self, values: &Arc<ProxyValues>) -> TypeConfig {
-        let pod_table = self.pod_table.iter().map(|table| &*table.part);
-        TypeConfig::new(self.with_calls().map(|part| &part.filters).chain(pod_table)).with_values(values)
+        let address_table = self.address_table.iter().map(|table| &*table.part);
+        TypeConfig::new(self.with_calls().map(|part| &part.filters).chain(address_table)).with_values(values)
     }
 
     /// The parts whose listeners can be split.

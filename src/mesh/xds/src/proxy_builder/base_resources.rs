@@ -3,8 +3,8 @@
 mod access;
 mod direct_access;
 mod documents;
+mod instance_addresses;
 mod passthrough;
-mod pod_addresses;
 mod source_address;
 
 use model::address::is_ipv6;
@@ -13,7 +13,7 @@ use model::{Fault, FaultReason, Key, registry};
 
 pub(super) use self::access::AccessPart;
 pub(super) use self::documents::DocumentsPart;
-pub(super) use self::pod_addresses::pod_table;
+pub(super) use self::instance_addresses::address_table;
 use super::assemble::{EncodedPart, Problems};
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};

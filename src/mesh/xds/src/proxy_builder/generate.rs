@@ -7,7 +7,7 @@ use model::Kri;
 use model::labels::GATEWAY;
 
 use super::assemble::{Adapted, EncodedPart, Keyed, ProxyParts};
-use super::base_resources::pod_table;
+use super::base_resources::address_table;
 use super::context::ProxyContext;
 use super::inputs::ProxyInputs;
 use super::proxy_cache::{Extent, Last, ProxyCache, is_same};
@@ -72,8 +72,13 @@ impl ProxyContext<'_> {
                 shared.passthroughs.get_or_make(key, || self.passthrough_part())
             }),
             other_ports: self.other_ports_part(former.and_then(|it| it.other_ports.as_ref())),
-            pod_table: self.calls_pods().then(|| {
-                pod_table(self.view, self.entry, self.inputs.shadow, former.and_then(|it| it.pod_table.as_ref()))
+            address_table: self.calls_instances().then(|| {
+                address_table(
+                    self.view,
+                    self.entry,
+                    self.inputs.shadow,
+                    former.and_then(|it| it.address_table.as_ref()),
+                )
             }),
             documents: Keyed::renew(former.map(|it| &it.documents), self.documents_key(), |key| {
                 if is_narrowed { Arc::default() } else { shared.documents.get_or_make(key, || self.documents_part()) }

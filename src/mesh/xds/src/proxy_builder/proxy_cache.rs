@@ -7,7 +7,7 @@ use model::{Kri, Resource, registry};
 
 use super::ProxyInputs;
 use super::assemble::ProxyParts;
-use super::base_resources::pod_table;
+use super::base_resources::address_table;
 use super::context::ProxyContext;
 use super::mesh_cache::SharedParts;
 use super::policy_inputs::ProxyRules;
@@ -141,8 +141,8 @@ impl Last {
         if has_changed {
             self.config = Arc::new(self.config.with(ResourceType::Endpoint, self.parts.endpoint_config()));
         }
-        if let Some(former) = &mut self.parts.pod_table {
-            let table = pod_table(view, entry, inputs.shadow, Some(former));
+        if let Some(former) = &mut self.parts.address_table {
+            let table = address_table(view, entry, inputs.shadow, Some(former));
             if table.key != former.key {
                 *former = table;
                 let filters = self.parts.filter_config(&self.values);

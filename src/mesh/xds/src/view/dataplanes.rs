@@ -135,8 +135,12 @@ impl DataplaneEntry {
 
     /// Whether it calls other dataplanes directly by their addresses.
     fn has_direct_access(&self) -> bool {
-        let redirection = self.spec.networking.as_ref().and_then(|n| n.transparent_proxying.as_ref());
-        redirection.is_some_and(|r| !r.direct_access_services.is_empty())
+        self.spec.redirection().is_some_and(|it| !it.direct_access_services.is_empty())
+    }
+
+    /// Whether it is a machine that asks for mTLS on calls to the addresses of other instances.
+    pub fn secures_instance_addresses(&self) -> bool {
+        self.spec.redirection().is_some_and(|it| it.secure_instance_addresses)
     }
 
     /// The names by which `directAccessServices` selects it.
@@ -202,6 +206,8 @@ pub(super) struct Dataplanes {
     pod_addresses: OrdSet<(Arc<str>, Arc<str>)>,
     /// Dataplanes with direct access to others.
     direct_access: OrdSet<Arc<str>>,
+    /// Dataplanes of machines that call the addresses of other instances with mTLS.
+    pub(super) address_callers: OrdSet<Arc<str>>,
     /// Zone ingresses and egresses.
     zone_proxies: OrdSet<Arc<str>>,
     /// Dataplanes that list destinations themselves.
@@ -264,6 +270,7 @@ impl Dataplanes {
                 entry.is_some_and(|it| it.own_backends.is_some() || !it.spec.outbounds().is_empty()),
             ),
             (&mut self.direct_access, entry.is_some_and(|entry| entry.has_direct_access())),
+            (&mut self.address_callers, entry.is_some_and(|entry| entry.secures_instance_addresses())),
             (&mut self.zone_proxies, entry.is_some_and(|entry| entry.spec.is_zone_proxy())),
         ] {
             if is_member {

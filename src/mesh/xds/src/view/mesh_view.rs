@@ -12,7 +12,7 @@ use model::{Change, Key, Kind, Kri, Resource, Scope, registry};
 
 use super::dataplanes::{DataplaneEntry, Dataplanes, GatewayEntry};
 use super::destinations::Destinations;
-use super::scope::{AccessTable, MeshedPods, ScopeGroups, ServiceAddresses};
+use super::scope::{AccessTable, MeshedInstances, ScopeGroups, ServiceAddresses};
 use super::versions::Versions;
 use super::{Destination, DestinationEndpoints, Policies, PortEndpoints, Touched, ViewSettings, ZoneEgress};
 use super::{fold, identities, staged, vips};
@@ -44,7 +44,7 @@ pub struct MeshView {
     pub(super) zone_egresses: Arc<Vec<ZoneEgress>>,
     pub(super) policies: Arc<Policies>,
     pub(super) scopes: ScopeGroups,
-    pub(super) pods: MeshedPods,
+    pub(super) instances: MeshedInstances,
     /// Who may call each destination; `None` unless a MeshScope has the mode `Permitted`.
     pub(super) access: Option<AccessTable>,
     /// Computed on first use.
@@ -77,7 +77,7 @@ impl MeshView {
             zone_egresses: Arc::default(),
             policies: Arc::default(),
             scopes: ScopeGroups::default(),
-            pods: MeshedPods::default(),
+            instances: MeshedInstances::default(),
             access: None,
             service_addresses: Arc::default(),
             vips: Arc::default(),
@@ -319,7 +319,7 @@ impl MeshView {
             ("trusted CAs", self.trusted_cas == other.trusted_cas),
             ("zone egresses", self.zone_egresses == other.zone_egresses),
             ("scopes", self.scopes.is_same(&other.scopes)),
-            ("Pods", self.pods.by_dataplane == other.pods.by_dataplane),
+            ("instances", self.instances.by_dataplane == other.instances.by_dataplane),
             ("permitted callers", self.access == other.access),
             ("policies", policies(self) == policies(other)),
             ("invalid", self.invalid == other.invalid),

@@ -32,7 +32,7 @@ impl Maker<'_> {
                 let rule = format!("! -o {loopback} {is_marked} -j DROP");
                 add("POSTROUTING", rule, "these replies stay on this machine, also without their route");
             }
-            _ => {
+            "nat" => {
                 add("OUTPUT", format!("{is_marked} -j RETURN"), "connections for a caller are not redirected again");
                 // From any other address of this machine, Envoy's connection to the application would be redirected again.
                 let to_itself = format!("-o {loopback} -p tcp -m conntrack --ctstate DNAT --ctreplsrcport {port}");
@@ -40,6 +40,7 @@ impl Maker<'_> {
                 let rule = format!("{to_itself} -j SNAT --to-source {source}");
                 add("POSTROUTING", rule, "envoy calls its own inbounds from its usual source address");
             }
+            _ => {}
         }
     }
 }

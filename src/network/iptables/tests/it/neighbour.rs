@@ -147,7 +147,7 @@ impl Network {
         }
         let (settings, programs) = (TproxySettings::read(&settings).unwrap(), find(&Value::Null).ok()?);
         let rules = MachineRules::new(&settings, &PROXY_USER.to_string(), Some(&programs), &|_| {}).unwrap();
-        rules.apply(&programs, &settings, &|_| {}).ok()
+        rules.apply(&programs, &settings, &|_| {}).ok().map(drop)
     }
 }
 

@@ -67,7 +67,7 @@ const MESSAGES: &[(&str, &str)] = &[
     (names::ENVOY_ADMIN, "The listener and cluster of Envoy's admin API"),
     (names::PROBE_READINESS, "The cluster of the readiness probe of kuma-dp"),
     (names::DYNAMIC_CONFIG, "The listener from which kuma-dp reads its configuration"),
-    (names::POD_ADDRESSES, "The cluster for calls to the addresses of Pods"),
+    (names::POD_ADDRESSES, "The cluster for calls to the addresses of instances"),
     (names::NO_DESTINATION_INBOUND, "The cluster that closes redirected connections without a destination"),
 ];
 

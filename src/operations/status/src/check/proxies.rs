@@ -1,11 +1,15 @@
 //! Checks of proxies and services.
 
+use std::collections::HashMap;
+use std::net::IpAddr;
+
 use analysis::observed::has_audit_rules;
 use api_types::checks::{CheckCode, codes};
 use api_types::{CheckItem, Impact, PendingProxyStatus};
-use model::kinds::dataplane::{Dataplane, InboundState, InstanceDrain, RedirectState};
+use model::kinds::dataplane::{Dataplane, InboundState, InstanceDrain, Presence, RedirectState};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_identity;
+use model::labels::{SERVICE_ACCOUNT, WORKLOAD, ZONE};
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH, MESH_IDENTITY, MESH_SERVICE, MESH_TRAFFIC_PERMISSION};
 use model::{FaultReason, Kind, Resource};
 use rbac::MeshFilter;
@@ -58,6 +62,9 @@ pub(super) fn check_stored(report: &mut Report, state: &State, meshes: &MeshFilt
         for item in state.in_mesh(DATAPLANE, mesh).filter_map(|dataplane| drained_instance(dataplane)) {
             report.add(FaultReason::InstanceDrained.into(), item);
         }
+        for item in find_duplicate_addresses(state.in_mesh(DATAPLANE, mesh).map(|it| &**it)) {
+            report.add(codes::DUPLICATE_ADDRESS, item);
+        }
         for policy in state.in_mesh(MESH_TRAFFIC_PERMISSION, mesh).filter(|it| has_audit_rules(it)) {
             let item = CheckItem::new("", "it is in audit mode: the callers in allowWithShadowDeny are still allowed");
             report.add(codes::AUDIT_MODE, item.about(MESH_TRAFFIC_PERMISSION, mesh, &policy.key.name));
@@ -75,6 +82,27 @@ pub(super) fn check_stored(report: &mut Report, state: &State, meshes: &MeshFilt
             report.add(codes::OUTDATED_PROXY, item);
         }
     }
+}
+
+/// Only serving machines count: the address of a machine that is gone, or of a Pod, may have been given to another one.
+fn find_duplicate_addresses<'a>(dataplanes: impl Iterator<Item = &'a Resource>) -> Vec<CheckItem> {
+    let mut owners = HashMap::new();
+    let mut items = Vec::new();
+    for dataplane in
+        dataplanes.filter(|it| it.label(SERVICE_ACCOUNT).is_none() && Presence::from_dataplane(it) == Presence::Serving)
+    {
+        let Some(spec) = dataplane.spec::<Dataplane>() else { continue };
+        let Some(ip) = spec.address().parse::<IpAddr>().ok().filter(|ip| !ip.is_loopback()) else { continue };
+        for port in spec.inbounds().iter().map(|inbound| inbound.port) {
+            let owner = *owners.entry((dataplane.label(ZONE), ip, port)).or_insert(dataplane);
+            if owner.label(WORKLOAD) != dataplane.label(WORKLOAD) {
+                let message =
+                    format!("the instance {} of another workload also claims port {port} of {ip}", owner.key.name);
+                items.push(CheckItem::new("", message).about(DATAPLANE, &dataplane.key.mesh, &dataplane.key.name));
+            }
+        }
+    }
+    items
 }
 
 /// An offline proxy, a drained instance and missing iptables rules have their own codes.

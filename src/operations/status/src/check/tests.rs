@@ -123,6 +123,23 @@ fn an_instance_without_calls_is_reported_once_with_its_cause() {
 }
 
 #[test]
+fn only_different_workloads_conflict_at_an_address_and_port() {
+    for (workload, port, expected) in [("evil", 80, true), ("web", 80, false), ("evil", 81, false)] {
+        let mut txn = Txn::new().put(Key::global(MESH, "m"), Labels::new(), MESH.codec.admit(json!({})).unwrap());
+        for (name, workload, port) in [("a", "web", 80), ("b", workload, port)] {
+            let spec =
+                DATAPLANE.codec.admit(json!({"networking": {"address": "10.0.0.1", "inbound": [{"port": port}]}}));
+            let labels = Labels::from_iter([(model::labels::WORKLOAD.to_owned(), workload.to_owned())]);
+            txn = txn.put(Key::new(DATAPLANE, "m", name), labels, spec.unwrap());
+        }
+        let mut state = State::new();
+        state.apply(&txn, Timestamp::UNIX_EPOCH, 0).unwrap();
+        let found = codes(|report| check_stored(report, &state, &rbac::MeshFilter::All));
+        assert_eq!(found.contains("DuplicateAddress"), expected, "{workload}:{port}");
+    }
+}
+
+#[test]
 fn a_short_list_has_the_newest_causes_each_with_its_first_proxy() {
     let item = |(policy, proxy, second): (&str, &str, i64)| {
         let origins = json!([{"type": "MeshProxyPatch", "mesh": "m", "name": policy}]);

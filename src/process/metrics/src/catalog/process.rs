@@ -57,6 +57,10 @@ pub(super) const AGENT: MetricGroup = MetricGroup {
             "config_from_cache",
             "1 if the proxy has started from its cache, and no control plane has answered since.",
         ),
+        counter(
+            "redirect_repairs_total",
+            "Times that another program changed the iptables rules, and kuma-dp restored them.",
+        ),
         counter("config_cache_errors_total", "Failed attempts to write or delete the configuration cache.").zeroed(),
     ],
 };

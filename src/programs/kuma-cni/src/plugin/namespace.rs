@@ -25,7 +25,8 @@ pub(super) fn redirect(namespace: &Path, settings: &TproxySettings) -> Result<()
     let programs = iptables::find(&settings.iptables_executables)?;
     let rules = MachineRules::new(settings, &settings.kuma_dp_user, Some(&programs), &warn)?;
     tracing::debug!(v4 = rules.v4, v6 = rules.v6, "rules");
-    Ok(rules.apply(&programs, settings, &warn)?)
+    rules.apply(&programs, settings, &warn)?;
+    Ok(())
 }
 
 /// Whether this thread is in that network namespace. The runtime starts plugins in the one of the node.

@@ -1,13 +1,14 @@
-//! Requests of a proxy that starts or stops. They have the query `node=<mesh>.<name>&agent=<id>`, and its token in the header
+//! Requests of a proxy that starts, stops or is drained. They have the query `node=<mesh>.<name>&agent=<id>`, and its token in the header
 //! `authorization`.
 
-use actors::{ControlPlane, InstanceState, ProxyId};
-use axum::extract::{Query, State};
+use actors::{ControlPlane, InboundReachability, InstanceState, MachineDrainError, ProxyId};
+use axum::extract::{Extension, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
+use controllers::services::drain::{DrainAction, DrainRefusal};
 use serde::Deserialize;
 use serde_json::json;
-use server::limits::LogLimit;
+use server::limits::{Client, LogLimit};
 
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 
@@ -18,7 +19,17 @@ pub(super) struct Agent {
     agent: String,
 }
 
-/// `POST /service-check`: 204 if the instance is in service. Else 202, with `[host, port]` of each probe that has not passed.
+#[derive(Deserialize)]
+pub(super) struct DrainQuery {
+    node: String,
+    #[serde(default)]
+    reason: String,
+    #[serde(default)]
+    force: bool,
+}
+
+/// `POST /service-check`: 204 if the instance is in service. Else 202, with `[host, port]` of each TCP probe that has not passed,
+/// or 409 with the reason why the instance is drained.
 pub(super) async fn check_service(
     State(proxies): State<ControlPlane>,
     Query(Agent { node, agent }): Query<Agent>,
@@ -30,9 +41,29 @@ pub(super) async fn check_service(
         Ok(InstanceState::OutOfService(probes)) => {
             Ok((StatusCode::ACCEPTED, json!(probes).to_string()).into_response())
         }
+        Ok(InstanceState::Drained(reason)) => Err((StatusCode::CONFLICT, reason)),
         Ok(InstanceState::Unknown) => Err((StatusCode::SERVICE_UNAVAILABLE, "its store is unavailable\n".to_owned())),
         Err(error) => Err((StatusCode::FORBIDDEN, server::limits::short_reason(&error) + "\n")),
     }
+}
+
+/// `POST /inbound-check`: 204 if the control plane can connect to all inbounds of the proxy. Else 202, with the reason.
+pub(super) async fn check_inbounds(
+    State(proxies): State<ControlPlane>,
+    Query(Agent { node, .. }): Query<Agent>,
+    Extension(client): Extension<Client>,
+    headers: HeaderMap,
+) -> Result<(StatusCode, String), (StatusCode, String)> {
+    let id = ProxyId::parse(&node).map_err(|error| (StatusCode::BAD_REQUEST, format!("{error}\n")))?;
+    let checked = proxies.check_inbounds(&headers, &id, client.peer()).await;
+    let why = match checked.map_err(|error| (StatusCode::FORBIDDEN, server::limits::short_reason(&error) + "\n"))? {
+        InboundReachability::Reachable => return Ok((StatusCode::NO_CONTENT, String::new())),
+        InboundReachability::Unreachable(socket, error) => {
+            format!("the control plane cannot connect to {socket} ({error}); check that the firewall lets callers in")
+        }
+        InboundReachability::NotChecked => "the control plane sees this machine at another address".to_owned(),
+    };
+    Ok((StatusCode::ACCEPTED, why))
 }
 
 /// `POST /stopping`: the proxy is about to stop.
@@ -51,4 +82,42 @@ pub(super) async fn take_stop_notice(
             Err((StatusCode::FORBIDDEN, server::limits::short_reason(&error) + "\n"))
         }
     }
+}
+
+/// `POST /drain`, with `reason` and `force` in the query: 204 if the instance is now drained. Else one line for the operator.
+pub(super) async fn drain(
+    State(proxies): State<ControlPlane>,
+    Query(DrainQuery { node, reason, force }): Query<DrainQuery>,
+    headers: HeaderMap,
+) -> Result<StatusCode, (StatusCode, String)> {
+    change_drain(&proxies, &headers, &node, DrainAction::Drain { reason: &reason, force }).await
+}
+
+/// `POST /undrain`: 204 if the instance is not drained any more. Else one line for the operator.
+pub(super) async fn undrain(
+    State(proxies): State<ControlPlane>,
+    Query(Agent { node, .. }): Query<Agent>,
+    headers: HeaderMap,
+) -> Result<StatusCode, (StatusCode, String)> {
+    change_drain(&proxies, &headers, &node, DrainAction::Undrain).await
+}
+
+async fn change_drain(
+    proxies: &ControlPlane,
+    headers: &HeaderMap,
+    node: &str,
+    action: DrainAction<'_>,
+) -> Result<StatusCode, (StatusCode, String)> {
+    let id = ProxyId::parse(node).map_err(|error| (StatusCode::BAD_REQUEST, format!("{error}\n")))?;
+    let Err(error) = proxies.change_drain(headers, &id, action).await else { return Ok(StatusCode::NO_CONTENT) };
+    let status = match &error {
+        MachineDrainError::Token(_) => {
+            return Err((StatusCode::FORBIDDEN, server::limits::short_reason(&error) + "\n"));
+        }
+        MachineDrainError::NotRegistered(_) => StatusCode::FORBIDDEN,
+        MachineDrainError::Refused(DrainRefusal::InvalidReason) => StatusCode::BAD_REQUEST,
+        MachineDrainError::Refused(_) | MachineDrainError::Kubernetes => StatusCode::CONFLICT,
+        MachineDrainError::Read(_) | MachineDrainError::Commit(_) => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    Err((status, format!("{error}\n")))
 }

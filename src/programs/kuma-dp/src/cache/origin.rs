@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use model::Timestamp;
+use model::kinds::dataplane::Dataplane;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,9 @@ use crate::bootstrap::Bootstrap;
 use crate::control_plane::addresses;
 use crate::credentials::CredentialSources;
 use crate::settings::ControlPlane;
+
+/// The key of the Dataplane in [`CacheOrigin::settings`].
+pub(super) const DATAPLANE_SETTING: &str = "Dataplane";
 
 /// What the file has besides resources.
 #[derive(Serialize, Deserialize)]
@@ -54,7 +58,13 @@ impl CacheOrigin {
     ) -> Result<(Bootstrap, Option<Timestamp>), UnusableCache> {
         let CacheManifest { origin, bootstrap } =
             serde_json::from_slice(&content.manifest).map_err(std::io::Error::from)?;
-        if let Some((what, _)) = self.settings.iter().find(|(what, value)| origin.settings.get(*what) != Some(value)) {
+        let is_same = |what: &str, value: &Value| match origin.settings.get(what) {
+            Some(cached) if what == DATAPLANE_SETTING && cached != value => {
+                read_without_probes(cached).is_some_and(|cached| Some(cached) == read_without_probes(value))
+            }
+            cached => cached == Some(value),
+        };
+        if let Some((what, _)) = self.settings.iter().find(|(what, value)| !is_same(what, value)) {
             return Err(UnusableCache::Foreign(what.clone()));
         }
         let [own, cached] = [self, &origin]
@@ -69,6 +79,20 @@ impl CacheOrigin {
             expiry => Ok((bootstrap, expiry)),
         }
     }
+}
+
+/// The labels and the spec of a Dataplane in JSON text, without its health checks. These are no part of the configuration, and
+/// an upgrade of `kuma-dp` can change them.
+fn read_without_probes(text: &Value) -> Option<(Value, Dataplane)> {
+    let mut document: Value = serde_json::from_str(text.as_str()?).ok()?;
+    let mut dataplane = Dataplane::deserialize(&document).ok()?;
+    let networking = dataplane.networking.as_mut()?;
+    for inbound in &mut networking.inbound {
+        inbound.service_probe = None;
+        inbound.roles.clear();
+    }
+    networking.transparent_proxying.get_or_insert_default().state = None;
+    Some((document["labels"].take(), dataplane))
 }
 
 /// Addresses and CAs change while the proxy runs.

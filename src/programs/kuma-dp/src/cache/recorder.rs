@@ -8,8 +8,8 @@ use bytes::Bytes;
 use super::file::{Section, TypeResources};
 use super::messages::{CLUSTERS, DiscoveryRequest, DiscoveryResponse, ENDPOINTS, FILTERS, LISTENERS, ResourceId};
 
-/// Starts the names of the filters with the addresses of Pods.
-const POD_TABLE: &str = "self_pod_addresses_";
+/// Starts the names of the filters with the addresses of instances.
+const ADDRESS_TABLE: &str = "self_pod_addresses_";
 /// Start the names of the listeners that take calls from other machines. The name of a filter is `LISTENER/…`.
 const SERVING_LISTENERS: [&str; 2] = ["self_inbound_", "self_gateway_"];
 /// Envoy's error for an address that another program has. That passes without any change, and has its own report.
@@ -64,11 +64,11 @@ struct TypeRecord {
     section: Option<Arc<Section>>,
 }
 
-/// Clusters, endpoints and the table of Pods have no permissions and change often, and Envoy answers clusters only when they are warm.
+/// Clusters, endpoints and the address table have no permissions and change often, and Envoy answers clusters only when they are warm.
 fn urgency(response: &DiscoveryResponse) -> SaveUrgency {
-    let is_of_pods = |resource: &Bytes| ResourceId::read(resource).name.starts_with(POD_TABLE);
-    let has_only_pods = !response.resources.is_empty() && response.resources.iter().all(is_of_pods);
-    if has_only_pods || [CLUSTERS, ENDPOINTS].contains(&&*response.type_url) {
+    let is_shard = |resource: &Bytes| ResourceId::read(resource).name.starts_with(ADDRESS_TABLE);
+    let has_only_shards = !response.resources.is_empty() && response.resources.iter().all(is_shard);
+    if has_only_shards || [CLUSTERS, ENDPOINTS].contains(&&*response.type_url) {
         SaveUrgency::Deferred
     } else {
         SaveUrgency::Immediate
@@ -153,6 +153,13 @@ impl ConfigRecorder {
     /// Whether Envoy has answered its listeners, and all that they refer to.
     pub(crate) fn is_complete(&self) -> bool {
         self.has_listeners && self.find_missing().is_none() && !self.is_interrupted && !self.awaits_answer()
+    }
+
+    /// The shards of the address table that Envoy has accepted.
+    pub(crate) fn list_address_shards(&self) -> impl Iterator<Item = &Bytes> {
+        let filters =
+            self.types.get(FILTERS).into_iter().flat_map(|filters| filters.accepted.range(ADDRESS_TABLE.to_owned()..));
+        filters.take_while(|(name, _)| name.starts_with(ADDRESS_TABLE)).map(|(_, shard)| shard)
     }
 
     fn find_missing(&self) -> Option<&String> {

@@ -9,7 +9,7 @@ use model::Timestamp;
 use serde_json::{Value, json};
 
 use super::file::CacheFile;
-use super::origin::{CacheOrigin, OriginSource, UnusableCache};
+use super::origin::{CacheOrigin, DATAPLANE_SETTING, OriginSource, UnusableCache};
 use super::replay::CacheReplay;
 use super::writer::{CacheUpdates, CacheWriter};
 use crate::bootstrap::{self, Bootstrap, Request};
@@ -91,7 +91,7 @@ fn relevant_settings(settings: &Settings, request: &Request, has_replica: bool) 
     let all = [
         ("proxy", json!([request.mesh, request.name])),
         // A replica keeps the previous Dataplane until it reconnects.
-        ("Dataplane", json!((!has_replica).then_some(&request.dataplane_resource))),
+        (DATAPLANE_SETTING, json!((!has_replica).then_some(&request.dataplane_resource))),
         ("work directory", json!(request.workdir)),
         // A Pod keeps its files, but not its address, when its node reboots.
         ("address of the Pod", json!(std::env::var("INSTANCE_IP").ok())),

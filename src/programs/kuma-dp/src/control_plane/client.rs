@@ -61,15 +61,26 @@ impl ProxyClient {
         query: &[(&str, &str)],
         attempt: usize,
     ) -> Result<(StatusCode, String)> {
-        let mut url = Url::parse("query:")?;
-        url.query_pairs_mut().append_pair("node", &self.node).extend_pairs(query);
-        let path = format!("{path}?{}", url.query().unwrap_or_default());
         let token = self.credentials.token().await?.unwrap_or_default();
-        let build = |request: RequestBuilder| request.header(AUTHORIZATION, &token).timeout(TIMEOUT);
         let connector = connector(&self.control_plane, &self.credentials.ca_cert().await?)?.for_attempt(attempt);
-        let response = connector.send(Method::POST, &path, build).await.map_err(explain)?;
-        Ok((response.status(), response.text().await?.trim().to_owned()))
+        post_as_proxy(&connector, &self.node, &token, path, query).await
     }
+}
+
+/// Sends a request about the proxy `node`, which is `MESH.NAME`. Returns the status and text of the response.
+pub(crate) async fn post_as_proxy(
+    connector: &Connector,
+    node: &str,
+    token: &str,
+    path: &str,
+    query: &[(&str, &str)],
+) -> Result<(StatusCode, String)> {
+    let mut url = Url::parse("query:")?;
+    url.query_pairs_mut().append_pair("node", node).extend_pairs(query);
+    let path = format!("{path}?{}", url.query().unwrap_or_default());
+    let build = |request: RequestBuilder| request.header(AUTHORIZATION, token).timeout(TIMEOUT);
+    let response = connector.send(Method::POST, &path, build).await.map_err(explain)?;
+    Ok((response.status(), response.text().await?.trim().to_owned()))
 }
 
 #[cfg(test)]

@@ -1,21 +1,23 @@
 //! Asks the control plane whether callers get this instance. That is later than when Envoy is ready, so a rolling restart that
 //! went by Envoy alone would stop the next instance too early.
 
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use axum::Router;
+use axum::response::IntoResponse;
 use axum::routing::get;
 use http::StatusCode;
-use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::client::ProxyClient;
 use crate::envoy::admin::AdminClient;
-use crate::health::probe_connection::Dialer;
 use crate::health::readiness::{NOT_IN_SERVICE, Readiness, ServiceWait};
+use crate::health::service_probes::ServiceProbes;
+use crate::redirection::RulesMonitor;
 
 /// The first pause between two requests. It grows with the time that has passed.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -26,13 +28,20 @@ const WAIT_MAX: Duration = Duration::from_secs(20);
 /// The pause between two requests after that time.
 const OVERDUE_PAUSE: Duration = Duration::from_secs(5);
 
+/// Marks a response of `/in-service` whose cause the proxy cannot remove by waiting: a failed probe, or maintenance.
+pub(crate) const LASTING_CAUSE_HEADER: &str = "x-kuma-lasting-cause";
+
 /// Why the instance is not known to be in service.
 #[derive(Debug, thiserror::Error)]
 enum Unconfirmed {
     #[error("the control plane has not put the instance into service")]
     Pending,
-    #[error("the application does not listen on port {1} of {0}")]
-    NoApplication(String, u16),
+    #[error("{0}")]
+    ProbeFailed(String),
+    #[error("the instance is drained ({0}); `kuma-dp undrain` or `kumactl undrain instance` returns it to service")]
+    Drained(String),
+    #[error("{0}")]
+    NotRedirected(String),
     #[error("the control plane is too old to say whether the instance is in service")]
     Unsupported,
     #[error("the control plane cannot say whether the instance is in service: {0:#}")]
@@ -44,8 +53,8 @@ pub(crate) struct ServiceCheck {
     pub(crate) client: ProxyClient,
     /// Empty when the operator has stored the Dataplane.
     pub(crate) agent_id: String,
-    /// Whether connections to the address of this machine lead to Envoy instead of the application.
-    pub(crate) is_redirected: bool,
+    pub(crate) probes: Arc<ServiceProbes>,
+    pub(crate) rules: Option<Arc<RulesMonitor>>,
 }
 
 impl ServiceCheck {
@@ -74,9 +83,11 @@ impl ServiceCheck {
         loop {
             match self.confirm().await {
                 Ok(()) | Err(Unconfirmed::Unsupported) => return,
-                Err(Unconfirmed::Pending) if start.elapsed() < WAIT_MAX => sleep(PAUSE + start.elapsed() / 4).await,
-                Err(Unconfirmed::Pending) => break,
-                Err(why @ Unconfirmed::NoApplication(..)) => return tracing::info!("the proxy is ready, but {why}"),
+                Err(Unconfirmed::Pending | Unconfirmed::NotRedirected(_)) if start.elapsed() >= WAIT_MAX => break,
+                Err(Unconfirmed::Pending | Unconfirmed::NotRedirected(_)) => sleep(PAUSE + start.elapsed() / 4).await,
+                Err(why @ (Unconfirmed::ProbeFailed(_) | Unconfirmed::Drained(_))) => {
+                    return tracing::info!("the proxy is ready, but gets no calls: {why}");
+                }
                 Err(why @ Unconfirmed::NoAnswer(_)) => return tracing::warn!("the proxy is ready, but {why}"),
             }
         }
@@ -91,39 +102,42 @@ impl ServiceCheck {
     pub(crate) fn routes(self: Arc<Self>) -> Router {
         let answer = move || async move {
             match self.confirm().await {
-                Ok(()) => (StatusCode::OK, "IN_SERVICE\n".to_owned()),
-                Err(why @ Unconfirmed::Unsupported) => (StatusCode::NOT_IMPLEMENTED, format!("{why}\n")),
-                Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
+                Ok(()) => "IN_SERVICE\n".into_response(),
+                Err(why @ Unconfirmed::Unsupported) => {
+                    (StatusCode::NOT_IMPLEMENTED, format!("{why}\n")).into_response()
+                }
+                Err(why @ (Unconfirmed::ProbeFailed(_) | Unconfirmed::Drained(_))) => {
+                    (StatusCode::SERVICE_UNAVAILABLE, [(LASTING_CAUSE_HEADER, "true")], format!("{why}\n"))
+                        .into_response()
+                }
+                Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
             }
         };
         Router::new().route("/in-service", get(answer))
     }
 
+    /// The control plane learns of a fault on this machine only with the next health report, so those are checked here too.
     async fn confirm(&self) -> Result<(), Unconfirmed> {
+        if let Some(why) = self.rules.as_ref().and_then(|rules| rules.explain_unready()) {
+            return Err(Unconfirmed::NotRedirected(why));
+        }
         let query = [("agent", &*self.agent_id)];
         let answer = timeout(ANSWER_TIMEOUT, self.client.post("/service-check", &query, 0)).await;
-        let probes: Vec<(String, u16)> = match answer.context("the request timed out")?? {
-            (StatusCode::NO_CONTENT, _) => return Ok(()),
-            (StatusCode::ACCEPTED, probes) => serde_json::from_str(&probes).context("the response is invalid")?,
-            (StatusCode::NOT_FOUND, _) => return Err(Unconfirmed::Unsupported),
-            (status, text) => return Err(anyhow::anyhow!("{status}: {text}").into()),
+        let answer = answer.context("the request timed out")??;
+        let pending: Vec<(IpAddr, u16)> = match (answer, self.probes.find_failure()) {
+            ((StatusCode::CONFLICT, reason), _) => return Err(Unconfirmed::Drained(model::printable(&reason))),
+            (_, Some(why)) => return Err(Unconfirmed::ProbeFailed(why)),
+            ((StatusCode::NO_CONTENT, _), _) => return Ok(()),
+            // An earlier release can also list host names, which Envoy has not probed yet.
+            ((StatusCode::ACCEPTED, probes), _) => serde_json::from_str(&probes).unwrap_or_default(),
+            ((StatusCode::NOT_FOUND, _), _) => return Err(Unconfirmed::Unsupported),
+            ((status, text), _) => return Err(anyhow::anyhow!("{status}: {text}").into()),
         };
-        for (host, port) in probes {
-            if !matches!(timeout(ANSWER_TIMEOUT, self.probe(&host, port)).await, Ok(Ok(()))) {
-                return Err(Unconfirmed::NoApplication(host, port));
-            }
+        for address in pending.into_iter().map(SocketAddr::from) {
+            let checked = timeout(ANSWER_TIMEOUT, self.probes.check_listening(address)).await;
+            let checked = checked.with_context(|| format!("the application does not answer on {address}")).flatten();
+            checked.map_err(|error| Unconfirmed::ProbeFailed(format!("{error:#}")))?;
         }
         Err(Unconfirmed::Pending)
-    }
-
-    /// Connects to the application as Envoy's health check does.
-    async fn probe(&self, host: &str, port: u16) -> Result<()> {
-        let address = lookup_host((host, port)).await?.next().context("the host of the application has no address")?;
-        if self.is_redirected && !address.ip().is_loopback() {
-            Dialer::new(address.ip()).connect(port).await?;
-        } else {
-            TcpStream::connect(address).await?;
-        }
-        Ok(())
     }
 }

@@ -12,11 +12,27 @@ use super::counts;
 use crate::dynamic_config::Handler;
 use crate::health::readiness::Readiness;
 
+/// Unlike a virtual address, that of an instance changes when its machine is replaced.
+const INSTANCE_TTL_S: u32 = 5;
+
 /// The addresses of one name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Addresses {
     pub(crate) v4: Vec<Ipv4Addr>,
     pub(crate) v6: Vec<Ipv6Addr>,
+}
+
+impl FromIterator<IpAddr> for Addresses {
+    fn from_iter<T: IntoIterator<Item = IpAddr>>(ips: T) -> Self {
+        let mut addresses = Self::default();
+        for ip in ips {
+            match ip {
+                IpAddr::V4(v4) => addresses.v4.push(v4),
+                IpAddr::V6(v6) => addresses.v6.push(v6),
+            }
+        }
+        addresses
+    }
 }
 
 /// The table: lower-case names without the trailing dot.
@@ -37,14 +53,10 @@ impl Records {
         let config: Config = serde_json::from_slice(body).context("the DNS configuration is not valid")?;
         let mut names = BTreeMap::new();
         for record in config.records {
-            let mut addresses = Addresses::default();
-            for ip in &record.ips {
-                match ip.parse() {
-                    Ok(IpAddr::V4(v4)) => addresses.v4.push(v4),
-                    Ok(IpAddr::V6(v6)) => addresses.v6.push(v6),
-                    Err(_) => tracing::warn!(name = record.name, ip, "skipping an invalid IP address in a DNS record"),
-                }
-            }
+            let warn =
+                |ip: &str| tracing::warn!(name = record.name, ip, "skipping an invalid IP address in a DNS record");
+            let addresses =
+                record.ips.iter().filter_map(|ip| ip.parse::<IpAddr>().inspect_err(|_| warn(ip)).ok()).collect();
             names.insert(record.name.trim_end_matches('.').to_ascii_lowercase(), addresses);
         }
         Ok(Self { names, ttl: config.ttl })
@@ -67,18 +79,32 @@ struct Record {
     ips: Vec<String>,
 }
 
-/// The table in force, replaced as a whole.
+/// The tables in force, each replaced as a whole.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SharedRecords(Arc<RwLock<Arc<Records>>>);
+pub(crate) struct SharedRecords {
+    services: Arc<RwLock<Arc<Records>>>,
+    instances: Arc<RwLock<Arc<Records>>>,
+}
 
 impl SharedRecords {
-    /// The table in force.
+    /// The names of services.
     pub(crate) fn current(&self) -> Arc<Records> {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.services.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// The names of instances.
+    pub(crate) fn current_instances(&self) -> Arc<Records> {
+        Arc::clone(&self.instances.read().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn replace(&self, records: Records) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(records);
+        *self.services.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(records);
+    }
+
+    pub(crate) fn replace_instances(&self, instances: &BTreeMap<String, IpAddr>) {
+        let names = instances.iter().map(|(name, ip)| (name.clone(), [*ip].into_iter().collect())).collect();
+        *self.instances.write().unwrap_or_else(PoisonError::into_inner) =
+            Arc::new(Records { names, ttl: INSTANCE_TTL_S });
     }
 }
 

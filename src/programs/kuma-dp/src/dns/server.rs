@@ -225,7 +225,10 @@ impl Resolver {
     fn look_up(&self, bytes: &[u8]) -> Option<Known> {
         let begun = Instant::now();
         let query = read_query(bytes)?;
-        let Some(answer) = from_table(&query, &self.records.current()) else { return Some(Known::Forward(query)) };
+        let tables = [self.records.current(), self.records.current_instances()];
+        let Some(answer) = tables.iter().find_map(|table| from_table(&query, table)) else {
+            return Some(Known::Forward(query));
+        };
         let answer = answer.to_vec().ok()?;
         counts::answered(&query, Source::Local, &answer, begun);
         Some(Known::Answer(answer))

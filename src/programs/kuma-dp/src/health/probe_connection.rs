@@ -22,15 +22,21 @@ const KEPT_PORTS_MAX: usize = 512;
 pub(crate) struct Dialer {
     /// The address of the workload.
     pub(super) address: IpAddr,
+    /// Whether connections come from the source address that is not redirected.
+    binds_source: bool,
     kept_ports: Arc<Semaphore>,
 }
 
 impl Dialer {
     pub(crate) fn new(address: IpAddr) -> Self {
-        Self { address, kept_ports: Arc::new(Semaphore::new(KEPT_PORTS_MAX)) }
+        Self { address, binds_source: true, kept_ports: Arc::new(Semaphore::new(KEPT_PORTS_MAX)) }
     }
 
-    /// Connects from the source address that is not redirected.
+    /// For a workload whose connections are not redirected.
+    pub(crate) fn direct(address: IpAddr) -> Self {
+        Self { binds_source: false, ..Self::new(address) }
+    }
+
     pub(crate) async fn connect(&self, port: u16) -> io::Result<Connection> {
         let workload = SocketAddr::new(self.address, port);
         let source = if workload.is_ipv6() { Ipv6Addr::from(6).into() } else { Ipv4Addr::new(127, 0, 0, 6).into() };
@@ -39,7 +45,9 @@ impl Dialer {
             Ok(port) => drop(tokio::spawn(tokio::time::sleep(PORT_KEPT).map(|()| drop(port)))),
             Err(_) => socket2::SockRef::from(&socket).set_linger(Some(Duration::ZERO))?,
         }
-        socket.bind(SocketAddr::new(source, 0))?;
+        if self.binds_source {
+            socket.bind(SocketAddr::new(source, 0))?;
+        }
         socket.connect(workload).await.map(Connection)
     }
 }

@@ -27,7 +27,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::allowed_probes::{HOOK_HEADER, Probes};
 use super::http_probe::HttpProbe;
-use super::probe_connection::Dialer;
+use super::probe_connection::{Connection, Dialer};
 use crate::log::RepeatFilter;
 use crate::settings::Settings;
 
@@ -85,7 +85,7 @@ async fn answer(State(proxy): State<Arc<ProbeProxy>>, request: Request) -> Respo
         let (first, rest) = path.split_once('/').unwrap_or((path, ""));
         match (first, first.parse(), rest.parse()) {
             ("tcp", _, Ok(port)) => drop(dialer.connect(port).await?),
-            ("grpc", _, Ok(port)) => check_grpc(dialer, port, &asked.headers).await?,
+            ("grpc", _, Ok(port)) => check_grpc_as_kubelet(dialer, port, &asked.headers).await?,
             (_, Ok(port), _) => return get(dialer, http_probe(port, rest, &asked), &asked, limit).await,
             _ => return Ok((StatusCode::SERVICE_UNAVAILABLE, "UNKNOWN\n").into_response()),
         }
@@ -160,19 +160,28 @@ struct HealthCheckResponse {
     status: i32,
 }
 
-/// Asks the workload by gRPC's health check.
-async fn check_grpc(dialer: &Dialer, port: u16, headers: &HeaderMap) -> Result<()> {
+/// The kubelet's client connects again until its timeout.
+async fn check_grpc_as_kubelet(dialer: &Dialer, port: u16, headers: &HeaderMap) -> Result<()> {
     let stream = loop {
         match dialer.connect(port).await {
             Ok(stream) => break stream,
             Err(_) => sleep(RECONNECT_PAUSE).await,
         }
     };
+    let service = probe_header(headers, "grpc-service").unwrap_or_default();
+    check_grpc(stream, SocketAddr::new(dialer.address, port), service, headers).await
+}
+
+/// Asks the workload by gRPC's health check. Of the `headers`, only the user agent is sent.
+pub(super) async fn check_grpc(
+    stream: Connection,
+    authority: SocketAddr,
+    service: &str,
+    headers: &HeaderMap,
+) -> Result<()> {
     let (mut sender, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
     tokio::spawn(connection);
-    let service = probe_header(headers, "grpc-service").unwrap_or_default().to_owned();
-    let message = crate::otel::frame(&HealthCheckRequest { service }.encode_to_vec());
-    let authority = SocketAddr::new(dialer.address, port);
+    let message = crate::otel::frame(&HealthCheckRequest { service: service.to_owned() }.encode_to_vec());
     let mut request =
         http::Request::post(format!("http://{authority}/grpc.health.v1.Health/Check")).body(Full::new(message))?;
     let agent = HeaderValue::from_str(&format!("kube-probe/{VERSION}"))?;

@@ -5,12 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use ::server::http::Connection;
 use anyhow::{Context, Result};
-use axum::Router;
 use axum::body::Body;
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::http::{HeaderValue, Response, StatusCode};
+use axum::middleware::{self, Next};
+use axum::response::IntoResponse;
 use axum::routing::any;
+use axum::{Extension, Router};
 use logging::SystemdState;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -21,6 +24,7 @@ use super::server;
 use crate::envoy::admin::{AdminAddress, AdminClient};
 use crate::generation::{Generation, Phase};
 use crate::machine::is_ipv6;
+use crate::redirection::RulesMonitor;
 
 /// How long a missing DNS configuration holds readiness back after Envoy has become ready.
 const DNS_GATE_MAX: Duration = Duration::from_secs(15);
@@ -57,6 +61,8 @@ pub(crate) struct Readiness {
     cached: watch::Sender<Option<String>>,
     /// Says which listener or filter Envoy has rejected, while it fails calls because of that.
     rejection: watch::Sender<Option<String>>,
+    /// Set on a joined machine with transparent proxying.
+    rules: Option<Arc<RulesMonitor>>,
 }
 
 impl Readiness {
@@ -78,6 +84,7 @@ impl Readiness {
             outage: watch::Sender::default(),
             cached: watch::Sender::default(),
             rejection: watch::Sender::default(),
+            rules: None,
         })
     }
 
@@ -118,6 +125,18 @@ impl Readiness {
         self.rejection.send_replace(name.map(describe));
     }
 
+    /// A fault that keeps the proxy from being ready, whatever Envoy says.
+    fn find_blocker(&self) -> Option<String> {
+        let rejection = self.rejection.borrow().clone();
+        rejection.or_else(|| self.rules.as_ref()?.explain_unready())
+    }
+
+    /// Sets the iptables rules that the proxy needs.
+    #[must_use]
+    pub(crate) fn with_rules(self, rules: Option<Arc<RulesMonitor>>) -> Self {
+        Self { rules, ..self }
+    }
+
     pub(crate) async fn is_ready(&self) -> bool {
         self.state().await.0.is_success()
     }
@@ -153,11 +172,8 @@ impl Readiness {
                 (true, None) => (SystemdState::Ready, "Ready".to_owned()),
                 (true, Some(why)) => (SystemdState::Ready, format!("Degraded: gets no configuration changes: {why}")),
                 (false, None) => {
-                    let rejection = self.rejection.borrow().clone();
-                    (
-                        SystemdState::Waiting,
-                        rejection.unwrap_or_else(|| "Waiting for Envoy and its configuration".to_owned()),
-                    )
+                    let waiting = || "Waiting for Envoy and its configuration".to_owned();
+                    (SystemdState::Waiting, self.find_blocker().unwrap_or_else(waiting))
                 }
                 (false, Some(why)) => (SystemdState::Waiting, format!("Waiting for the control plane: {why}")),
             };
@@ -180,7 +196,7 @@ impl Readiness {
         if self.terminating.is_cancelled() {
             return not_ready("TERMINATING");
         }
-        if let Some(why) = &*self.rejection.borrow() {
+        if let Some(why) = self.find_blocker() {
             return not_ready(&format!("NOT_READY\n{why}\n"));
         }
         let answer = match &self.envoy {
@@ -232,7 +248,7 @@ pub(crate) fn bind_address(
     SocketAddr::new(ip, port)
 }
 
-/// Serves `/ready` and the `other` routes until `stop`.
+/// Serves `/ready` until `stop`, and the `other` routes to clients on loopback.
 ///
 /// # Errors
 /// When the port cannot be bound.
@@ -248,8 +264,21 @@ pub(crate) async fn serve(
     let app = Router::new()
         .route("/ready", any(|State(readiness): State<Arc<Readiness>>| async move { readiness.answer().await }))
         .with_state(readiness)
-        .merge(other);
+        .merge(other.layer(middleware::from_fn(require_loopback)));
     server::serve(server, app, stop).await
+}
+
+/// The other routes send requests and run commands for their client.
+async fn require_loopback(
+    Extension(connection): Extension<Connection>,
+    request: Request,
+    next: Next,
+) -> Response<Body> {
+    if connection.peer.ip().to_canonical().is_loopback() {
+        next.run(request).await
+    } else {
+        StatusCode::NOT_FOUND.into_response()
+    }
 }
 
 #[cfg(test)]

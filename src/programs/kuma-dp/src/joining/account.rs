@@ -38,16 +38,16 @@ pub(super) fn remove(name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Refuses a program that root will run, if `user` could replace it. Policies can run code as that user.
-pub(super) fn check_cannot_replace(user: &User, program: &Path) -> Result<()> {
-    for path in program.canonicalize()?.ancestors() {
+/// Refuses a file that root will run or read, if `user` could replace it. Policies can run code as that user.
+pub(super) fn check_cannot_replace(user: &User, file: &Path) -> Result<()> {
+    for path in file.canonicalize()?.ancestors() {
         let metadata = path.metadata()?;
         let write_bit = if metadata.gid() == user.gid.as_raw() { 0o020 } else { 0o002 };
         let is_sticky = metadata.is_dir() && metadata.mode() & 0o1000 != 0;
         ensure!(
             metadata.uid() != user.uid.as_raw() && (is_sticky || metadata.mode() & write_bit == 0),
-            "root runs {} at each start, but the user {} can change {}; install the program as root in /usr/local/bin",
-            program.display(),
+            "root uses {} at each start, but the user {} can change {}",
+            file.display(),
             user.name,
             path.display()
         );

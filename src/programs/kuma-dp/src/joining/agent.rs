@@ -6,32 +6,27 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use caps::Capability::{CAP_NET_BIND_SERVICE, CAP_NET_RAW};
 use join_client::Membership;
-use nix::errno::Errno;
-use nix::sys::signal::{Signal, kill};
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::proxy::JoinedProxy;
+use super::rules::watcher;
+use super::service::{DataplaneFile, LocalDataplane};
 use super::state::{INCOMPLETE, StateDir};
 use super::systemd::SystemdUnit;
-use super::{account, network, rule_updates};
+use super::{account, network};
 use crate::credentials::command_line::JOIN_TOKEN_VARIABLE;
 use crate::generation::Generation;
-use crate::machine::capabilities;
-use crate::machine::private_files::PRIVATE;
-use crate::run::RenewalLink;
+use crate::machine::private_files::{PRIVATE, write};
+use crate::machine::{capabilities, is_own_address};
+use crate::redirection::{DeclaredPort, RulesMonitor};
+use crate::run::JoinLink;
 use crate::settings::flags::RunFlags;
-
-/// Three times the default drain time, as in systemd. After it, the command fails and names the process.
-const STOP_TIMEOUT: Duration = Duration::from_secs(90);
-const STOP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs the proxy of a state directory until it is told to stop. Root first installs the iptables rules and becomes the
 /// user of the proxy. `flags` win over the stored settings.
@@ -44,7 +39,7 @@ pub(crate) async fn run(directory: &Path, flags: RunFlags, log_level: &str) -> R
     let proxy = state.proxy()?.context(INCOMPLETE)?;
     if let Some(user) = state.user()? {
         if proxy.flags.transparent_proxy {
-            rule_updates::start(&state, &proxy, &user, log_level).await?;
+            watcher::start(&state, &proxy, &user, log_level).await?;
         }
         let switch_user = || account::switch_to(&user);
         if proxy.flags.preserve_source_address {
@@ -67,23 +62,43 @@ pub(crate) async fn run(directory: &Path, flags: RunFlags, log_level: &str) -> R
     Box::pin(crate::reload::supervise(flags, arguments, generation)).await
 }
 
+/// The Dataplane, and the file that describes it. A reload fails if the file is invalid. A start uses the previous version
+/// instead, so that a typo does not take the instance down at its next reboot.
+fn describe(state: &StateDir, proxy: &JoinedProxy, is_reload: bool) -> Result<(LocalDataplane, Option<DataplaneFile>)> {
+    let build = |file: Option<DataplaneFile>| Ok((LocalDataplane::build(proxy, file.as_ref())?, file));
+    DataplaneFile::read(proxy).and_then(build).or_else(|error| {
+        let Some(accepted) = state.accepted_dataplane(proxy).filter(|_| !is_reload) else { return Err(error) };
+        tracing::error!("the proxy starts with the previous version of its Dataplane file: {error:#}");
+        build(Some(accepted))
+    })
+}
+
 async fn run_generation(state: &StateDir, mut proxy: JoinedProxy, flags: RunFlags, log_level: &str) -> Result<()> {
     let membership = state.membership()?.context(INCOMPLETE)?;
-    if !network::is_own(proxy.address) {
+    if !is_own_address(proxy.address) {
         let former = proxy.address;
         let remedy = "repeat `kuma-dp join` with another --address, or without it";
         ensure!(proxy.flags.address.is_none(), "this machine does not have the address {former}: {remedy}");
         proxy.address = network::own_address(&membership.addresses).await?;
         tracing::info!(%former, address = %proxy.address, "the address of this machine has changed");
     }
+    let (dataplane, file) = describe(state, &proxy, flags.successor)?;
     let mut flags = complete(flags, state, &proxy, &membership);
+    flags.dataplane.get_or_insert(dataplane.to_json(&proxy));
     if log_level == "info" {
         // Envoy's start alone would fill several screens.
         flags.envoy_log_level.get_or_insert("warn".to_owned());
     }
     let url = &watch::Sender::new(membership.urls("https"));
-    let virtual_ranges = proxy.flags.redirect_mesh_only.then(|| state.virtual_ranges());
-    let link = RenewalLink { url: Some(url.subscribe()), replicas_changed: Arc::default(), virtual_ranges };
+    let ports = DeclaredPort::list(&dataplane.spec);
+    let link = JoinLink {
+        url: Some(url.subscribe()),
+        replicas_changed: Arc::default(),
+        virtual_ranges: proxy.redirects_mesh_only().then(|| state.virtual_ranges()),
+        rules: proxy.flags.transparent_proxy.then(|| Arc::new(RulesMonitor::new(state.rules_status_file()))),
+        redirect_request: proxy.secures_instance_addresses().then(|| (state.redirect_request_file(), ports)),
+        serves_containers: proxy.has_docker,
+    };
     let outdated = Arc::clone(&link.replicas_changed);
     let load = || async move {
         let log = |error: &anyhow::Error| tracing::error!(error = format!("{error:#}"), "could not renew the token");
@@ -97,6 +112,11 @@ async fn run_generation(state: &StateDir, mut proxy: JoinedProxy, flags: RunFlag
         state.save_membership(&renewed)
     };
     let renew = async |stop: CancellationToken| {
+        if let Some(Err(error)) =
+            file.as_ref().map(|file| write(&state.accepted_dataplane_file(), file.text.as_bytes()))
+        {
+            tracing::warn!("could not keep a copy of the Dataplane file: {error:#}");
+        }
         let ended = stop.run_until_cancelled(Box::pin(join_client::keep_renewed(load, save, &outdated))).await;
         ensure!(ended.is_none(), "the task that renews the token has stopped unexpectedly");
         Ok(())
@@ -124,7 +144,6 @@ fn complete(mut flags: RunFlags, state: &StateDir, proxy: &JoinedProxy, membersh
     flags.dataplane_token_file.get_or_insert(text(state.token_file()));
     flags.work_dir.get_or_insert(text(state.work_dir()));
     flags.binary_path.get_or_insert(text(proxy.envoy.clone()));
-    flags.dataplane.get_or_insert(proxy.dataplane().to_string());
     flags.transparent_proxy.get_or_insert(proxy.flags.transparent_proxy);
     flags.preserve_source_address = proxy.flags.preserve_source_address;
     flags.dns_enabled.get_or_insert(proxy.flags.transparent_proxy);
@@ -147,15 +166,5 @@ pub(super) async fn stop(state: &StateDir) -> Result<()> {
         println!("Draining the running proxy.");
     }
     SystemdUnit::new(state).stop()?;
-    let Some(process) = state.running_proxy()? else { return Ok(()) };
-    match kill(process, Signal::SIGTERM) {
-        Ok(()) | Err(Errno::ESRCH) => {}
-        Err(error) => return Err(error).with_context(|| format!("could not stop process {process}")),
-    }
-    let deadline = Instant::now() + STOP_TIMEOUT;
-    while let Some(process) = state.running_proxy()? {
-        ensure!(Instant::now() < deadline, "the proxy still runs: stop process {process}, and repeat this command");
-        tokio::time::sleep(STOP_POLL_INTERVAL).await;
-    }
-    Ok(())
+    StateDir::terminate("the proxy", || state.running_proxy()).await
 }

@@ -4,18 +4,24 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use join_client::{JoinError, JoinToken, Membership};
-use nix::unistd::User;
+use nix::unistd::{User, geteuid};
 
-use super::account::act_as;
+use super::account::{self, act_as};
+use super::preflight::{self, JoinPlan, PreviousJoin};
 use super::proxy::JoinedProxy;
-use super::state::StateDir;
-use super::systemd::{self, SystemdUnit};
-use super::{agent, preflight, redirect, report};
+use super::rules::inputs::{ProxyWishes, RuleInputs};
+use super::rules::watcher;
+use super::state::{StateDir, path_or_default};
+use super::systemd::{self, SystemdUnit, WatcherUnit};
+use super::{agent, report};
 use crate::credentials::command_line::take_token;
 use crate::machine::WorkDir;
 use crate::settings::flags::RunFlags;
 use crate::settings::join_flags::JoinFlags;
 
+/// Ends the error of a first join with transparent proxying.
+const UNDONE: &str =
+    "The proxy is stopped, and its iptables rules are removed. Repeat this command, or run `kuma-dp leave`";
 /// How long a repeated join asks whether its membership is still valid. Then it continues with the stored one.
 const RENEW_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -25,65 +31,200 @@ const RENEW_TIMEOUT: Duration = Duration::from_secs(3);
 /// A failed precondition, a refused token, or a proxy that does not become ready.
 pub(crate) async fn run(flags: JoinFlags, log_level: &str) -> Result<()> {
     let token = read_token(&flags)?;
+    let as_unit = !flags.foreground && !flags.background && systemd::is_available();
+    let existing = StateDir::find(flags.state.state_dir.as_deref())?;
+    let user = preflight::find_user(&flags, existing.as_ref())?;
+    if flags.dry_run {
+        return print_plan(&flags, &token, existing.as_ref(), user.as_ref(), as_unit).await;
+    }
     let state = StateDir::create(flags.state.state_dir.as_deref())?;
     let setup_lock = state.lock_setup()?;
-    let (unit, as_unit) = (SystemdUnit::new(&state), !flags.foreground && !flags.background && systemd::is_available());
+    let (plan, user, keeps_running) = match set_up(&flags, &token, &state, user, as_unit).await {
+        Ok(set_up) => set_up,
+        Err(error) => {
+            if existing.is_none() && !may_have_joined(&state, &error) {
+                state.remove_credentials()?;
+                account::remove(&state.instance())?;
+                state.remove()?;
+            }
+            return Err(error);
+        }
+    };
+    drop(setup_lock);
+    let started = if as_unit || keeps_running {
+        let unit = SystemdUnit::new(&state);
+        report::line("Runs as", if as_unit { &unit.name } else { "another process, which was already running" });
+        match act_as(user.as_ref(), report::when_ready(&state, &plan, flags.timeout)).await {
+            Ok(()) if as_unit => unit.until_active(flags.timeout).await,
+            waited => waited,
+        }
+    } else if flags.background {
+        let (mut child, log) = (agent::spawn(&state, log_level)?, state.log_file());
+        report::line("Runs as", &format!("a background process that logs to {}", log.display()));
+        let ready_or_exit = async {
+            tokio::select! {
+                ready = report::when_ready(&state, &plan, flags.timeout) => ready,
+                status = child.wait() => bail!("the proxy has stopped ({}); see {}", status?, log.display()),
+            }
+        };
+        act_as(user.as_ref(), ready_or_exit).await
+    } else {
+        return run_in_foreground(&state, &plan, flags.timeout, log_level).await;
+    };
+    let Err(error) = started else { return Ok(()) };
+    bail!("{error:#}\n{}", undo_or_advise(&state, &plan.proxy).await?)
+}
+
+/// Checks the machine, joins, stores the settings, and starts the unit if there is one. Returns the plan, the user of the proxy,
+/// and whether the proxy was already running with the same settings.
+async fn set_up(
+    flags: &JoinFlags,
+    token: &JoinToken,
+    state: &StateDir,
+    mut user: Option<User>,
+    as_unit: bool,
+) -> Result<(JoinPlan, Option<User>, bool)> {
+    let unit = SystemdUnit::new(state);
     if as_unit {
         unit.check()?;
     }
-    let user = preflight::user(&flags, &state, as_unit)?;
-    let (user, former, is_running) = (user.as_ref(), state.proxy()?, state.running_proxy()?.is_some());
-    let mut proxy = preflight::discover(&flags, &token, former.as_ref(), user).await?;
-    let claim = async { preflight::claim_ports(&flags, &mut proxy, former.as_ref().filter(|_| is_running)) };
-    // A unit gets the capability for ports below 1024.
-    let _reservations = act_as(user.filter(|_| !as_unit), claim).await?;
-    proxy.check()?;
-    preflight::check_programs(&proxy, former.as_ref(), user).await?;
-    let drop_in = user.filter(|_| as_unit).map(|user| systemd::drop_in(&state, &proxy, user)).transpose()?;
-    state.prepare(user).with_context(|| format!("could not prepare {}", state.path().display()))?;
+    if user.is_none() && (as_unit || flags.proxy.transparent_proxy) {
+        user = Some(account::create(&state.instance())?);
+    }
+    let previous = PreviousJoin::read(state).await?;
+    let plan = preflight::plan(flags, token, previous.as_ref(), user.as_ref(), as_unit).await?;
+    let (proxy, is_running) = (&plan.proxy, previous.as_ref().is_some_and(|previous| previous.is_running));
+    let drop_in = user
+        .as_ref()
+        .filter(|_| as_unit)
+        .map(|user| systemd::drop_in(state, proxy, &plan.dataplane, user))
+        .transpose()?;
+    plan.survey.iter().for_each(|survey| survey.print(proxy, &plan.dataplane, user.as_ref()));
+    state.prepare(user.as_ref()).with_context(|| format!("could not prepare {}", state.path().display()))?;
 
-    let (membership, is_new) = act_as(user, obtain_membership(&state, &token, &proxy, is_running)).await?;
-    let keeps_running = is_running && !is_new && former.as_ref() == Some(&proxy) && unit.installed() == drop_in;
+    let (membership, is_new) = act_as(user.as_ref(), obtain_membership(state, token, proxy, is_running)).await?;
+    let is_same = |previous: &PreviousJoin| {
+        previous.proxy == *proxy && previous.file_text.as_ref() == plan.file.as_ref().map(|file| &file.text)
+    };
+    let keeps_running = is_running && !is_new && previous.as_ref().is_some_and(is_same) && unit.installed() == drop_in;
     if !keeps_running {
-        agent::stop(&state).await?;
-        act_as(user, async { state.save_membership(&membership) }).await?;
-        if former.is_some_and(|former| former.flags.transparent_proxy) && !proxy.flags.transparent_proxy {
-            redirect::remove()?;
+        let was_transparent = previous.is_some_and(|previous| previous.proxy.flags.transparent_proxy);
+        agent::stop(state).await?;
+        if was_transparent && !proxy.flags.transparent_proxy {
+            watcher::remove(state).await?;
         }
-        state.save_proxy(&proxy)?;
+        watcher::stop(state).await?;
+        let is_unfinished = proxy.flags.transparent_proxy && (!was_transparent || state.is_join_unfinished());
+        let save = async {
+            state.save_membership(&membership)?;
+            state.set_join_unfinished(is_unfinished)?;
+            state.request_ports(&plan.dataplane)
+        };
+        act_as(user.as_ref(), save).await?;
+        state.save_proxy(proxy)?;
     }
     println!("Joined mesh {} in zone {} as {}.", proxy.mesh(), membership.zone.escape_debug(), proxy.name);
+    if as_unit && proxy.flags.transparent_proxy {
+        WatcherUnit::install(state)?
+    } else {
+        WatcherUnit::remove(state)?
+    }
     match &drop_in {
-        Some(text) => unit.start(text).with_context(|| next_steps(&state, &proxy))?,
+        Some(text) => {
+            if let Err(error) = unit.start(text) {
+                bail!("{error:#}\n{}", undo_or_advise(state, proxy).await?);
+            }
+        }
         None => unit.remove()?,
     }
-    drop(setup_lock);
-    if as_unit || keeps_running {
-        report::line("Runs as", if as_unit { &unit.name } else { "another process, which was already running" });
-        wait_for_other_process(&state, &proxy, user, flags.timeout).await?;
-        return if as_unit { unit.until_active(flags.timeout).await } else { Ok(()) };
-    }
-    if flags.background {
-        let (mut child, log) = (agent::spawn(&state, log_level)?, state.log_file());
-        report::line("Runs as", &format!("a background process that logs to {}", log.display()));
-        return tokio::select! {
-            ready = wait_for_other_process(&state, &proxy, user, flags.timeout) => ready,
-            status = child.wait() => bail!("the proxy has stopped ({}); see {}", status?, log.display()),
-        };
-    }
+    Ok((plan, user, keeps_running))
+}
+
+/// Whether the control plane may have accepted the token. The state directory then has the secret that a repeated join needs.
+fn may_have_joined(state: &StateDir, error: &anyhow::Error) -> bool {
+    state.has_secret() && error.downcast_ref::<JoinError>().is_none_or(JoinError::is_transient)
+}
+
+/// Returns when the proxy has stopped. The watcher removes the rules of an unfinished join when this process ends.
+async fn run_in_foreground(state: &StateDir, plan: &JoinPlan, timeout: Duration, log_level: &str) -> Result<()> {
     report::line("Runs as", "this process, until you stop it; the same command starts it again");
     let progress = async {
-        while let Err(error) = report::when_ready(&state, &proxy, flags.timeout).await {
+        while let Err(error) = report::when_ready(state, plan, timeout).await {
+            if state.is_join_unfinished() {
+                return Err(error);
+            }
             eprintln!("Still waiting: {error:#}");
         }
         std::future::pending().await
     };
-    tokio::select! {
+    let ended = tokio::select! {
         // The proxy gives up the rights of root before the report reads its files.
         biased;
         ended = Box::pin(agent::run(state.path(), RunFlags::default(), log_level)) => ended,
-        never = progress => never,
+        failed = progress => failed,
+    };
+    match ended {
+        Err(error) if state.is_join_unfinished() => {
+            // This process is still root if the watcher has not started.
+            if geteuid().is_root() {
+                watcher::remove(state).await?;
+            }
+            bail!("{error:#}\n{UNDONE}")
+        }
+        ended => ended,
     }
+}
+
+/// Restores the machine if its traffic was never redirected to a working proxy. Returns what the operator can do next.
+async fn undo_or_advise(state: &StateDir, proxy: &JoinedProxy) -> Result<String> {
+    let unit = SystemdUnit::new(state);
+    let units = format!("-u {} -u {}", unit.name, WatcherUnit::NAME);
+    let units = if proxy.flags.transparent_proxy { units } else { format!("-u {}", unit.name) };
+    let log = if unit.installed().is_some() { format!("`journalctl {units}`") } else { "its log".to_owned() };
+    if state.is_join_unfinished() {
+        watcher::remove(state).await?;
+        agent::stop(state).await?;
+        unit.remove()?;
+        return Ok(format!("For details, see {log}. {UNDONE}"));
+    }
+    let outage = if proxy.flags.transparent_proxy { " Until then, redirected connections fail." } else { "" };
+    Ok(format!(
+        "The proxy keeps trying; see {log}.{outage} You can repeat this command, or undo it with `kuma-dp leave`"
+    ))
+}
+
+/// `--dry-run`.
+async fn print_plan(
+    flags: &JoinFlags,
+    token: &JoinToken,
+    state: Option<&StateDir>,
+    user: Option<&User>,
+    as_unit: bool,
+) -> Result<()> {
+    let previous = if let Some(state) = state { PreviousJoin::read(state).await? } else { None };
+    let JoinPlan { proxy, dataplane, survey, .. } =
+        preflight::plan(flags, token, previous.as_ref(), user, as_unit).await?;
+    survey.iter().for_each(|survey| survey.print(&proxy, &dataplane, user));
+    println!("Would join mesh {} as {}.", proxy.mesh(), proxy.name);
+    report::line("Directory", &path_or_default(flags.state.state_dir.as_deref())?.display().to_string());
+    let needs_user = as_unit || proxy.flags.transparent_proxy;
+    report::line(
+        "User",
+        user.map_or(if needs_user { "a new system user" } else { "the current one" }, |user| &user.name),
+    );
+    report::line("Runs as", if as_unit { "a systemd unit" } else { "a process without systemd" });
+    if previous.is_some_and(|previous| previous.is_running) {
+        report::line("Running proxy", "restarts if anything has changed");
+    }
+    println!("\nDataplane:\n{}", model::yaml::to_string(&serde_json::from_str(&dataplane.to_json(&proxy))?));
+    if let Some(survey) = survey {
+        let wishes = ProxyWishes::for_dataplane(&dataplane);
+        let inputs = RuleInputs::collect(&proxy, &wishes, &survey.rules.others, Some(&survey.listeners));
+        let rules = inputs.format_rules(&proxy, &user.map_or("UID".to_owned(), |user| user.uid.to_string()))?;
+        println!("IPv4 rules, without those for the destinations that the control plane announces:\n{rules}");
+    }
+    println!("Nothing was changed, and the token was neither checked nor used.");
+    Ok(())
 }
 
 fn read_token(flags: &JoinFlags) -> Result<JoinToken> {
@@ -141,23 +282,4 @@ async fn obtain_membership(
         ensure!(zone == joined.zone, "this machine has already joined zone {zone:?}: run `kuma-dp leave` first");
     }
     Ok((joined, true))
-}
-
-async fn wait_for_other_process(
-    state: &StateDir,
-    proxy: &JoinedProxy,
-    user: Option<&User>,
-    timeout: Duration,
-) -> Result<()> {
-    if let Err(error) = act_as(user, report::when_ready(state, proxy, timeout)).await {
-        bail!("{error:#}\n{}", next_steps(state, proxy));
-    }
-    Ok(())
-}
-
-fn next_steps(state: &StateDir, proxy: &JoinedProxy) -> String {
-    let unit = SystemdUnit::new(state);
-    let log = if unit.installed().is_some() { format!("`journalctl -u {}`", unit.name) } else { "its log".to_owned() };
-    let outage = if proxy.flags.transparent_proxy { " Until then, connections other than SSH can fail." } else { "" };
-    format!("The proxy keeps trying; see {log}.{outage} You can repeat this command, or undo it with `kuma-dp leave`")
 }

@@ -1,11 +1,18 @@
 //! `kuma-dp leave`. The state directory goes last, so the same command completes a leave that was interrupted.
 
+use std::time::Duration;
+
 use anyhow::{Result, bail};
 
+use super::proxy::JoinedProxy;
+use super::rules::watcher;
 use super::state::StateDir;
-use super::systemd::SystemdUnit;
-use super::{account, agent, redirect};
+use super::systemd::{SystemdUnit, WatcherUnit};
+use super::{account, agent};
 use crate::settings::join_flags::LeaveFlags;
+
+/// How long callers usually need to learn that an address no longer accepts mTLS.
+const CALLER_UPDATE_TIME: Duration = Duration::from_secs(1);
 
 /// Revokes the token, drains the proxy, and removes all that `join` has installed.
 ///
@@ -34,10 +41,18 @@ pub(crate) async fn run(flags: &LeaveFlags) -> Result<()> {
             bail!("{error:#}\nNothing was changed on this machine. Try again, or add --force and then run `{revoke}`.")
         }
     };
+    // New connections go straight to the application, instead of being refused while the proxy stops.
+    if proxy.as_ref().is_some_and(JoinedProxy::redirects_declared) {
+        tokio::time::sleep(CALLER_UPDATE_TIME).await;
+        watcher::remove(&state).await?;
+    }
     agent::stop(&state).await?;
     SystemdUnit::new(&state).remove()?;
     if proxy.is_some_and(|proxy| proxy.flags.transparent_proxy) {
-        redirect::remove()?;
+        watcher::remove(&state).await?;
+    } else {
+        watcher::stop(&state).await?;
+        WatcherUnit::remove(&state)?;
     }
     state.remove_credentials()?;
     account::remove(&state.instance())?;

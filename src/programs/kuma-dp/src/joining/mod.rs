@@ -1,15 +1,17 @@
-//! `kuma-dp join` and `kuma-dp leave`, and the proxy of a machine that has joined.
+//! `kuma-dp join`, `leave` and `drain`, and the proxy of a machine that has joined.
 
 mod account;
 pub(crate) mod agent;
+pub(crate) mod drain_command;
 pub(crate) mod join_command;
 pub(crate) mod leave_command;
 mod network;
 mod preflight;
 mod proxy;
-mod redirect;
 mod report;
-pub(crate) mod rule_updates;
-mod ssh;
+mod requests;
+pub(crate) mod rules;
+mod service;
 mod state;
+mod survey;
 mod systemd;

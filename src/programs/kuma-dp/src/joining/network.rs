@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures::future::join_all;
+use server::socket_table::list_listeners;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
-use crate::machine::source_for;
+use crate::machine::{is_own_address, source_for};
 
 /// Allows for one lost SYN. An address that takes longer counts as silent.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,13 +34,16 @@ pub(super) async fn own_address(control_plane: &[String]) -> Result<IpAddr> {
     Ok(source_for((ELSEWHERE, 1).into()).filter(|_| source.is_loopback()).unwrap_or(source))
 }
 
-/// Whether an interface of this machine has the address.
-pub(super) fn is_own(address: IpAddr) -> bool {
-    address.is_loopback() || server::interfaces::interface_addresses().any(|(_, own)| own == address)
+/// Whether a program on this machine listens there. A connection would count as a failed login for some databases.
+pub(super) async fn is_listening(address: SocketAddr) -> bool {
+    match list_listeners().ok().filter(|_| is_own_address(address.ip())) {
+        Some(listeners) => listeners.iter().any(|listener| listener.accepts(address)),
+        None => accepts(address).await,
+    }
 }
 
 /// Whether something accepts connections there.
-pub(super) async fn accepts(address: SocketAddr) -> bool {
+async fn accepts(address: SocketAddr) -> bool {
     matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await, Ok(Ok(_)))
 }
 

@@ -5,17 +5,22 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use http::StatusCode;
+use model::instances::INSTANCE_DOMAIN;
 use model::kinds::mesh_gateway::GATEWAY_LISTENER;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::network::accepts;
-use super::proxy::{JoinedProxy, local};
-use super::redirect::RuleInputs;
+use super::network::is_listening;
+use super::preflight::JoinPlan;
+use super::proxy::{JoinedProxy, RedirectMode, local};
+use super::requests;
+use super::service::LocalDataplane;
 use super::state::{StateDir, read_json};
+use crate::control_plane::LASTING_CAUSE_HEADER;
 use crate::envoy::admin::{AdminAddress, AdminClient};
 use crate::health::readiness::bind_address;
+use crate::redirection::RulesStatus;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Longer than the readiness reporter waits for Envoy. After it, the request is repeated.
@@ -28,7 +33,8 @@ struct EnvoyFacts {
     spiffe_id: Option<String>,
     /// What does not work, or could not be verified.
     limits: Vec<String>,
-    is_application_up: bool,
+    /// The sockets of the application on which nothing listens.
+    closed: Vec<SocketAddr>,
 }
 
 /// Prints one line of the report.
@@ -36,13 +42,21 @@ pub(super) fn line(topic: &str, text: &str) {
     println!("  {:<15}{text}", format!("{topic}:"));
 }
 
+/// The items, separated by commas.
+pub(super) fn join_all(items: impl IntoIterator<Item = impl ToString>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+}
+
 /// Prints the report as soon as the proxy is ready. Its last line starts with `Ready`.
 ///
 /// # Errors
 /// Why the proxy is not ready after `timeout`.
-pub(super) async fn when_ready(state: &StateDir, proxy: &JoinedProxy, timeout: Duration) -> Result<()> {
+pub(super) async fn when_ready(state: &StateDir, plan: &JoinPlan, timeout: Duration) -> Result<()> {
     let envoy =
-        wait(state, proxy, timeout).await.with_context(|| format!("the proxy is not ready after {timeout:?}"))?;
+        wait(state, plan, timeout).await.with_context(|| format!("the proxy is not ready after {timeout:?}"))?;
+    state.set_join_unfinished(false)?;
+    let JoinPlan { proxy, dataplane, .. } = plan;
+    let has_inbounds = !dataplane.spec.inbounds().is_empty();
     let remark = if proxy.address.is_loopback() { " (other machines cannot reach it)" } else { "" };
     line("Address", &format!("{}{remark}", proxy.address));
     let by_replica = "the replica on this machine; `kumactl inspect dataplanes` shows whether that is online";
@@ -55,15 +69,19 @@ pub(super) async fn when_ready(state: &StateDir, proxy: &JoinedProxy, timeout: D
         );
     } else {
         // Envoy asks for its certificate only when an inbound or a destination needs it.
-        let none = match proxy.application() {
-            Some(_) => "none: traffic is not encrypted until a MeshIdentity selects this proxy",
-            None => "none in use: no MeshIdentity selects this proxy, or it has no destination with mTLS yet",
+        let none = match has_inbounds {
+            true => "none: traffic is not encrypted until a MeshIdentity selects this proxy",
+            false => "none in use: no MeshIdentity selects this proxy, or it has no destination with mTLS yet",
         };
         line("Identity", envoy.spiffe_id.as_deref().unwrap_or(none));
     }
-    if let (Some(application), Some(port)) = (proxy.application(), proxy.port()) {
-        limits.extend(describe_application(proxy, application, port, envoy.is_application_up).await);
-    } else if proxy.port().is_some_and(|port| !envoy.listeners.contains(&(proxy.address, port).into())) {
+    if has_inbounds {
+        describe_application(proxy, dataplane, &envoy.closed).await;
+        match envoy.closed.first() {
+            Some(closed) => limits.push(format!("it gets no calls until the application listens on {closed}")),
+            None => limits.extend(check_arrival(state, proxy).await),
+        }
+    } else if proxy.zone_port().is_some_and(|port| !envoy.listeners.contains(&(proxy.address, port).into())) {
         limits.push("its port opens only when the mesh has a MeshIdentity and a service for it".to_owned());
     }
     if let Some(gateway) = proxy.grant.gateway() {
@@ -78,52 +96,98 @@ pub(super) async fn when_ready(state: &StateDir, proxy: &JoinedProxy, timeout: D
             limits.push(format!("{from} is closed until the service {to} exists"));
         }
     }
-    if proxy.flags.transparent_proxy {
-        let ports: Vec<_> = proxy.ssh_ports.iter().map(u16::to_string).collect();
-        line("Redirected", &format!("TCP and DNS until `kuma-dp leave`, except SSH (port {})", ports.join(", ")));
+    for outbound in dataplane.spec.outbounds().iter().filter(|_| proxy.flags.outbound.is_empty()) {
+        if !envoy.listeners.iter().any(|listener| u32::from(listener.port()) == outbound.port) {
+            limits.push(format!("the outbound port {} is closed until its service exists", outbound.port));
+        }
     }
-    if let Some(ranges) =
-        RuleInputs::installed(state)?.and_then(|it| it.ranges).filter(|_| proxy.flags.redirect_mesh_only)
-    {
-        let ranges: Vec<_> = ranges.iter().map(ToString::to_string).collect();
-        line("Outgoing", &format!("only connections to {} pass the proxy", ranges.join(", ")));
+    if proxy.flags.transparent_proxy {
+        describe_redirection(proxy, &RulesStatus::read(&state.rules_status_file()).unwrap_or_default());
     }
     println!("Ready{}{}.", if limits.is_empty() { "" } else { ", but " }, limits.join(", and "));
     Ok(())
 }
 
-async fn wait(state: &StateDir, proxy: &JoinedProxy, timeout: Duration) -> Result<EnvoyFacts> {
+async fn wait(state: &StateDir, plan: &JoinPlan, timeout: Duration) -> Result<EnvoyFacts> {
     let start = Instant::now();
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let observed = observe(state, proxy).await;
+        let observed = observe(state, &plan.proxy, &plan.dataplane).await;
         if observed.is_ok() || start.elapsed() >= timeout {
             return observed;
         }
     }
 }
 
-/// Prints the lines about the application. Returns why it gets no calls, if so.
-async fn describe_application(proxy: &JoinedProxy, application: SocketAddr, port: u16, is_up: bool) -> Option<String> {
-    let workload = proxy.workload();
-    let protocol = proxy.flags.protocol.as_deref().unwrap_or("tcp; HTTP policies need --protocol");
-    line(
-        "Application",
-        &format!("{application} is {} ({protocol})", if is_up { "reachable" } else { "NOT reachable" }),
-    );
-    let direct = SocketAddr::new(proxy.address, application.port());
-    if !proxy.flags.transparent_proxy && !proxy.address.is_loopback() && port != direct.port() && accepts(direct).await
-    {
-        let remedy = "let the application listen only on 127.0.0.1, and repeat this command";
-        line("Warning", &format!("{direct} is open without mTLS and permissions; {remedy}"));
+async fn describe_application(proxy: &JoinedProxy, dataplane: &LocalDataplane, closed: &[SocketAddr]) {
+    for (inbound, application) in dataplane.list_inbounds() {
+        let is_default =
+            proxy.flags.protocol.is_none() && inbound.protocol == "tcp" && proxy.flags.service_port.len() == 1;
+        let protocol = if inbound.protocol.is_empty() { "tcp" } else { &inbound.protocol };
+        let hint = if is_default { "; HTTP policies need --protocol" } else { "" };
+        let state = if closed.contains(&application) { "NOT reachable" } else { "reachable" };
+        line("Application", &format!("{application} is {state} ({protocol}{hint})"));
+        let direct = SocketAddr::new(proxy.address, application.port());
+        let is_other_port = inbound.port != u32::from(direct.port());
+        if !proxy.flags.transparent_proxy && !proxy.address.is_loopback() && is_other_port && is_listening(direct).await
+        {
+            let remedy = "let the application listen only on 127.0.0.1, and repeat this command";
+            line("Warning", &format!("{direct} is open without mTLS and permissions; {remedy}"));
+        }
     }
+    let (workload, port) = (proxy.workload(), dataplane.spec.inbounds().first().map_or(0, |inbound| inbound.port));
     let by_name = format!("{workload}.svc.mesh.local:{port}");
     line("Callers use", &format!("--outbound 20001={workload}:{port}, or {by_name} with --transparent-proxy"));
+    if proxy.flags.transparent_proxy {
+        line("This instance", &format!("{}{INSTANCE_DOMAIN}, or its existing names and address", proxy.name));
+    }
     line("Other zones", &format!("--outbound 20001={workload}@ZONE:{port}"));
-    (!is_up).then(|| format!("it gets no calls until the application listens on {application}"))
 }
 
-async fn observe(state: &StateDir, proxy: &JoinedProxy) -> Result<EnvoyFacts> {
+/// Asks the control plane to connect to the inbounds. Returns why it is unknown whether calls arrive, if so.
+async fn check_arrival(state: &StateDir, proxy: &JoinedProxy) -> Option<String> {
+    if proxy.address.is_loopback() {
+        return None;
+    }
+    let why = match requests::post(state, proxy, "/inbound-check", &[]).await {
+        Ok((StatusCode::NO_CONTENT, _)) => return None,
+        Ok((StatusCode::NOT_FOUND, _)) => "the control plane is too old to check it".to_owned(),
+        Ok((_, why)) => why,
+        Err(error) => format!("{error:#}"),
+    };
+    Some(format!("it is not verified that calls from other machines arrive: {why}"))
+}
+
+fn describe_redirection(proxy: &JoinedProxy, status: &RulesStatus) {
+    if let Some(ports) = &status.ports {
+        let ports = if ports.is_empty() { String::new() } else { format!("port {}, ", join_all(ports)) };
+        line("Redirected", &format!("{ports}calls to the mesh and DNS queries, until `kuma-dp leave`"));
+    } else {
+        line(
+            "Redirected",
+            &format!("TCP and DNS until `kuma-dp leave`, except SSH (port {})", join_all(&proxy.ssh_ports)),
+        );
+        if let Some(ranges) = &status.ranges {
+            line("Outgoing", &format!("only connections to {} pass the proxy", join_all(ranges)));
+        }
+    }
+    if proxy.mode == RedirectMode::Original {
+        let change = if proxy.flags.redirect_mesh_only { "leave out" } else { "add" };
+        line(
+            "Mode",
+            &format!("that of release 0.2.0; to redirect only the service ports, {change} --redirect-mesh-only"),
+        );
+    }
+    if !status.direct_clients.is_empty() {
+        let clients = join_all(&status.direct_clients);
+        line(
+            "Warning",
+            &format!("the open connections from {clients} stay without mTLS until the application restarts"),
+        );
+    }
+}
+
+async fn observe(state: &StateDir, proxy: &JoinedProxy, dataplane: &LocalDataplane) -> Result<EnvoyFacts> {
     let bootstrap: Option<Value> = read_json(&state.work_dir().join("bootstrap.yaml"))?;
     let admin = bootstrap.as_ref().and_then(AdminAddress::from_bootstrap);
     let readiness = bind_address(admin.as_ref(), false, &proxy.address.to_string(), proxy.readiness_port);
@@ -138,8 +202,8 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy) -> Result<EnvoyFacts> {
     ensure!(admin.get("/ready").await?.status().is_success(), "Envoy waits for its configuration");
     let is_connected = statistic(&admin, "control_plane.connected_state").await? == 1;
     ensure!(is_connected, "Envoy is not connected to the control plane");
-    if proxy.flags.redirect_mesh_only {
-        let (announced, installed) = (state.virtual_ranges().read()?, RuleInputs::installed(state)?);
+    if proxy.redirects_mesh_only() {
+        let (announced, installed) = (state.virtual_ranges().read()?, RulesStatus::read(&state.rules_status_file()));
         ensure!(
             !announced.is_empty(),
             "the control plane has not sent its virtual IP ranges; upgrade it if it is older"
@@ -157,34 +221,34 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy) -> Result<EnvoyFacts> {
         );
     }
     let listeners: Vec<_> = listeners.lines().filter_map(|line| line.split_once("::")?.1.parse().ok()).collect();
-    if let Some(port) = proxy.port().filter(|_| proxy.application().is_some()) {
+    for port in dataplane.spec.inbounds().iter().map(|inbound| inbound.port) {
         let remedy = format!("see `kumactl inspect dataplane {} --type faults`", proxy.name);
-        ensure!(
-            listeners.contains(&SocketAddr::new(proxy.address, port)),
-            "Envoy does not listen on port {port}: {remedy}"
-        );
+        let is_open = listeners.iter().any(|listener: &SocketAddr| u32::from(listener.port()) == port);
+        ensure!(is_open, "Envoy does not listen on port {port}: {remedy}");
     }
     let certificates: Value = admin.get("/certs").await?.json().await?;
     let spiffe_id = certificates["certificates"].as_array().into_iter().flatten().find_map(|certificate| {
         let names = certificate["cert_chain"][0]["subject_alt_names"].as_array()?;
         names.iter().filter_map(|name| name["uri"].as_str()).find(|uri| uri.starts_with("spiffe://")).map(printable)
     });
-    let is_application_up = match proxy.application() {
-        Some(application) => accepts(application).await,
-        None => false,
-    };
+    let mut closed = Vec::new();
+    for (_, application) in dataplane.list_inbounds() {
+        closed.extend((!is_listening(application).await).then_some(application));
+    }
     let mut limits = Vec::from_iter(outage);
     if !gateway_ports.is_empty() {
         limits.extend(find_gateway_fault(&admin).await?.map(|fault| format!("{fault}; see `kumactl check`")));
     }
     // `/ready` has not waited for this if the application has started after the proxy.
-    if is_application_up {
+    if closed.is_empty() && !dataplane.spec.inbounds().is_empty() {
         let answer = client.get(format!("http://{readiness}/in-service")).send().await?;
+        let is_lasting = answer.headers().contains_key(LASTING_CAUSE_HEADER);
         let (status, why) = (answer.status(), printable(&answer.text().await?));
-        ensure!(status != StatusCode::SERVICE_UNAVAILABLE, why);
-        limits.extend((status == StatusCode::NOT_IMPLEMENTED).then_some(why));
+        ensure!(status != StatusCode::SERVICE_UNAVAILABLE || is_lasting, why);
+        limits
+            .extend((!status.is_success()).then(|| if is_lasting { format!("it gets no calls: {why}") } else { why }));
     }
-    Ok(EnvoyFacts { listeners, gateway_ports, spiffe_id, limits, is_application_up })
+    Ok(EnvoyFacts { listeners, gateway_ports, spiffe_id, limits, closed })
 }
 
 /// Envoy's dump of its routes, as far as it is read here. Envoy omits empty lists.

@@ -2,33 +2,40 @@
 //!
 //! The directory and `proxy.json` belong to the user who joined. `credentials` and `work` belong to the user of the proxy.
 //! Policies can run code as that user, so root opens the files in these two with the rights of that user. It takes only the
-//! virtual IP ranges from them, which can redirect no more than the default does.
+//! destinations to redirect from them, and which of the ports in the settings are in use.
 
 use std::fs::{File, Permissions};
 use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, lchown};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use join_client::{MemberSecret, Membership};
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
+use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, User, geteuid};
 use serde::de::DeserializeOwned;
 
 use super::proxy::JoinedProxy;
+use super::service::{DataplaneFile, LocalDataplane};
 use crate::control_plane::VirtualRangesFile;
 use crate::machine::WorkDir;
 use crate::machine::private_files::{PRIVATE, write, write_public};
+use crate::redirection::{DeclaredPort, RedirectRequest};
 
 pub(super) const INCOMPLETE: &str = "the join was not completed: run `kuma-dp join` again";
 
 const DIRECTORY_OF_ROOT: &str = "/var/lib/kuma-dp";
 const SETTINGS: &str = "proxy.json";
-/// The name servers and ranges in the installed iptables rules.
-const RULE_INPUTS: &str = "rules.json";
+/// The state of the iptables rules.
+const RULES_STATUS: &str = "rules.json";
+/// Locked while the watcher of the iptables rules runs.
+const WATCHER_LOCK: &str = "rules.lock";
 const CREDENTIALS: &str = "credentials";
+const SECRET: &str = "secret.json";
 const WORK: &str = "work";
 /// The output of a proxy that was started with `--background`.
 const LOG: &str = "proxy.log";
@@ -38,6 +45,10 @@ const PROXY_LOCK: &str = "proxy.lock";
 const SETUP_LOCK: &str = "setup.lock";
 /// Far above the size of a CA bundle. A longer file is an error.
 const FILE_LEN_MAX: usize = 16 << 20;
+
+/// Three times the default drain time, as in systemd. After it, a command fails and names the process.
+const STOP_TIMEOUT: Duration = Duration::from_secs(90);
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A state directory that other users cannot change.
 #[derive(Clone, Debug)]
@@ -55,6 +66,12 @@ impl StateDir {
             bail!("{} has other files; choose an empty directory with --state-dir", state.path.display());
         }
         Ok(state)
+    }
+
+    /// Opens the directory of an earlier `join`, if there is one.
+    pub(super) fn find(given: Option<&Path>) -> Result<Option<Self>> {
+        let path = path_or_default(given)?;
+        path.join(SETUP_LOCK).exists().then(|| Self::checked(&path)).transpose()
     }
 
     /// Opens the directory of an earlier `join`.
@@ -90,8 +107,38 @@ impl StateDir {
         self.path.join(LOG)
     }
 
-    pub(super) fn rule_inputs_file(&self) -> PathBuf {
-        self.path.join(RULE_INPUTS)
+    pub(super) fn rules_status_file(&self) -> PathBuf {
+        self.path.join(RULES_STATUS)
+    }
+
+    pub(super) fn redirect_request_file(&self) -> PathBuf {
+        self.work_dir().join("redirect.json")
+    }
+
+    /// The copy of the last Dataplane file with which the proxy has run.
+    pub(super) fn accepted_dataplane_file(&self) -> PathBuf {
+        self.work_dir().join("dataplane.yaml")
+    }
+
+    fn unfinished_join_file(&self) -> PathBuf {
+        self.work_dir().join("unfinished-join")
+    }
+
+    /// Whether the proxy has never been ready with its iptables rules. They are then removed when it ends.
+    pub(super) fn is_join_unfinished(&self) -> bool {
+        self.unfinished_join_file().symlink_metadata().is_ok()
+    }
+
+    /// Root must do this as the user of the proxy.
+    pub(super) fn set_join_unfinished(&self, is_unfinished: bool) -> Result<()> {
+        let path = self.unfinished_join_file();
+        match (self.is_join_unfinished(), is_unfinished) {
+            (false, true) => write(&path, b""),
+            (true, false) => {
+                std::fs::remove_file(&path).with_context(|| format!("could not delete {}", path.display()))
+            }
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn virtual_ranges(&self) -> VirtualRangesFile {
@@ -141,13 +188,30 @@ impl StateDir {
         read_json(&self.path.join(SETTINGS))
     }
 
+    /// The last Dataplane file with which the proxy has run. Root must read it as the user of the proxy.
+    pub(super) fn accepted_dataplane(&self, proxy: &JoinedProxy) -> Option<DataplaneFile> {
+        let text = String::from_utf8(read(&self.accepted_dataplane_file()).ok()??).ok()?;
+        DataplaneFile::parse(proxy.flags.dataplane_file.as_ref()?, text).ok()
+    }
+
     pub(super) fn save_proxy(&self, proxy: &JoinedProxy) -> Result<()> {
         write_public(&self.path.join(SETTINGS), &serde_json::to_vec_pretty(proxy)?)
     }
 
+    /// Replaces the ports in the request of the previous proxy. Root must do this as the user of the proxy.
+    pub(super) fn request_ports(&self, dataplane: &LocalDataplane) -> Result<()> {
+        let Ok(Some(previous)) = read_json(&self.redirect_request_file()) else { return Ok(()) };
+        let request = RedirectRequest { ports: DeclaredPort::list(&dataplane.spec), ..previous };
+        write(&self.redirect_request_file(), &serde_json::to_vec(&request)?)
+    }
+
+    pub(super) fn has_secret(&self) -> bool {
+        self.credential(SECRET).symlink_metadata().is_ok()
+    }
+
     /// The secret by which the control plane recognizes a repeated join. It is on the disk before it is used.
     pub(super) fn secret(&self) -> Result<MemberSecret> {
-        let path = self.credential("secret.json");
+        let path = self.credential(SECRET);
         if let Some(secret) = read_json(&path)? {
             return Ok(secret);
         }
@@ -185,8 +249,37 @@ impl StateDir {
     /// The process of the proxy. The kernel names it, so it is never stale. The proxy itself must not ask: closing the
     /// file would release its lock.
     pub(super) fn running_proxy(&self) -> Result<Option<Pid>> {
+        self.find_holder(PROXY_LOCK)
+    }
+
+    /// Makes this process the watcher of the iptables rules until the file is dropped.
+    pub(super) fn lock_watcher(&self) -> Result<File> {
+        self.lock(WATCHER_LOCK, "a watcher of the iptables rules")
+    }
+
+    /// The process that watches the iptables rules.
+    pub(super) fn running_watcher(&self) -> Result<Option<Pid>> {
+        self.find_holder(WATCHER_LOCK)
+    }
+
+    /// Sends SIGTERM to the process that `find` names, and waits until it has released its lock.
+    pub(super) async fn terminate(name: &str, find: impl Fn() -> Result<Option<Pid>>) -> Result<()> {
+        let Some(process) = find()? else { return Ok(()) };
+        match kill(process, Signal::SIGTERM) {
+            Ok(()) | Err(Errno::ESRCH) => {}
+            Err(error) => return Err(error).with_context(|| format!("could not stop process {process}")),
+        }
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        while let Some(process) = find()? {
+            ensure!(Instant::now() < deadline, "{name} still runs: stop process {process}, and repeat this command");
+            tokio::time::sleep(STOP_POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    fn find_holder(&self, name: &str) -> Result<Option<Pid>> {
         let mut lock = whole_file();
-        fcntl(self.lock_file(PROXY_LOCK)?, FcntlArg::F_GETLK(&mut lock))?;
+        fcntl(self.lock_file(name)?, FcntlArg::F_GETLK(&mut lock))?;
         if i32::from(lock.l_type) == libc::F_UNLCK {
             return Ok(None);
         }
@@ -219,7 +312,7 @@ impl StateDir {
 
     /// Deletes the rest. The directory stays if it is a mount point or has files of others.
     pub(super) fn remove(self) -> Result<()> {
-        for path in [SETTINGS, RULE_INPUTS, LOG, PROXY_LOCK, SETUP_LOCK]
+        for path in [SETTINGS, RULES_STATUS, LOG, WATCHER_LOCK, PROXY_LOCK, SETUP_LOCK]
             .map(|name| self.path.join(name))
             .iter()
             .filter(|path| path.exists())
@@ -233,7 +326,7 @@ impl StateDir {
     }
 }
 
-fn path_or_default(given: Option<&Path>) -> Result<PathBuf> {
+pub(super) fn path_or_default(given: Option<&Path>) -> Result<PathBuf> {
     match given {
         Some(path) => Ok(path.to_owned()),
         None if geteuid().is_root() => Ok(DIRECTORY_OF_ROOT.into()),

@@ -1,6 +1,7 @@
 //! The systemd unit of a joined proxy: the unit of the package, and a drop-in with the user and the state directory.
 //!
-//! On a machine without the package, `join` installs a copy of that unit.
+//! On a machine without the package, `join` installs a copy of that unit. With transparent proxying, a second unit runs the
+//! watcher of the iptables rules as root.
 
 use std::fs::{File, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -13,6 +14,7 @@ use nix::unistd::{User, geteuid};
 
 use super::account;
 use super::proxy::JoinedProxy;
+use super::service::LocalDataplane;
 use super::state::StateDir;
 use crate::machine::private_files::write_public;
 use crate::machine::{own_path, run_program};
@@ -130,19 +132,25 @@ fn is_our_unit(path: &Path) -> bool {
 }
 
 /// The text of the drop-in. An empty assignment removes that of the unit.
-pub(super) fn drop_in(state: &StateDir, proxy: &JoinedProxy, user: &User) -> Result<String> {
+pub(super) fn drop_in(
+    state: &StateDir,
+    proxy: &JoinedProxy,
+    dataplane: &LocalDataplane,
+    user: &User,
+) -> Result<String> {
     let (program, directory) = (quoted(own_path()?)?, quoted(state.path())?);
     let mut optional = String::new();
+    let mut dependencies = String::new();
     if proxy.flags.transparent_proxy {
-        account::check_cannot_replace(user, own_path()?)?;
-        optional.push_str(&format!("ExecStartPre=+{program} redirect --state-dir {directory}\n"));
-        // It stays in the unit's control group, so it is stopped with the proxy.
-        optional
-            .push_str(&format!("ExecStartPost=+setsid --fork {program} redirect --follow --state-dir {directory}\n"));
+        account::check_cannot_replace(user, own_path()?).context("install kuma-dp as root in /usr/local/bin")?;
+        dependencies = format!("Wants={0}\nAfter={0}\n", WatcherUnit::NAME);
     }
+    // A file can get such a port later.
+    let may_use_low_port = proxy.flags.dataplane_file.is_some() && !proxy.flags.transparent_proxy;
     if proxy.grant.gateway().is_some()
         || proxy.readiness_port < 1024
-        || proxy.sockets().iter().any(|(socket, _)| socket.port() < 1024)
+        || may_use_low_port
+        || dataplane.list_sockets(proxy).iter().any(|(socket, _)| socket.port() < 1024)
     {
         optional.push_str("AmbientCapabilities=CAP_NET_BIND_SERVICE\n");
     }
@@ -156,7 +164,7 @@ pub(super) fn drop_in(state: &StateDir, proxy: &JoinedProxy, user: &User) -> Res
 Description=Kuma data plane proxy {name}
 AssertPathExists=
 RequiresMountsFor={directory}
-
+{dependencies}
 [Service]
 User={user}
 EnvironmentFile=
@@ -168,6 +176,62 @@ ExecReload={program} reload --pid $MAINPID
 ReadWritePaths={directory}
 "
     ))
+}
+
+/// The unit of the watcher. It keeps running while the proxy is stopped. A machine has at most one transparent proxy.
+pub(super) struct WatcherUnit;
+
+impl WatcherUnit {
+    pub(super) const NAME: &str = "kuma-dp-redirect.service";
+
+    fn path() -> PathBuf {
+        Path::new(DIRECTORY).join(Self::NAME)
+    }
+
+    /// Whether the unit exists, and is for this state directory.
+    fn is_installed(state: &StateDir) -> bool {
+        let text = std::fs::read_to_string(Self::path()).unwrap_or_default();
+        quoted(state.path()).is_ok_and(|directory| text.contains(&directory))
+    }
+
+    /// Writes the unit. That of the proxy starts it, also at boot: after the firewalls, and before the servers.
+    pub(super) fn install(state: &StateDir) -> Result<()> {
+        let (program, directory) = (quoted(own_path()?)?, quoted(state.path())?);
+        let text = format!(
+            "# Written by `kuma-dp join`. Make changes with `systemctl edit`.
+[Unit]
+Description=iptables rules of the Kuma data plane proxy
+RequiresMountsFor={directory}
+After=nftables.service ufw.service firewalld.service netfilter-persistent.service iptables.service ip6tables.service
+Before=network.target
+StartLimitIntervalSec=0
+
+[Service]
+Type=notify
+ExecStart={program} redirect --follow --state-dir {directory}
+Restart=always
+RestartSec=1
+"
+        );
+        write_public(&Self::path(), text.as_bytes())
+    }
+
+    pub(super) fn stop(state: &StateDir) {
+        if Self::is_installed(state) && is_available() {
+            // Fails if an interrupted join has not loaded the unit.
+            systemctl(&["stop", Self::NAME]).ok();
+        }
+    }
+
+    /// Deletes the stopped unit.
+    pub(super) fn remove(state: &StateDir) -> Result<()> {
+        if Self::is_installed(state) {
+            std::fs::remove_file(Self::path())
+                .with_context(|| format!("could not delete {}", Self::path().display()))?;
+            is_available().then(|| systemctl(&["daemon-reload"])).transpose()?;
+        }
+        Ok(())
+    }
 }
 
 fn quoted(path: &Path) -> Result<String> {

@@ -30,6 +30,11 @@ pub(crate) fn has_ipv6() -> bool {
     interface_addresses().any(|(_, ip)| ip.is_ipv6() && !ip.is_loopback())
 }
 
+/// Whether an interface of this machine has the address.
+pub(crate) fn is_own_address(address: IpAddr) -> bool {
+    address.is_loopback() || interface_addresses().any(|(_, own)| own == address)
+}
+
 /// The source address of the route to `target`. Nothing is sent.
 pub(crate) fn source_for(target: SocketAddr) -> Option<IpAddr> {
     let any: IpAddr = if target.is_ipv6() { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
+use super::address_table::AddressTableReader;
 use super::call_reports::CallReporter;
 use super::reloads::ListenerEdits;
 use super::socket::AdsCall;
@@ -44,6 +45,7 @@ pub(super) struct AdsRelay {
     pub(super) status: StreamStatus,
     pub(super) readiness: Arc<Readiness>,
     pub(super) recorder: ConfigRecorder,
+    pub(super) addresses: AddressTableReader,
     pub(super) edits: ListenerEdits,
     pub(super) reporter: CallReporter,
     pub(super) cache: CacheUpdates,
@@ -181,6 +183,7 @@ impl AdsRelay {
     fn note_request(&mut self, request: &DiscoveryRequest) {
         self.edits.check_request(request);
         self.recorder.record_request(request);
+        self.addresses.update(&self.recorder);
         self.readiness.set_rejection(self.recorder.find_blocking_rejection());
     }
 

@@ -4,6 +4,7 @@ use crate::envoy::process::CallLog;
 
 use std::hash::{BuildHasher, RandomState};
 use std::io::{BufRead, BufReader, PipeReader, PipeWriter, Read};
+use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use call_stats::{CallCollector, CallLine, CallReport, CallerLog, ReportEnvelope, ReportRequest};
 use prost::Message;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -55,8 +56,8 @@ impl CallReporter {
     }
 
     /// Returns the log for Envoy too. A thread reads it until Envoy exits: while the pipe is full, Envoy keeps all its
-    /// logs in memory.
-    pub(crate) fn start(stopping: CancellationToken) -> Result<(Self, CallLog)> {
+    /// logs in memory. `failures` gets the addresses to which the passthrough could not connect, as long as it has room.
+    pub(crate) fn start(stopping: CancellationToken, failures: mpsc::Sender<SocketAddr>) -> Result<(Self, CallLog)> {
         let (reader, writer) =
             std::io::pipe().context("could not create the pipe through which Envoy reports calls")?;
         let unreported = Arc::new(watch::Sender::default());
@@ -64,7 +65,7 @@ impl CallReporter {
         let (shared, log) = (Arc::clone(&unreported), CallLog { pipe: writer, key: key.clone() });
         std::thread::Builder::new()
             .name("call-log".to_owned())
-            .spawn(move || read_lines(reader, &key, started, &shared))?;
+            .spawn(move || read_lines(reader, &key, started, &shared, &failures))?;
         Ok((
             Self {
                 unreported,
@@ -123,12 +124,19 @@ impl CallReporter {
     }
 }
 
-fn read_lines(pipe: PipeReader, key: &str, started: Instant, unreported: &watch::Sender<Unreported>) {
+fn read_lines(
+    pipe: PipeReader,
+    key: &str,
+    started: Instant,
+    unreported: &watch::Sender<Unreported>,
+    failures: &mpsc::Sender<SocketAddr>,
+) {
     let (mut pipe, mut line) = (BufReader::with_capacity(READ_BYTES, pipe), Vec::new());
     while pipe.by_ref().take(READ_BYTES as u64).read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
         let text = String::from_utf8_lossy(&line);
         unreported.send_if_modified(|Unreported { calls, since, callers }| {
             if let Some(line) = text.trim_end_matches('\n').strip_prefix(key).and_then(CallLine::parse) {
+                line.find_unreachable_address().map(|address| failures.try_send(address));
                 calls.add_line(&line);
                 callers.add_line(started.elapsed().as_secs() as u32, &line);
             }
@@ -152,7 +160,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn reports_need_a_request_and_calls_and_say_what_is_missing() {
-        let (mut reporter, mut envoy) = CallReporter::start(CancellationToken::new()).unwrap();
+        let (mut reporter, mut envoy) = CallReporter::start(CancellationToken::new(), mpsc::channel(1).0).unwrap();
         let request = |table| ReportEnvelope { report: None, request: Some(ReportRequest { interval_s: 0, table }) };
         let next = async |reporter: &mut CallReporter| {
             ReportEnvelope::decode(reporter.next_report().await).unwrap().report.unwrap()

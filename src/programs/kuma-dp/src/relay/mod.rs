@@ -4,6 +4,7 @@
 //! forwarded unchanged (except in `reloads.rs`), and each stream of Envoy is one stream to the control plane. Reports about
 //! calls travel on it too.
 
+mod address_table;
 mod ads;
 mod call_reports;
 mod codec;
@@ -12,5 +13,6 @@ mod setup;
 mod socket;
 mod upstream;
 
+pub(crate) use address_table::AddressTableReader;
 pub(crate) use call_reports::CallReporter;
 pub(crate) use setup::XdsSource;

@@ -8,6 +8,7 @@ use futures::channel::mpsc::unbounded;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
+use super::address_table::AddressTableReader;
 use super::ads::AdsRelay;
 use super::call_reports::CallReporter;
 use super::reloads::{CLUSTER, ListenerEdits};
@@ -64,6 +65,7 @@ impl XdsSource {
         status: StreamStatus,
         readiness: Arc<Readiness>,
         reporter: CallReporter,
+        addresses: AddressTableReader,
     ) {
         let (ConfigCache { fallback, writer, updates: mut cache }, stop) = (self.cache, components.stop_token());
         components.add_serving("cache-writer", |stop| writer.run(stop));
@@ -79,6 +81,7 @@ impl XdsSource {
                     status,
                     readiness,
                     recorder,
+                    addresses,
                     edits: ListenerEdits::default(),
                     reporter,
                     cache,

@@ -7,7 +7,7 @@ use command_docs::{DocsCommand, Documented};
 use model::go::boolean;
 
 use super::Settings;
-use super::join_flags::{JoinFlags, LeaveFlags, RedirectFlags, StateFlags};
+use super::join_flags::{DrainFlags, JoinFlags, LeaveFlags, RedirectFlags, StateFlags};
 use crate::go_duration;
 
 /// kuma-dp: runs a data plane proxy beside a workload.
@@ -56,12 +56,19 @@ pub(crate) enum Command {
     Join(Box<JoinFlags>),
     /// Replace a running proxy by the kuma-dp and Envoy that are installed now, without failed calls
     ///
-    /// Open connections stay in the previous process, for at most --reload-drain-time of `kuma-dp run`. If the new version
-    /// does not become ready, the previous one keeps serving and this command fails.
+    /// The proxy also reads its Dataplane file again. Open connections stay in the previous process, for at most
+    /// --reload-drain-time of `kuma-dp run`. If the file is invalid, or the new version does not become ready, the previous one
+    /// keeps serving and this command fails.
     Reload(ReloadFlags),
+    /// Take the instance on this machine out of service for maintenance, and wait for its open connections
+    ///
+    /// The instance stays out of service until `kuma-dp undrain`, also after a restart.
+    Drain(DrainFlags),
+    /// Return the instance on this machine to service
+    Undrain(StateFlags),
     /// Remove this machine from its mesh, and undo all that join has done
     Leave(LeaveFlags),
-    /// Installs the iptables rules of a joined proxy, for its systemd unit
+    /// Installs and watches the iptables rules of a joined proxy
     #[command(hide = true)]
     Redirect(RedirectFlags),
     /// Print version

@@ -1,4 +1,4 @@
-//! The command lines of `kuma-dp join` and `kuma-dp leave`.
+//! The command lines of `kuma-dp join`, `leave` and `drain`.
 
 use std::net::IpAddr;
 use std::num::NonZeroU16;
@@ -7,9 +7,11 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
+use model::kinds::dataplane::{InboundRole, ServiceProbe};
 use model::names::{check_name, split_host_port};
 use serde::{Deserialize, Serialize};
 
+use super::service_flags::{ServicePortFlag, parse_label, parse_probe, parse_role, read_service_ports};
 use crate::credentials::command_line::JOIN_TOKEN_VARIABLE;
 use crate::go_duration;
 
@@ -47,22 +49,41 @@ pub(crate) struct JoinFlags {
     /// How long to wait until the proxy is ready
     #[arg(long, default_value = "60s", value_parser = go_duration::parse)]
     pub(crate) timeout: Duration,
+    /// Check the machine and print what would be done, but change nothing and do not use up the token
+    #[arg(long)]
+    pub(crate) dry_run: bool,
 }
 
 /// The flags of `join` that describe the proxy. They are stored as they were given.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ProxyFlags {
-    /// Port on which the application listens. Leave it out if the application only makes calls
-    #[arg(long)]
-    pub(crate) service_port: Option<NonZeroU16>,
+    /// Port on which the application listens, optionally with its protocol; repeatable. Leave it out if the application only
+    /// makes calls
+    #[arg(long, value_name = "PORT[/PROTOCOL]", value_delimiter = ',')]
+    #[serde(deserialize_with = "read_service_ports")]
+    pub(crate) service_port: Vec<ServicePortFlag>,
     /// Port at which others call the proxy [default: 8080, or 18080 if that is the service port; the service port with
-    /// --transparent-proxy; 10001 for a zone ingress; 10002 for a zone egress]
+    /// --transparent-proxy or several ports; 10001 for a zone ingress; 10002 for a zone egress]
     #[arg(long)]
     pub(crate) port: Option<NonZeroU16>,
     /// Protocol of the application [default: tcp]
-    #[arg(long, requires = "service_port", value_parser = ["tcp", "http", "http2", "grpc"])]
+    #[arg(long, requires = "service_port", value_parser = ServicePortFlag::PROTOCOLS)]
     pub(crate) protocol: Option<String>,
+    /// How to check the application: listening, tcp[:PORT], http:[PORT]/PATH, grpc[:PORT][/SERVICE] or exec:COMMAND. Without a
+    /// port, it checks the first service port [default: listening, which does not connect]
+    #[arg(long, alias = "check", requires = "service_port", value_parser = parse_probe)]
+    pub(crate) probe: Option<ServiceProbe>,
+    /// A role that the first service port has while a probe passes, such as primary=http:8008/primary; repeatable. A MeshService
+    /// with the name as its targetPort follows the role
+    #[arg(long, value_name = "NAME=PROBE", requires = "service_port", value_parser = parse_role)]
+    pub(crate) role: Vec<InboundRole>,
+    /// Label of the Dataplane; repeatable. The join token must allow it
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_label)]
+    pub(crate) label: Vec<(String, String)>,
+    /// File with the labels, inbounds and outbounds in the format of a Dataplane, instead of these flags. A reload reads it again
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["service_port", "port", "label", "outbound"])]
+    pub(crate) dataplane_file: Option<PathBuf>,
     /// IP address at which other proxies reach this machine [default: the one that reaches the control plane]
     #[arg(long)]
     pub(crate) address: Option<IpAddr>,
@@ -73,13 +94,16 @@ pub(crate) struct ProxyFlags {
     /// Kubernetes, NAME@any for a MeshMultiZoneService, or NAME@external for a MeshExternalService
     #[arg(long, value_name = "LOCAL_PORT=SERVICE:PORT", conflicts_with = "transparent_proxy")]
     pub(crate) outbound: Vec<OutboundFlag>,
-    /// Redirect the TCP and DNS traffic of this machine to the proxy, except connections to its SSH server
+    /// Redirect the service ports, calls to the mesh and DNS queries to the proxy, so that applications need no change
     #[arg(long)]
     pub(crate) transparent_proxy: bool,
-    /// Redirect outgoing connections only if they go to a virtual IP address of the mesh. A MeshPassthrough then has no effect
+    /// Redirect all TCP traffic of this machine, except connections to its SSH server. A MeshPassthrough needs this
     #[arg(long, requires = "transparent_proxy")]
+    pub(crate) redirect_all: bool,
+    /// Redirect only the service ports and calls to the mesh. This is the default, unless the machine joined with release 0.2.0
+    #[arg(long, requires = "transparent_proxy", conflicts_with = "redirect_all")]
     pub(crate) redirect_mesh_only: bool,
-    /// More ports of this machine that stay reachable without the proxy
+    /// With --redirect-all, more ports of this machine that stay reachable without the proxy
     #[arg(long, value_name = "PORTS", value_delimiter = ',', requires = "transparent_proxy")]
     pub(crate) exclude_inbound_ports: Vec<NonZeroU16>,
     /// Ports of other machines that are called without the proxy
@@ -106,7 +130,7 @@ pub(crate) struct StateFlags {
 pub(crate) struct RedirectFlags {
     #[command(flatten)]
     pub(crate) state: StateFlags,
-    /// Keep running, and update the installed rules when name servers or virtual IP ranges change
+    /// Keep running, and update or repair the installed rules
     #[arg(long)]
     pub(crate) follow: bool,
     /// Stop when the parent process with this id has exited
@@ -122,6 +146,22 @@ pub(crate) struct LeaveFlags {
     /// Clean up this machine even if the control plane cannot revoke its token
     #[arg(long)]
     pub(crate) force: bool,
+}
+
+/// `kuma-dp drain`.
+#[derive(Debug, Args)]
+pub(crate) struct DrainFlags {
+    #[command(flatten)]
+    pub(crate) state: StateFlags,
+    /// Why the instance is out of service; `kumactl check` shows this
+    #[arg(long)]
+    pub(crate) reason: String,
+    /// Drain the instance even if it is the last one of a service
+    #[arg(long)]
+    pub(crate) force: bool,
+    /// How long to wait for open connections
+    #[arg(long, default_value = "5m", value_parser = go_duration::parse)]
+    pub(crate) timeout: Duration,
 }
 
 /// The value of `--advertised-address`.

@@ -40,7 +40,7 @@ pub(super) fn start(fleet: &Fleet) {
     machines::share_programs(&fleet.machine("web"));
     // The systemd unit would create this directory.
     fleet.machine("web").sh("mount -t tmpfs log /var/log; mkdir -m 777 /var/log/kuma-dp");
-    join(fleet, "web", "--workload web", "--transparent-proxy --binary-path /run/envoy");
+    join(fleet, "web", "--workload web", "--transparent-proxy --redirect-all --binary-path /run/envoy");
 }
 
 pub(super) fn join(fleet: &Fleet, name: &str, grant: &str, flags: &str) {

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
 
-use super::{SERVER, assert_refused, join, standalone, token};
+use super::{SERVER, TRANSPARENT, assert_prints, assert_refused, join, share_programs, standalone, token};
 use crate::lockouts::check_says;
 
 /// Opens a connection to the outbound of `db`, prints the response to one request, and keeps the connection open.
@@ -48,8 +48,8 @@ fn a_drained_instance_gets_no_calls_until_it_is_undrained() {
     let report = run_and_print(&cp, "kumactl drain instance orders-1 --reason 'kernel update' --timeout 30s");
     assert!(report.contains("no open connections"));
     assert_refused(&cp, "kumactl drain instance orders-2 --reason too", "last ready instance of the service orders");
-    assert!(post_as_machine(&second, "drain?node=default.orders-2&reason=too").ends_with("--force\n409"));
-    assert!(post_as_machine(&first, "undrain?node=default.orders-1").ends_with("ends that\n409"));
+    assert_refused(&second, "kuma-dp drain --reason too", "or use --force");
+    assert_refused(&first, "kuma-dp undrain", "only `kumactl undrain instance orders-1` ends that");
     assert!(post_as_machine(&first, "drain?node=default.orders-2&reason=theft&force=true").ends_with("403"));
     assert!(run_and_print(&cp, "kumactl get proxies").contains("Drained"));
 
@@ -73,9 +73,9 @@ fn a_drained_instance_gets_no_calls_until_it_is_undrained() {
     until("the proxy is recorded as connected", || !cp.sh("kumactl get proxies").contains("offline"));
     run_and_print(&cp, "kumactl undrain instance orders-1");
     until("the instance gets calls again", || caller.call(20001).as_deref() == Ok("orders-1"));
-    assert_eq!(post_as_machine(&first, "drain?node=default.orders-1&reason=reboot&force=false"), "204");
+    assert!(run_and_print(&first, "kuma-dp drain --reason reboot").contains("No connection is open"));
     check_says(&cp, &["drained on its machine: reboot"]);
-    assert_eq!(post_as_machine(&first, "undrain?node=default.orders-1"), "204");
+    assert!(run_and_print(&first, "kuma-dp undrain").contains("in service again"));
     traffic.assert_lossless("the whole maintenance", started, started.elapsed());
     assert!(!cp.run("kumactl check").text.contains("InstanceDrained"));
 }
@@ -117,4 +117,31 @@ fn a_drain_waits_for_an_open_connection_and_does_not_close_it() {
     assert!(
         uncounted.code == 1 && uncounted.text.contains("db-1 is drained, but its open connections cannot be counted")
     );
+}
+
+#[test]
+fn a_drain_finds_connections_from_before_the_join_and_from_before_a_reload() {
+    let Some(fleet) = Fleet::new() else { return };
+    let cp = standalone(&fleet);
+    let [db, caller] = ["db", "caller"].map(|name| fleet.machine(name));
+    let open_connection = |daemon: &str, address: &str| {
+        caller.write("client.sh", &DB_CLIENT.replace("127.0.0.1/20002", address));
+        caller.start(daemon, "bash client.sh");
+        until("the connection is open", || caller.log(daemon).contains("200 OK"));
+    };
+    db.serve("0.0.0.0:8081");
+    open_connection("direct", "db.example/8081");
+    share_programs(&db);
+    join(&db, &token(&cp, "--workload db"), &format!("{TRANSPARENT} --service-port 8081"));
+    join(&caller, &token(&cp, "--workload client"), "--outbound 20002=db:8081");
+    until("a call succeeds", || caller.call(20002).is_ok());
+    open_connection("meshed", "127.0.0.1/20002");
+
+    let on_machine = "kuma-dp drain --reason disk --force --timeout 1s";
+    assert_prints(&db, on_machine, &[&format!("still open after 1s: 2 from {}", caller.ip())]);
+    let from_outside = "kumactl drain instance db.example --reason disk --force --timeout 1s";
+    assert_prints(&cp, from_outside, &["still has open connections: 1 on port 8081, some that bypass the proxy"]);
+    caller.stop("direct");
+    db.sh("kuma-dp reload");
+    assert_prints(&cp, from_outside, &["connections from before the last reload are not counted"]);
 }

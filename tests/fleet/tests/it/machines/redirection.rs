@@ -6,10 +6,8 @@ use fleet::resources::resource;
 use fleet::{Fleet, FleetMachine, until};
 use serde_json::json;
 
-use super::{SERVER, join, share_programs, standalone, token};
+use super::{SERVER, TRANSPARENT, join, share_programs, standalone, token};
 
-/// `leave` cannot delete the default user while the proxy of another test has its UID.
-const TRANSPARENT: &str = "--transparent-proxy --binary-path /run/envoy --user nobody";
 const CALL: &str = "curl -sfm9 orders.svc.mesh.local:8080";
 /// Prints the command lines of the processes in the own network namespace.
 const COMMAND_LINES: &str =
@@ -39,12 +37,12 @@ print(reply[3] & 15 or socket.inet_ntoa(reply[-4:]))
 "#;
 
 /// Joins a server of `orders` and the transparent client `vm`, and returns the control plane and the client.
-fn client_of_orders(fleet: &Fleet, flags: &str) -> (Rc<FleetMachine>, Rc<FleetMachine>) {
+fn client_of_orders(fleet: &Fleet) -> (Rc<FleetMachine>, Rc<FleetMachine>) {
     let (cp, vm, server) = (standalone(fleet), fleet.machine("vm"), fleet.machine("server"));
     server.serve("127.0.0.1:8081");
     join(&server, &token(&cp, "--workload orders"), SERVER);
     share_programs(&vm);
-    join(&vm, &token(&cp, "--workload web"), &format!("{TRANSPARENT} {flags}"));
+    join(&vm, &token(&cp, "--workload web"), TRANSPARENT);
     until("the call succeeds", || vm.run(CALL).code == 0);
     (cp, vm)
 }
@@ -52,7 +50,7 @@ fn client_of_orders(fleet: &Fleet, flags: &str) -> (Rc<FleetMachine>, Rc<FleetMa
 #[test]
 fn names_resolve_as_without_a_proxy_while_the_name_servers_change() {
     let Some(fleet) = Fleet::new() else { return };
-    let ((_, vm), router) = (client_of_orders(&fleet, ""), fleet.router());
+    let ((_, vm), router) = (client_of_orders(&fleet), fleet.router());
     router.write("dns.py", DNS);
     for ip in ["10.77.0.11", "10.77.0.12", "10.77.0.13"] {
         router.sh(&format!("ip address add {ip}/32 dev lo"));
@@ -93,7 +91,7 @@ fn names_resolve_as_without_a_proxy_while_the_name_servers_change() {
 #[test]
 fn only_the_mesh_is_redirected_also_after_its_ranges_become_ipv6() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, vm) = client_of_orders(&fleet, "--redirect-mesh-only");
+    let (cp, vm) = client_of_orders(&fleet);
     fleet.machine("outside").serve("0.0.0.0:7000");
     assert_ne!(vm.run("exec 3<>/dev/tcp/outside.example/7001").code, 0, "a closed port looks open");
     let addresses = format!("{},{}", cp.ip(), fleet.machine("outside").ip());
@@ -118,11 +116,11 @@ fn only_the_mesh_is_redirected_also_after_its_ranges_become_ipv6() {
     assert_eq!(vm.run("getent ahostsv4 orders.svc.mesh.local").stdout, "");
     let explained = explain("[fd00:1::]:8080");
     assert!(explained.contains("in scope at [fd00:1::]:8080"), "{explained}");
-    assert!(!explained.contains("--redirect-mesh-only"), "{explained}");
+    assert!(!explained.contains("bypasses the proxy"), "{explained}");
 
-    // All traffic is redirected again, and IPv6 addresses work there too.
+    // IPv6 addresses also work when all traffic is redirected.
     vm.kill("dp");
-    join(&vm, &token(&cp, "--workload web"), TRANSPARENT);
+    join(&vm, &token(&cp, "--workload web"), &format!("{TRANSPARENT} --redirect-all"));
     until("the call succeeds", || vm.run(CALL).code == 0);
     assert_ne!(vm.run(&failover).code, 0);
     assert!(!cp.run("kumactl check").text.contains("PassthroughBypassed"));

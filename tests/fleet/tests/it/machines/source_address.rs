@@ -47,6 +47,15 @@ fn get(machine: &FleetMachine, url: &str) -> String {
 
 #[test]
 fn an_application_sees_the_addresses_of_its_callers() {
+    check_source_addresses("--service-port 8081/http,8082 --transparent-proxy --binary-path /run/envoy");
+}
+
+#[test]
+fn an_application_sees_its_callers_when_all_traffic_is_redirected() {
+    check_source_addresses(&format!("{SERVER} --redirect-all"));
+}
+
+fn check_source_addresses(server: &str) {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
     let [vm, one, two, plain] = ["vm", "one", "two", "plain"].map(|name| fleet.machine(name));
@@ -54,7 +63,7 @@ fn an_application_sees_the_addresses_of_its_callers() {
     vm.write("application.py", APPLICATION);
     vm.start("application", "python3 application.py");
     share_programs(&vm);
-    let (web, flags) = (token(&cp, "--workload web"), format!("{SERVER} --preserve-source-address"));
+    let (web, flags) = (token(&cp, "--workload web"), format!("{server} --preserve-source-address"));
     join(&vm, &web, &flags);
     for caller in [&one, &two] {
         join(caller, &token(&cp, "--workload client"), "--outbound 20001=web:8081");
@@ -87,7 +96,7 @@ fn an_application_sees_the_addresses_of_its_callers() {
     join(&vm, &web, &flags);
     assert_eq!(vm.sh(ROUTING).matches("15006").count(), 4, "one rule and one route for each family");
     vm.kill("dp");
-    join(&vm, &web, SERVER);
+    join(&vm, &web, server);
     assert_eq!(get(&plain, "vm.example:8082"), "127.0.0.6");
     assert!(!vm.sh(ROUTING).contains("15006"));
     vm.kill("dp");
@@ -110,7 +119,7 @@ fn a_proxy_that_could_not_preserve_source_addresses_does_not_start() {
     let run = "/run/kuma-dp run --name vm --mesh default --transparent-proxy-config /run/settings.yaml";
     assert_refused(&vm, &format!("setpriv --reuid 5678 {run}"), "needs the capability NET_RAW");
     let run = format!("setpriv --reuid 5678 --inh-caps +net_raw --ambient-caps +net_raw {run}");
-    vm.sh("kumactl install transparent-proxy");
+    vm.sh("useradd --uid 5678 kuma-dp; kumactl install transparent-proxy");
     assert_refused(&vm, &run, "Install the iptables rules with the same setting");
 
     vm.sh("kumactl install transparent-proxy --config /run/settings.yaml");

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-use crate::kinds::duration::ProtoDuration;
+use super::ServiceProbe;
 use crate::kinds::int_or_string::IntOrString;
 use crate::kinds::proto_json::{self, is_default, proto_enum};
 use crate::kinds::protocol::Protocol;
@@ -53,6 +53,22 @@ pub struct Inbound {
     /// `tcp`, `http`, `http2` or `grpc`. Policies for HTTP have no effect on `tcp`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub protocol: String,
+    /// Roles that the application has only at times, such as the primary of a database. Not in Kuma.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<InboundRole>,
+}
+
+/// A role of an application. A MeshService whose `targetPort` is its name calls only the instances that have the role.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct InboundRole {
+    /// The name of the role, such as `primary`.
+    pub name: String,
+    /// The application has the role while this probe passes.
+    pub probe: ServiceProbe,
+    /// Whether the probe passes. The control plane sets this.
+    #[serde(skip_serializing_if = "is_default")]
+    pub active: bool,
 }
 
 impl Inbound {
@@ -81,12 +97,22 @@ impl Inbound {
         self.health.as_ref().is_none_or(|health| health.ready)
     }
 
-    /// Whether a service's target port means it: a number its port, a text its name.
+    /// Whether the target port of a service refers to the inbound: by its port, its name, or the name of one of its roles.
     pub fn is_target_port(&self, target: &IntOrString) -> bool {
         match target {
             IntOrString::Int(port) => u32::try_from(*port) == Ok(self.port),
-            IntOrString::Text(name) => *name == self.name,
+            IntOrString::Text(name) => *name == self.name || self.roles.iter().any(|role| role.name == *name),
         }
+    }
+
+    /// Whether the inbound currently takes the calls for this target port.
+    pub fn is_ready_for(&self, target: &IntOrString) -> bool {
+        self.is_ready() && self.is_target_port(target) && !self.lacks_role(target)
+    }
+
+    /// Whether the target port names a role that the application does not have at the moment.
+    pub fn lacks_role(&self, target: &IntOrString) -> bool {
+        self.roles.iter().any(|role| !role.active && matches!(target, IntOrString::Text(name) if *name == role.name))
     }
 }
 
@@ -98,36 +124,3 @@ pub struct InboundHealth {
     #[serde(skip_serializing_if = "is_default")]
     pub ready: bool,
 }
-
-/// How the proxy checks the workload.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub struct ServiceProbe {
-    /// The time between checks, such as `5s`. The settings `dpServer.hds.checkDefaults` have the defaults of a probe.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub interval: Option<ProtoDuration>,
-    /// The timeout of a check, such as `2s`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub timeout: Option<ProtoDuration>,
-    /// The number of failed checks after which the inbound is unhealthy.
-    #[serde(
-        alias = "unhealthy_threshold",
-        deserialize_with = "proto_json::u32_value",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub unhealthy_threshold: Option<u32>,
-    /// The number of successful checks after which it is healthy again.
-    #[serde(
-        alias = "healthy_threshold",
-        deserialize_with = "proto_json::u32_value",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub healthy_threshold: Option<u32>,
-    /// Set it to `{}` to check by opening a TCP connection.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub tcp: Option<TcpProbe>,
-}
-
-/// A check that opens a connection.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct TcpProbe {}

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::{Dataplane, Inbound, ListenerType, Networking, Outbound, ReachableBackendRef, ServiceProbe};
-use crate::identifiers::names::{check_name, is_dns_name, is_ip, is_unspecified};
+use super::{Dataplane, Inbound, ListenerType, Networking, Outbound, ReachableBackendRef};
+use crate::identifiers::names::{check_name, dns_1035_label, is_dns_name, is_ip, is_unspecified};
 use crate::kinds::destination_ports;
-use crate::kinds::duration::ProtoDuration;
 use crate::kinds::protocol::Protocol;
 use crate::kinds::registered::SpecType;
 use crate::kinds::rules::MUST_BE_DEFINED;
@@ -17,12 +16,13 @@ use crate::violation::Violations;
 
 const PORT_RANGE: &str = "port must be in the range [1, 65535]";
 const NO_IP: &str = "address has to be valid IP address";
-const POSITIVE: &str = "must have a positive value";
 const REF_KINDS: &[&str] = &["MeshExternalService", "MeshMultiZoneService", "MeshService"];
 const BAD_REF_KIND: &str = "invalid value. Available values are: MeshExternalService,MeshMultiZoneService,MeshService";
 
 /// How many references of a list may select without a name. All destinations are searched for each.
 const SEARCHES_MAX: usize = 128;
+/// How many roles an inbound may have. Each adds a health check.
+const ROLES_MAX: usize = 8;
 /// Longer than any valid address.
 const ADDRESS_LEN_MAX: usize = 512;
 /// How many destinations a transparent proxy may list.
@@ -116,6 +116,12 @@ impl Networking {
             violations.nest(&format!("transparentProxing.reachableBackends.refs[{i}]"), backend.violations());
         }
         violations.append(self.listener_violations());
+        if self.drain.is_some() && self.inbound.iter().any(Inbound::is_ready) {
+            violations.add(
+                "drain",
+                "a drained instance has no ready inbound: use `kumactl drain instance` and `kumactl undrain instance`",
+            );
+        }
         violations
     }
 
@@ -232,23 +238,18 @@ impl Inbound {
         if let Some(probe) = &self.service_probe {
             violations.nest("serviceProbe", probe.violations());
         }
-        violations
-    }
-}
-
-impl ServiceProbe {
-    fn violations(&self) -> Violations {
-        let mut violations = Violations::new();
-        let zero = Some(ProtoDuration { nanos: 0 });
-        for (path, is_zero) in [
-            ("interval", self.interval == zero),
-            ("timeout", self.timeout == zero),
-            ("unhealthyThreshold", self.unhealthy_threshold == Some(0)),
-            ("healthyThreshold", self.healthy_threshold == Some(0)),
-        ] {
-            if is_zero {
-                violations.add(path, POSITIVE);
+        let mut names = BTreeSet::from([&self.name]);
+        for (i, role) in self.roles.iter().enumerate().take(ROLES_MAX) {
+            if !dns_1035_label(&role.name).is_empty() {
+                violations.add(format!("roles[{i}].name"), "must be a DNS label in lower case, such as primary");
+            } else if !names.insert(&role.name) {
+                violations
+                    .add(format!("roles[{i}].name"), "must differ from the names of the inbound and its other roles");
             }
+            violations.nest(&format!("roles[{i}].probe"), role.probe.violations());
+        }
+        if self.roles.len() > ROLES_MAX {
+            violations.add("roles", format!("must have at most {ROLES_MAX} items"));
         }
         violations
     }

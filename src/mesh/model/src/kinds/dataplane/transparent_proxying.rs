@@ -32,10 +32,32 @@ pub struct TransparentProxying {
     /// control plane sets this on Kubernetes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub excluded_inbound_ports: Vec<u16>,
-    /// Whether outgoing connections reach the proxy only if they go to a virtual IP address. `kuma-dp join --redirect-mesh-only`
-    /// sets this; it changes no iptables rules by itself.
+    /// Whether outgoing connections reach the proxy only if they go to a destination of the mesh. `kuma-dp join` sets this; it
+    /// changes no iptables rules by itself.
     #[serde(skip_serializing_if = "is_default")]
     pub redirect_mesh_only: bool,
+    /// Whether incoming connections reach the proxy only on the ports of its inbounds. `kuma-dp join` sets this; it changes no
+    /// iptables rules by itself.
+    #[serde(skip_serializing_if = "is_default")]
+    pub declared_ports_only: bool,
+    /// Whether calls to the address and port of another instance in the zone use mTLS. For Pods, they always do.
+    #[serde(skip_serializing_if = "is_default")]
+    pub secure_instance_addresses: bool,
+    /// The state of the iptables rules, if `kuma-dp` watches them. The control plane keeps this current.
+    pub state: Option<RedirectState>,
+}
+
+/// The state of the iptables rules of a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum RedirectState {
+    /// The rules are in place.
+    Installed,
+    /// The rules are in place, but another program has changed or deleted them in the last hour.
+    Repaired,
+    /// The rules are in place, but the application still has connections that were opened without them.
+    Bypassed,
+    /// The rules are missing or unverified, and `kuma-dp` cannot repair them.
+    Missing,
 }
 
 /// The only destinations that are configured; none when empty.

@@ -3,8 +3,8 @@
 use model::kinds::mesh_circuit_breaker::CircuitBreakerConf;
 use policy::Rules;
 
-use crate::envoy::cluster::OutlierDetection;
 use crate::envoy::cluster::cluster::common_lb_config::LocalityConfigSpecifier;
+use crate::envoy::cluster::{Cluster, OutlierDetection};
 use crate::envoy::types::Percent;
 use crate::envoy::{UInt32Value, seconds};
 use crate::resource_set::{ClusterResource, Origin, ResourceSet};
@@ -20,10 +20,14 @@ const EJECTION_MAX_S: i64 = 50;
 /// Below this share of usable endpoints Envoy uses all, so ejections never make a service unreachable. With its default of 50 it
 /// would use two dead endpoints beside a good one.
 const PANIC_PERCENT: f64 = 1.0;
+/// By default, the health checks of a service without calls are this many intervals apart, but at most as far as Envoy's default.
+const IDLE_CHECK_FACTOR: i64 = 5;
+const ENVOY_IDLE_CHECK_S: i64 = 60;
 
 /// Enables it for destinations whose MeshCircuitBreakers have no `outlierDetection`, and on a zone ingress.
 pub(crate) fn enable(circuit_breakers: Option<&Rules>, set: &mut ResourceSet) {
     for (destination, resource) in set.destination_clusters_mut() {
+        shorten_idle_checks(&mut resource.cluster);
         let rule = circuit_breakers.and_then(|rules| rules.to.compute(&destination));
         let conf = rule.and_then(|rule| rule.conf.typed::<CircuitBreakerConf>().ok());
         if conf.is_none_or(|conf| conf.outlier_detection.is_none()) {
@@ -54,9 +58,15 @@ fn enable_for(ClusterResource { cluster, protocol, .. }: &mut ClusterResource) {
         max_ejection_percent: number(100),
         ..Default::default()
     });
-    // Health checks can fail because of overload. They keep Envoy's threshold, which protects the remaining endpoints.
-    if cluster.health_checks.is_empty() {
-        let balancing = cluster.common_lb_config.get_or_insert_default();
-        balancing.healthy_panic_threshold.get_or_insert(Percent { value: PANIC_PERCENT });
+    let balancing = cluster.common_lb_config.get_or_insert_default();
+    balancing.healthy_panic_threshold.get_or_insert(Percent { value: PANIC_PERCENT });
+}
+
+/// Envoy checks a service that was not called yet only once a minute, and keeps that schedule for up to a minute after the
+/// first call.
+fn shorten_idle_checks(cluster: &mut Cluster) {
+    for check in cluster.health_checks.iter_mut().filter(|check| check.no_traffic_interval.is_none()) {
+        let idle_s = check.interval.as_ref().map(|interval| interval.seconds.max(1).saturating_mul(IDLE_CHECK_FACTOR));
+        check.no_traffic_interval = idle_s.filter(|idle_s| *idle_s < ENVOY_IDLE_CHECK_S).map(seconds);
     }
 }

@@ -8,7 +8,7 @@ use crate::generators::envoy_builders::{is_any_port, original_dst, tcp_proxy, tl
 use crate::generators::tls::{MESH_ALPN, TlsIdentity};
 use crate::generators::transparent_proxy::{IpFamily, inbound_listener};
 use crate::policies::Edit;
-use crate::policies::pod_addresses::tunnel;
+use crate::policies::instance_addresses::tunnel;
 use crate::resource_set::{Chain, NetworkFilter};
 
 /// Makes the inbound passthrough accept calls to the address of the Pod. `strict_ports` are those of strict inbounds.

@@ -5,7 +5,7 @@ use model::registry;
 
 use crate::generators::transparent_proxy;
 use crate::policies::Part;
-use crate::policies::pod_addresses::tunnel;
+use crate::policies::instance_addresses::tunnel;
 use crate::proxy_builder::assemble::EncodedPart;
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_builder::mesh_cache::InputsHash;
@@ -19,7 +19,7 @@ impl ProxyContext<'_> {
         let refused = self.refused_addresses().map(|addresses| addresses.hash);
         self.key(
             Part::Passthrough,
-            (&self.passthrough, ports, refused, self.calls_pods(), is_ipv6(self.entry.spec.address())),
+            (&self.passthrough, ports, refused, self.calls_instances(), is_ipv6(self.entry.spec.address())),
         )
     }
 
@@ -34,11 +34,11 @@ impl ProxyContext<'_> {
         if self.is_passthrough_closed_by_default() {
             set.clusters.retain(|name, _| !name.starts_with(crate::names::PASSTHROUGH_OUTBOUND));
         }
-        if let Some(identity) = self.pod_identity() {
+        if self.pod_identity().is_some() {
             set.listeners.retain(|name, _| !name.starts_with(crate::names::PASSTHROUGH_INBOUND));
-            if self.calls_pods() {
-                set.add_cluster(tunnel::cluster(identity, self.upstream_tls.as_ref()));
-            }
+        }
+        if let Some(identity) = self.identity.as_ref().filter(|_| self.calls_instances()) {
+            set.add_cluster(tunnel::cluster(identity, self.upstream_tls.as_ref()));
         }
         set
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::Labels;
-use model::kinds::dataplane::{Inbound, select_endpoints};
+use model::kinds::dataplane::{Inbound, Presence, select_endpoints};
 use model::kinds::mesh_service::{EndpointState, MeshServiceSelector, PodEndpoint, ServiceEndpoints};
 
 use super::endpoint_of;
@@ -20,9 +20,10 @@ use crate::view::destinations::{Destination, Details, Port};
 pub(in crate::view) type Instance<'a> = (&'a DataplaneEntry, &'a HashedEndpoint);
 
 impl MeshView {
-    /// The endpoints that Kubernetes lists for a service. They are no part of [`Destination`], whose changes cost more.
+    /// The endpoints that Kubernetes or `instancesWithoutSidecar` lists for a service. They are no part of [`Destination`], whose
+    /// changes cost more.
     pub(in crate::view) fn listed_endpoints(&self, service: &Destination) -> Option<&ServiceEndpoints> {
-        ServiceEndpoints::from_service(self.resources.get(&service.key)?)
+        ServiceEndpoints::from_service(self.resources.get(&service.key)?).or_else(|| self.listed_machines(service))
     }
 
     /// The inbound of a listed Pod; `None` if it has no sidecar, or its Dataplane lacks the address or the port.
@@ -60,16 +61,22 @@ impl MeshView {
     }
 
     /// The inbounds that get calls because the selector matches them; none if Kubernetes lists all endpoints.
-    fn selected_instances(&self, service: &Destination, port: &Port) -> Vec<Instance<'_>> {
+    pub(super) fn selected_instances(&self, service: &Destination, port: &Port) -> Vec<Instance<'_>> {
         let (Details::Service { selector, .. }, Some(target)) = (&service.details, &port.target) else {
             return Vec::new();
         };
         if self.listed_endpoints(service).is_some_and(|listed| !listed.partial) {
             return Vec::new();
         }
-        let is_called = |inbound: &Inbound| inbound.is_ready() && inbound.is_target_port(target);
+        let is_called = |inbound: &Inbound| inbound.is_ready_for(target);
         let found = self.selected_dataplanes(selector).into_iter().flat_map(|entry| instances(entry, is_called));
-        select_endpoints(found.collect(), |(entry, _)| entry.presence())
+        let selected = select_endpoints(found.collect(), |(entry, _)| entry.presence());
+        if !selected.is_empty() {
+            return selected;
+        }
+        let joining = self.list_last_joined_machines(service, port).into_iter();
+        let listening = joining.filter(|entry| entry.presence() == Presence::Serving);
+        listening.flat_map(|entry| instances(entry, |inbound| inbound.is_target_port(target))).collect()
     }
 
     /// The ports of MeshServices that lead to a dataplane, ready or not, by service. Each comes with the port of its inbound.

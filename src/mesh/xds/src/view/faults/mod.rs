@@ -8,6 +8,7 @@ mod passthrough;
 mod plaintext;
 mod policies;
 mod protection;
+mod redirection;
 mod resources;
 mod scopes;
 mod services;

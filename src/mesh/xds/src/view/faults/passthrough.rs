@@ -24,7 +24,7 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Fault>) {
     }
     found.extend(examples.iter().map(|(policy, proxy)| {
         let message = format!(
-            "it has no effect on proxies that joined with --redirect-mesh-only, such as {proxy}: they reach all outside addresses"
+            "it has no effect on proxies that joined without --redirect-all, such as {proxy}: they reach all outside addresses"
         );
         Fault::new(policy, PassthroughBypassed, message)
     }));

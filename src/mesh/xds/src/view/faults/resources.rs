@@ -14,7 +14,7 @@ use policy::backend::Unresolved;
 use policy::warnings::label_hint;
 
 use super::subjects::Subjects;
-use super::{gateways, passthrough, plaintext, policies, scopes, services};
+use super::{gateways, passthrough, plaintext, policies, redirection, scopes, services};
 use crate::view::{BackendSelector, DataplaneEntry, MeshView, reachable_backends};
 
 impl MeshView {
@@ -67,6 +67,7 @@ impl MeshView {
             found.extend(unmatched_direct_access(entry, &peers));
             found.extend(unresolved_outbounds(self, entry).chain(unmatched_backends(self, entry)));
             found.extend(missing_service(self, entry));
+            found.extend(redirection::check(entry));
         }
         policies::check(self, &policies, &mut found);
         gateways::check(self, &dataplanes, &mut found);

@@ -10,7 +10,7 @@ use policy::label_index::SelectorIndex;
 use policy::target_ref::includes;
 
 use super::callers::terminated;
-use super::pods::PodTable;
+use super::instances::AddressTable;
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::view::vips::vip_outbounds;
 use crate::view::{
@@ -34,13 +34,20 @@ pub(super) struct Group {
     members: OrdSet<Arc<str>>,
     /// Computed on first use, and kept until a destination in the scope changes.
     outbounds: Arc<OnceLock<Outbounds>>,
-    /// The same, until one of their Pods changes too. Unused if the scope has all destinations.
-    pub(super) pods: Arc<OnceLock<Arc<PodTable>>>,
+    /// The same, until one of their instances changes too. Unused if the scope has all destinations.
+    pub(super) instances: Arc<OnceLock<Arc<AddressTable>>>,
 }
 
 impl Group {
     pub(super) fn touch(&self, touched: &mut Touched) {
         self.members.iter().for_each(|name| touched.add(name));
+    }
+
+    /// Marks the members that are among `names`.
+    pub(super) fn touch_among(&self, names: &OrdSet<Arc<str>>, touched: &mut Touched) {
+        let mut sets = [&self.members, names];
+        sets.sort_by_key(|set| set.len());
+        sets[0].iter().filter(|name| sets[1].contains(*name)).for_each(|name| touched.add(name));
     }
 }
 
@@ -72,7 +79,12 @@ impl ScopeGroups {
         let group = self.groups.entry(id).or_insert_with(|| {
             selectors(&scope).for_each(|labels| self.by_labels.insert(&id, labels));
             self.by_id.extend(id_entries(&scope, id));
-            Group { scope: Arc::new(scope), members: OrdSet::new(), outbounds: Arc::default(), pods: Arc::default() }
+            Group {
+                scope: Arc::new(scope),
+                members: OrdSet::new(),
+                outbounds: Arc::default(),
+                instances: Arc::default(),
+            }
         });
         group.members.insert(Arc::clone(name));
         self.by_dataplane.insert(Arc::clone(name), id);
@@ -92,10 +104,10 @@ impl ScopeGroups {
         }
     }
 
-    /// Discards the cached outbounds and Pods of a group.
+    /// Discards the cached outbounds and instances of a group.
     pub(super) fn invalidate(&mut self, id: InputsHash) {
         if let Some(group) = self.groups.get_mut(&id) {
-            (group.outbounds, group.pods) = Default::default();
+            (group.outbounds, group.instances) = Default::default();
         }
     }
 
@@ -142,14 +154,14 @@ impl MeshView {
         group.outbounds.get_or_init(|| self.one_for_each_address(list())).clone()
     }
 
-    /// The Pods whose addresses a dataplane calls with mTLS.
-    pub(crate) fn reachable_pods(&self, entry: &DataplaneEntry, shadow: Shadow) -> Arc<PodTable> {
+    /// The instances whose addresses a dataplane calls with mTLS.
+    pub(crate) fn reachable_instances(&self, entry: &DataplaneEntry, shadow: Shadow) -> Arc<AddressTable> {
         let group = self.group_of(entry, shadow);
         if group.scope.all {
-            return self.table_of_all_pods();
+            return self.table_of_all_instances();
         }
         let table = || self.table_of_services(self.ports_in(&group.scope).into_iter().map(|(service, _)| service));
-        Arc::clone(group.pods.get_or_init(table))
+        Arc::clone(group.instances.get_or_init(table))
     }
 
     /// With shadow policies, a dataplane gets a temporary group.
@@ -159,7 +171,7 @@ impl MeshView {
             scope: Arc::new(self.resolve_scope(entry, shadow)),
             members: OrdSet::new(),
             outbounds: Arc::default(),
-            pods: Arc::default(),
+            instances: Arc::default(),
         })
     }
 

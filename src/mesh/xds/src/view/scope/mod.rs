@@ -5,12 +5,12 @@ mod addresses;
 mod authorizers;
 mod callers;
 mod groups;
-mod pods;
+mod instances;
 mod update;
 
 pub(super) use access::AccessTable;
 pub(crate) use addresses::ServiceAddresses;
 pub use authorizers::{AuthorizationCheck, Authorizer, AuthorizerError};
 pub(super) use groups::ScopeGroups;
-pub(super) use pods::MeshedPods;
+pub(super) use instances::MeshedInstances;
 pub(super) use update::ScopeChanges;

@@ -49,9 +49,7 @@ impl ScopeChanges {
         let changed = changed.flatten().map(|destination| destination.kri.clone()).collect();
         let calling = [before, &*view].map(|view| view.groups_calling(&changed));
         calling.into_iter().flatten().for_each(|id| view.scopes.invalidate(id));
-        if view.settings.kubernetes {
-            super::pods::update(&self.affected(&[], &[], view), before, view, touched);
-        }
+        super::instances::update(&self.affected(&[], &[], view), before, view, touched);
 
         if self.destinations.iter().any(|key| addresses_of(before, key) != addresses_of(view, key)) {
             view.service_addresses = Arc::default();

@@ -25,7 +25,7 @@ use api_types::RequestVerdict::{Allowed, Denied, Unknown};
 
 const PATCHED: &str = "unknown: a patched filter chain cannot be evaluated";
 const BYPASSED: &str =
-    "it bypasses the proxy of the caller, which joined with --redirect-mesh-only: no MeshPassthrough and no mTLS apply";
+    "it bypasses the proxy of the caller, which joined without --redirect-all: no MeshPassthrough and no mTLS apply";
 
 /// The way of a request to an address.
 pub(in crate::explain) fn explain(
@@ -33,8 +33,8 @@ pub(in crate::explain) fn explain(
     to: &CalledAddress,
     sample: &SampleRequest,
 ) -> Result<RequestExplanation, ExplainError> {
-    let pod_ids = to.ip.and_then(|ip| proxy.view().ids_of_pod(proxy.entry, ip, to.port));
-    let pod_identity = pod_ids.as_ref().map_or("", |ids| ids.first().map_or("spiffe://", String::as_str));
+    let instance_ids = to.ip.and_then(|ip| proxy.view().find_ids_at(proxy.entry, ip, to.port));
+    let pod_identity = instance_ids.as_ref().map_or("", |ids| ids.first().map_or("spiffe://", String::as_str));
     let host = sample.host().unwrap_or(&to.host);
     let connection = Connection { ip: to.ip, port: to.port, protocol: to.protocol, host, pod_identity };
     let address = host_port(&to.ip.map_or_else(|| to.host.clone(), |ip| ip.to_string()), to.port);
@@ -45,7 +45,8 @@ pub(in crate::explain) fn explain(
     };
     let service = ExplainedService { name: format!("{scheme}://{}", host_port(&to.host, to.port)), kri: String::new() };
     let mut caveats = BTreeSet::from_iter(proxy.facts.caveats_of(proxy.entry));
-    let call = Call { proxy, sample, connection, address: &address, service: &service, pod_ids: pod_ids.as_ref() };
+    let call =
+        Call { proxy, sample, connection, address: &address, service: &service, instance_ids: instance_ids.as_ref() };
     let route = proxy.is_transparent().then(|| call.route(&mut caveats)).transpose()?;
     let message = match route {
         Some(_) => "not a service of the mesh",
@@ -84,7 +85,7 @@ struct Call<'a> {
     connection: Connection<'a>,
     address: &'a str,
     service: &'a ExplainedService,
-    pod_ids: Option<&'a BTreeSet<String>>,
+    instance_ids: Option<&'a BTreeSet<String>>,
 }
 
 impl Call<'_> {
@@ -96,7 +97,7 @@ impl Call<'_> {
             return unknown(route, "unknown: this is the address of the caller itself, so its iptables rules decide");
         }
         let is_virtual = self.connection.ip.is_some_and(|ip| self.proxy.facts.view.settings().is_virtual(ip));
-        if self.proxy.entry.spec.redirects_mesh_only() && !is_virtual {
+        if self.proxy.entry.spec.redirects_mesh_only() && !is_virtual && self.instance_ids.is_none() {
             BYPASSED.clone_into(&mut route.message);
             return self.with_backend(route, self.owner(), None, caveats);
         }
@@ -115,9 +116,9 @@ impl Call<'_> {
         }
         let mut tls = None;
         if let Some(cluster) = cluster.as_ref().filter(|it| it.name == POD_ADDRESSES) {
-            "to the address of a Pod, with mTLS; routes, retries and timeouts of services do not apply"
+            "to the address of an instance, with mTLS; routes, retries and timeouts of services do not apply"
                 .clone_into(&mut route.message);
-            let accepted_ids = self.pod_ids.cloned().unwrap_or_default();
+            let accepted_ids = self.instance_ids.cloned().unwrap_or_default();
             tls = client_tls(self.proxy.facts.view, self.proxy.entry, cluster)
                 .map(|tls| ClientTls { accepted_ids, ..tls });
         } else {
@@ -210,10 +211,10 @@ impl Call<'_> {
 
     fn arrival(&self, owner: Option<&DataplaneEntry>, call: &ArrivingCall) -> Result<ServerSide, ExplainError> {
         let (facts, port, mut side) = (self.proxy.facts, self.connection.port, ServerSide::default());
-        let redirection = owner.and_then(|it| it.spec.networking.as_ref()?.transparent_proxying.as_ref());
-        let is_excluded =
-            redirection.is_some_and(|it| it.excluded_inbound_ports.iter().any(|it| [0, port].contains(it)));
-        let server = owner.filter(|_| !is_excluded).map(|it| Configured::new(facts, it.name())).transpose()?;
+        let server = owner
+            .filter(|it| !it.spec.is_port_bypassed(port))
+            .map(|it| Configured::new(facts, it.name()))
+            .transpose()?;
         let mut result = (Allowed, "allowed: no sidecar takes this address and port, so no permission is checked");
         if let Some(server) = &server {
             let listener = server.listener_at(&[self.address, &host_port("0.0.0.0", port)]);

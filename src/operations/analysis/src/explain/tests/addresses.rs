@@ -97,7 +97,7 @@ fn the_pods_of_a_headless_service_have_their_dns_names() {
     };
     let all = in_cluster(&Vec::from_iter((3..15).flat_map(headless)));
     check("db-4.db.shop.svc.cluster.local:80", vec![(all.clone(), "Allowed", "in scope at 10.0.0.4:80")]);
-    check("db-4.db.shop:81", vec![(all.clone(), "Allowed", "the address of a Pod")]);
+    check("db-4.db.shop:81", vec![(all.clone(), "Allowed", "the address of an instance")]);
     for (to, part) in [
         ("db.shop:80", "db-7.db.shop, or 2 more"),
         ("ap.mesh:80", "did you mean \"api.mesh\"?); for a host outside the mesh"),

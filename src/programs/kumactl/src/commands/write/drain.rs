@@ -34,8 +34,14 @@ pub(crate) async fn drain(command: DrainCommand, client: &Client) -> Result<()> 
     println!("{name} is drained");
     let delivered = wait_for_callers(&instance, &outcome, client).await;
     delivered.with_context(|| format!("{name} is drained, but some callers may still send it calls"))?;
-    wait_for_connections(&instance, deadline, client).await?;
-    println!("{name} has no open connections. When the work is done, run: {}", format_undrain(&instance));
+    let mut scope = "";
+    if wait_for_connections(&instance, deadline, client).await?.was_reloaded {
+        eprintln!(
+            "Warning: connections from before the last reload are not counted. On the machine, `ss -tn` lists them."
+        );
+        scope = " since its reload";
+    }
+    println!("{name} has no open connections{scope}. When the work is done, run: {}", format_undrain(&instance));
     Ok(())
 }
 
@@ -75,16 +81,22 @@ async fn wait_for_callers(instance: &InstanceFlags, outcome: &DrainOutcome, clie
 }
 
 /// Prints the open connections whenever their number changes, until there are none.
-async fn wait_for_connections(instance: &InstanceFlags, deadline: Instant, client: &Client) -> Result<()> {
+async fn wait_for_connections(
+    instance: &InstanceFlags,
+    deadline: Instant,
+    client: &Client,
+) -> Result<InboundConnections> {
     let name = &instance.name;
     let mut shown = String::new();
     let mut failures = 0;
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
         match client.fetch::<InboundConnections>(&build_path(instance, "_connections")).await {
-            Ok(InboundConnections { ports }) if ports.iter().all(|port| port.open == 0) => return Ok(()),
-            Ok(InboundConnections { ports }) => {
-                let open = format_open(&ports);
+            Ok(connections) => {
+                let open = format_open(&connections);
+                if open.is_empty() {
+                    return Ok(connections);
+                }
                 if left.is_zero() {
                     return Err(NotEverywhere::Late(format!(
                         "{name} is drained, but after {:?} it still has open connections: {open}\nThe mesh does not close \
@@ -118,9 +130,11 @@ fn build_path(instance: &InstanceFlags, action: &str) -> String {
     format!("{}/{action}", item_path(DATAPLANE, &escaped(&instance.mesh), &escaped(&instance.name)))
 }
 
-fn format_open(ports: &[PortConnections]) -> String {
-    let used = ports.iter().filter(|port| port.open > 0);
-    Vec::from_iter(used.map(|PortConnections { port, open }| format!("{open} on port {port}"))).join(", ")
+/// Empty if no connection is open.
+fn format_open(connections: &InboundConnections) -> String {
+    let used = connections.ports.iter().filter(|port| port.open > 0);
+    let counted = used.map(|PortConnections { port, open }| format!("{open} on port {port}"));
+    Vec::from_iter(counted.chain(connections.has_bypassing.then(|| "some that bypass the proxy".to_owned()))).join(", ")
 }
 
 fn format_undrain(InstanceFlags { name, mesh, .. }: &InstanceFlags) -> String {

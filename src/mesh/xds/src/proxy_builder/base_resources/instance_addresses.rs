@@ -1,4 +1,4 @@
-//! The parts of a proxy for calls to the addresses of Pods. See [`crate::policies::pod_addresses`].
+//! The parts of a proxy for calls to the addresses of instances. See [`crate::policies::instance_addresses`].
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::names::PASSTHROUGH_INBOUND;
 use crate::policies::Part;
-use crate::policies::pod_addresses::{table, tunnel};
+use crate::policies::instance_addresses::{table, tunnel};
 use crate::proxy_builder::assemble::{EncodedPart, Keyed};
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_builder::mesh_cache::digest;
@@ -20,20 +20,23 @@ use crate::resource_set::ResourceSet;
 use crate::view::{DataplaneEntry, MeshView};
 
 /// The encoded table of a proxy. Only shards that no other proxy has are encoded.
-pub(in crate::proxy_builder) fn pod_table(
+pub(in crate::proxy_builder) fn address_table(
     view: &MeshView,
     entry: &DataplaneEntry,
     shadow: Shadow,
     former: Option<&Keyed<Arc<Layer>>>,
 ) -> Keyed<Arc<Layer>> {
-    let (pods, shared) = (view.reachable_pods(entry, shadow), &view.cache.shared);
-    let shards = pods.shards.iter().enumerate().map(|(index, (pods, hash))| {
-        VersionedResource::new(shared.pod_shards.get_or_make(digest((index, hash)), || {
-            let shard = table::shard(index, pods);
+    let reachable = view.reachable_instances(entry, shadow);
+    let shared = &view.cache.shared;
+    let shards = reachable.shards.iter().enumerate().map(|(index, (instances, hash))| {
+        VersionedResource::new(shared.address_shards.get_or_make(digest((index, hash)), || {
+            let shard = table::shard(index, instances);
             encode(ResourceType::ExtensionConfig, &shard.name, &shard)
         }))
     });
-    Keyed::renew(former, pods.hash, |key| shared.pod_tables.get_or_make(key, || Layer::from_ordered(shards.collect())))
+    Keyed::renew(former, reachable.hash, |key| {
+        shared.address_tables.get_or_make(key, || Layer::from_ordered(shards.collect()))
+    })
 }
 
 impl ProxyContext<'_> {
@@ -43,9 +46,11 @@ impl ProxyContext<'_> {
         self.identity.as_ref().filter(|_| is_sidecar && self.view.settings().kubernetes)
     }
 
-    /// Whether it calls the addresses of Pods with mTLS.
-    pub(in crate::proxy_builder) fn calls_pods(&self) -> bool {
-        self.pod_identity().is_some() && self.inputs.metadata.verifies_sans_per_connection()
+    /// Whether it calls the addresses of instances with mTLS.
+    pub(in crate::proxy_builder) fn calls_instances(&self) -> bool {
+        let asks_for_it =
+            self.entry.secures_instance_addresses() && self.passthrough.is_some() && self.identity.is_some();
+        (asks_for_it || self.pod_identity().is_some()) && self.inputs.metadata.verifies_sans_per_connection()
     }
 
     /// Dataplanes have only the first address of their Pods, which is of the same family in the whole cluster.
@@ -76,9 +81,9 @@ impl ProxyContext<'_> {
         }
     }
 
-    /// Returns why calls to Pods are not diverted, if a patch prevents it.
-    pub(in crate::proxy_builder) fn divert_calls_to_pods(&self, set: &mut ResourceSet) -> Option<Fault> {
-        let inputs = self.passthrough.as_ref().filter(|_| self.calls_pods())?;
+    /// Returns why calls to instances are not diverted, if a patch prevents it.
+    pub(in crate::proxy_builder) fn divert_calls_to_instances(&self, set: &mut ResourceSet) -> Option<Fault> {
+        let inputs = self.passthrough.as_ref().filter(|_| self.calls_instances())?;
         let error = tunnel::divert(self.ip_version(), inputs.redirect_port_outbound, set).err()?;
         let patch = self.rules.get(&model::registry::MESH_PROXY_PATCH)?.policies.last()?;
         Some(Fault { key: patch.resource.key.clone(), ..self.problem(error) })

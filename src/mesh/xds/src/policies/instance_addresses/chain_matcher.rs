@@ -20,7 +20,7 @@ use crate::resource_set::Chain;
 /// A filter chain has a condition on its client.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "calls to the addresses of Pods use no mTLS: remove the MeshProxyPatch that chooses a filter chain of the outbound \
+    "calls to the addresses of instances use no mTLS: remove the MeshProxyPatch that chooses a filter chain of the outbound \
      passthrough by the source"
 )]
 pub(crate) struct OtherCondition;

@@ -119,3 +119,24 @@ fn the_matches_of_a_passthrough_follow_the_pods_in_the_order_of_envoy() {
     let values: Vec<_> = chains.filter_map(|name| name.split('_').nth(2)).collect();
     assert_eq!(values, ["10.1.1.1", "10.0.0.0/8", "b.a.test", "*.a.test"]);
 }
+
+#[test]
+fn a_machine_that_asks_for_it_knows_the_declared_ports_and_names_of_others() {
+    let mut web = dataplane("web", "10.0.0.1");
+    web["spec"]["networking"]["transparentProxying"]["secureInstanceAddresses"] = json!(true);
+    let mut world = World::new(&[web, dataplane("db", "10.0.0.2"), identity(), trust("ca")]);
+    assert!(!world.put(&dataplane("local", "127.0.0.1")).contains("web"));
+    let touched = world.put(&dataplane("twin", "10.0.0.2"));
+    assert!(touched.contains("web") && !touched.contains("db"));
+
+    let mut known = model::instances::KnownInstances::default();
+    known.read(&resources(&mut world, ExtensionConfig).to_string());
+    assert_eq!(format!("{:?}", known.ports), "{10.0.0.1:8080, 10.0.0.2:8080}");
+    assert_eq!(known.names["twin.instance.mesh.local"].to_string(), "10.0.0.2");
+
+    let find_ids = |caller: &str, port| {
+        let ids = world.view.find_ids_at(world.view.dataplane(caller).unwrap(), [10, 0, 0, 2].into(), port);
+        ids.map(|ids| ids.len())
+    };
+    assert_eq!([find_ids("web", 8080), find_ids("web", 22), find_ids("db", 8080)], [Some(2), None, None]);
+}

@@ -1,4 +1,4 @@
-//! Carries connections to the addresses of Pods in mTLS, whatever their protocol is.
+//! Carries connections to the addresses of instances in mTLS, whatever their protocol is.
 
 use envoy_types::pb::envoy::extensions::filters::network::set_filter_state::v3::Config;
 use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::FilterStateInput;
@@ -26,7 +26,7 @@ const REQUIRED_SANS: &str = "envoy.network.upstream_subject_alt_names";
 /// A permissive port takes a late handshake for a client without a sidecar. After the last attempt the connection is closed.
 const CONNECT_ATTEMPTS: u32 = 3;
 
-/// The cluster for all Pods.
+/// The cluster for all instances.
 pub(crate) fn cluster(identity: &TlsIdentity, params: Option<&TlsParameters>) -> ClusterResource {
     let mut cluster = original_dst_cluster(POD_ADDRESSES);
     cluster.transport_socket = Some(transport_socket(&identity.upstream_to_any(SERVER_NAME, params.cloned())));

@@ -1,9 +1,0 @@
-//! Calls to the addresses of Pods with a sidecar.
-//!
-//! The outbound passthrough looks the address up in a [`table`] of SPIFFE IDs. If it is there, one filter chain and one cluster
-//! ([`tunnel`]) carry the connection to it in mTLS, and accept only those IDs. The Pod serves it with its inbound for that
-//! port, or else with [`super::Part::OtherPorts`].
-
-mod chain_matcher;
-pub(crate) mod table;
-pub(crate) mod tunnel;

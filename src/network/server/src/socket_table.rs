@@ -1,0 +1,180 @@
+//! Lists the sockets of this network namespace, which every user may do. The messages are those of `sock_diag(7)`. Unlike
+//! `/proc/net/tcp`, the list of listeners stays cheap on a machine with many connections.
+
+use std::io::{self, Read};
+use std::net::{IpAddr, SocketAddr, SocketAddrV6};
+
+use nix::libc;
+use socket2::{Socket, Type};
+
+const SOCK_DIAG_BY_FAMILY: u16 = 20;
+/// The size of `nlmsghdr`.
+const HEADER_LEN: usize = 16;
+/// The size of `nlmsghdr` and `inet_diag_req_v2`.
+const REQUEST_LEN: usize = 72;
+/// The size of `inet_diag_msg`, which attributes follow.
+const ENTRY_LEN: usize = 72;
+/// The kernel sends at most this much at once.
+const DATAGRAM_LEN_MAX: usize = 32 << 10;
+const INET_DIAG_SKV6ONLY: u16 = 11;
+/// The states `TCP_ESTABLISHED` and `TCP_LISTEN`, as bit masks.
+const CONNECTED: u32 = 1 << 1;
+const LISTENING: u32 = 1 << 10;
+
+/// One socket. IPv4 addresses in IPv6 sockets are converted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SocketEntry {
+    /// The local address.
+    pub local: SocketAddr,
+    /// The remote address; unspecified for a listener.
+    pub peer: SocketAddr,
+    /// The user who owns it.
+    pub uid: u32,
+    /// The number in the link `socket:[INODE]` under `/proc/PID/fd`.
+    pub inode: u32,
+    is_v6_only: bool,
+}
+
+impl SocketEntry {
+    /// Whether this listener gets the connections to a local address.
+    pub fn accepts(&self, address: SocketAddr) -> bool {
+        let has_family = if address.is_ipv4() { !self.is_v6_only } else { self.local.is_ipv6() };
+        let has_ip = self.local.ip() == address.ip() || self.local.ip().is_unspecified() && has_family;
+        has_ip && self.local.port() == address.port()
+    }
+}
+
+/// The listening TCP sockets.
+///
+/// # Errors
+/// If the kernel lacks `inet_diag`.
+pub fn list_listeners() -> io::Result<Vec<SocketEntry>> {
+    list(libc::IPPROTO_TCP, LISTENING, 0)
+}
+
+/// The established TCP connections with this local port.
+///
+/// # Errors
+/// If the kernel lacks `inet_diag`.
+pub fn list_connections(port: u16) -> io::Result<Vec<SocketEntry>> {
+    list(libc::IPPROTO_TCP, CONNECTED, port)
+}
+
+/// The connected UDP sockets with this local port.
+///
+/// # Errors
+/// If the kernel lacks `udp_diag`.
+pub fn list_connected_udp(port: u16) -> io::Result<Vec<SocketEntry>> {
+    list(libc::IPPROTO_UDP, CONNECTED, port)
+}
+
+/// The kernel prepares each datagram during the previous system call, so this never waits. Port 0 stands for all.
+fn list(protocol: i32, states: u32, port: u16) -> io::Result<Vec<SocketEntry>> {
+    let mut socket =
+        Socket::new(libc::AF_NETLINK.into(), Type::DGRAM.nonblocking(), Some(libc::NETLINK_SOCK_DIAG.into()))?;
+    let mut datagram = vec![0; DATAGRAM_LEN_MAX];
+    let mut entries = Vec::new();
+    for family in [libc::AF_INET, libc::AF_INET6] {
+        let mut request = [0; REQUEST_LEN];
+        request[..4].copy_from_slice(&(REQUEST_LEN as u32).to_ne_bytes());
+        request[4..6].copy_from_slice(&SOCK_DIAG_BY_FAMILY.to_ne_bytes());
+        request[6..8].copy_from_slice(&((libc::NLM_F_REQUEST | libc::NLM_F_DUMP) as u16).to_ne_bytes());
+        request[16..18].copy_from_slice(&[family as u8, protocol as u8]);
+        request[20..24].copy_from_slice(&states.to_ne_bytes());
+        request[24..26].copy_from_slice(&port.to_be_bytes());
+        socket.send(&request)?;
+        loop {
+            let len = socket.read(&mut datagram)?;
+            if !read_datagram(&datagram[..len], &mut entries)? {
+                break;
+            }
+        }
+    }
+    Ok(entries)
+}
+
+/// Adds the sockets in a datagram. Returns whether more datagrams follow.
+fn read_datagram(mut rest: &[u8], entries: &mut Vec<SocketEntry>) -> io::Result<bool> {
+    while let (Some(len), Some(kind)) = (field(rest, 0).map(u32::from_ne_bytes), field(rest, 4).map(u16::from_ne_bytes))
+    {
+        let message = rest.get(HEADER_LEN..len as usize).ok_or(io::ErrorKind::InvalidData)?;
+        if kind != SOCK_DIAG_BY_FAMILY {
+            // `NLMSG_DONE` and `NLMSG_ERROR` both start with a negative error number.
+            let errno = field(message, 0).map_or(0, i32::from_ne_bytes);
+            return if errno == 0 { Ok(false) } else { Err(io::Error::from_raw_os_error(-errno)) };
+        }
+        entries.extend(read_entry(message));
+        rest = rest.get((len as usize).next_multiple_of(4)..).unwrap_or_default();
+    }
+    Ok(true)
+}
+
+/// Reads an `inet_diag_msg`.
+fn read_entry(message: &[u8]) -> Option<SocketEntry> {
+    let is_ipv4 = i32::from(*message.first()?) == libc::AF_INET;
+    let number = |at| field(message, at).map(u32::from_ne_bytes);
+    let address = |port_at, ip_at| {
+        let ip = if is_ipv4 { field::<4>(message, ip_at)?.into() } else { IpAddr::from(field::<16>(message, ip_at)?) };
+        let port = u16::from_be_bytes(field(message, port_at)?);
+        Some(match ip.to_canonical() {
+            IpAddr::V6(ip) if ip.is_unicast_link_local() => SocketAddrV6::new(ip, port, 0, number(40)?).into(),
+            ip => SocketAddr::new(ip, port),
+        })
+    };
+    let is_v6_only = find_attribute(message.get(ENTRY_LEN..)?, INET_DIAG_SKV6ONLY) == Some(&[1]);
+    Some(SocketEntry { local: address(4, 8)?, peer: address(6, 24)?, uid: number(64)?, inode: number(68)?, is_v6_only })
+}
+
+fn find_attribute(mut attributes: &[u8], wanted: u16) -> Option<&[u8]> {
+    loop {
+        let len = usize::from(u16::from_ne_bytes(field(attributes, 0)?));
+        let value = attributes.get(4..len)?;
+        if u16::from_ne_bytes(field(attributes, 2)?) == wanted {
+            return Some(value);
+        }
+        attributes = attributes.get(len.next_multiple_of(4)..)?;
+    }
+}
+
+fn field<const LEN: usize>(bytes: &[u8], offset: usize) -> Option<[u8; LEN]> {
+    bytes.get(offset..)?.first_chunk().copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{TcpListener, TcpStream};
+
+    use socket2::Domain;
+
+    use super::*;
+
+    #[test]
+    fn a_listener_accepts_what_the_kernel_delivers_to_it() {
+        for (bound, is_v6_only) in [("0.0.0.0:0", false), ("127.0.0.2:0", false), ("[::]:0", false), ("[::]:0", true)] {
+            let bound: SocketAddr = bound.parse().unwrap();
+            let socket = Socket::new(Domain::for_address(bound), Type::STREAM, None).unwrap();
+            if bound.is_ipv6() {
+                socket.set_only_v6(is_v6_only).unwrap();
+            }
+            socket.bind(&bound.into()).unwrap();
+            socket.listen(8).unwrap();
+            let port = socket.local_addr().unwrap().as_socket().unwrap().port();
+            for ip in ["127.0.0.1", "127.0.0.2", "::1"] {
+                let address = SocketAddr::new(ip.parse().unwrap(), port);
+                let is_listed = list_listeners().unwrap().iter().any(|listener| listener.accepts(address));
+                assert_eq!(is_listed, TcpStream::connect(address).is_ok(), "{bound} {is_v6_only} {ip}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_long_list_of_connections_is_complete() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let _open: Vec<_> =
+            (0..400).map(|_| (TcpStream::connect(address).unwrap(), listener.accept().unwrap())).collect();
+        let listed = list_connections(address.port()).unwrap();
+        assert_eq!(listed.iter().filter(|entry| entry.local == address).count(), 400);
+        assert_eq!(listed[0].uid, nix::unistd::geteuid().as_raw());
+    }
+}

@@ -1,0 +1,126 @@
+//! `kuma-dp drain` and `kuma-dp undrain`. The control plane stores the maintenance, so it outlasts the proxy.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use http::StatusCode;
+use nix::unistd::{User, geteuid};
+use server::socket_table::list_connections;
+use tokio::time::{Instant, sleep};
+
+use super::account::act_as;
+use super::proxy::JoinedProxy;
+use super::report::join_all;
+use super::requests;
+use super::rules::watcher::list_direct_clients;
+use super::service::LocalDataplane;
+use super::state::{INCOMPLETE, StateDir};
+use crate::go_duration;
+use crate::settings::join_flags::{DrainFlags, StateFlags};
+
+/// The pause between two counts. The first one also gives callers time to learn of the change.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The port of Envoy at which connections arrive that `REDIRECT` has changed.
+const INBOUND_REDIRECT_PORT: u16 = 15006;
+
+/// Takes the instance out of service, and waits until its proxy has no incoming connections.
+///
+/// # Errors
+/// If the control plane refuses, or connections remain after the timeout.
+pub(crate) async fn drain(flags: &DrainFlags) -> Result<()> {
+    let state = StateDir::open(flags.state.state_dir.as_deref())?;
+    let proxy = state.proxy()?.context(INCOMPLETE)?;
+    act_as(state.user()?.as_ref(), async {
+        send(&state, &proxy, "/drain", &[("reason", &flags.reason), ("force", &flags.force.to_string())]).await?;
+        println!("{} is drained, and gets no new calls to its services.", proxy.name);
+        let dataplane = LocalDataplane::build(&proxy, state.accepted_dataplane(&proxy).as_ref())?;
+        wait_for_connections(&proxy, &dataplane, flags.timeout).await
+    })
+    .await
+}
+
+/// Returns the instance to service.
+///
+/// # Errors
+/// If the control plane refuses.
+pub(crate) async fn undrain(flags: &StateFlags) -> Result<()> {
+    let state = StateDir::open(flags.state_dir.as_deref())?;
+    let proxy = state.proxy()?.context(INCOMPLETE)?;
+    let is_running = state.running_proxy()?.is_some();
+    let user = state.user()?;
+    act_as(user.as_ref(), send(&state, &proxy, "/undrain", &[])).await?;
+    let (status, _) = act_as(user.as_ref(), requests::post(&state, &proxy, "/service-check", &[])).await?;
+    match (is_running, status) {
+        (false, _) => println!("{} is no longer drained, but gets no calls until its proxy runs.", proxy.name),
+        (true, StatusCode::NO_CONTENT) => println!("{} is in service again.", proxy.name),
+        (true, _) => println!(
+            "{} is no longer drained, but gets no calls yet. For the cause, run: curl localhost:{}/in-service",
+            proxy.name, proxy.readiness_port
+        ),
+    }
+    Ok(())
+}
+
+async fn send(state: &StateDir, proxy: &JoinedProxy, path: &str, query: &[(&str, &str)]) -> Result<()> {
+    let (status, text) = requests::post(state, proxy, path, query).await?;
+    ensure!(
+        status != StatusCode::NOT_FOUND || !text.is_empty(),
+        "the control plane is too old for this command: upgrade it"
+    );
+    ensure!(status.is_success(), text);
+    Ok(())
+}
+
+async fn wait_for_connections(proxy: &JoinedProxy, dataplane: &LocalDataplane, timeout: Duration) -> Result<()> {
+    let deadline = Instant::now() + timeout;
+    let mut printed = String::new();
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let callers =
+            count_connections(proxy, dataplane).context("the instance is drained, but its connections are unknown")?;
+        if callers.is_empty() {
+            println!("No connection is open.");
+            return Ok(());
+        }
+        let open = join_all(callers.iter().map(|(caller, count)| format!("{count} from {caller}")));
+        if Instant::now() >= deadline {
+            bail!(
+                "the instance is drained, but connections are still open after {}: {open}. Their clients keep them, or call the \
+                 address of this machine",
+                go_duration::format(timeout)
+            );
+        }
+        if open != printed {
+            println!("Waiting for open connections: {open}");
+            printed = open;
+        }
+    }
+}
+
+/// The connections of each caller to the proxy, which runs as the current user, and those that bypass its rules. The kernel
+/// also lists those that stay in a previous process after a reload.
+fn count_connections(proxy: &JoinedProxy, dataplane: &LocalDataplane) -> Result<BTreeMap<IpAddr, usize>> {
+    let ports = dataplane.spec.inbounds().iter().filter_map(|inbound| u16::try_from(inbound.port).ok());
+    let mut callers = BTreeMap::new();
+    for port in ports.chain(proxy.flags.transparent_proxy.then_some(INBOUND_REDIRECT_PORT)) {
+        // The application may run as the same user, with the same port on loopback.
+        let is_of_application =
+            |local| !proxy.flags.transparent_proxy && dataplane.list_inbounds().any(|(_, it)| it == local);
+        for connection in list_connections(port)? {
+            if connection.uid == geteuid().as_raw() && !is_of_application(connection.local) {
+                *callers.entry(connection.peer.ip()).or_default() += 1;
+            }
+        }
+    }
+    if proxy.flags.transparent_proxy {
+        let user = User::from_uid(geteuid())?;
+        for client in
+            list_direct_clients(&dataplane.list_declared_ports(), user.as_ref(), proxy.flags.preserve_source_address)
+        {
+            *callers.entry(client).or_default() += 1;
+        }
+    }
+    Ok(callers)
+}

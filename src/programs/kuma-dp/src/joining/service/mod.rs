@@ -1,0 +1,10 @@
+//! The Dataplane of a joined proxy, from its flags or from a file.
+
+mod description;
+mod file;
+mod lines;
+#[cfg(test)]
+mod tests;
+
+pub(super) use description::LocalDataplane;
+pub(super) use file::DataplaneFile;

@@ -1,0 +1,198 @@
+//! Transparent proxying on machines with firewalls, containers and other servers.
+
+use fleet::{Fleet, FleetMachine, until};
+
+use super::{TRANSPARENT, assert_prints, assert_refused, build_mesh_tls, join, share_programs, standalone, token};
+
+/// Prints all that a join may change, without counters and dates.
+const HOST_STATE: &str = r"(iptables-save; ip6tables-save) | grep -E '^-|KUMA' || true; ip -br address; ip rule";
+
+/// A container at 172.17.0.2 with the rules of Docker, whose port 80 is published as port 8081.
+const CONTAINER: &str = r#"unshare --net sleep infinity >/dev/null 2>&1 &
+    echo $! >container
+    while [ /proc/$!/ns/net -ef /proc/self/ns/net ]; do :; done
+    ip link add docker0 up type bridge; ip address add 172.17.0.1/16 dev docker0
+    ip link add veth up master docker0 type veth peer name eth0 netns $!
+    nsenter -n -t $! sh -c 'ip link set eth0 up; ip address add 172.17.0.2/16 dev eth0; ip route add default via 172.17.0.1'
+    echo 1 >/proc/sys/net/ipv4/ip_forward
+    iptables -N DOCKER; iptables -A DOCKER -d 172.17.0.2 ! -i docker0 -o docker0 -p tcp --dport 80 -j ACCEPT
+    iptables -t nat -N DOCKER; iptables -t nat -A PREROUTING -m addrtype --dst-type LOCAL -j DOCKER
+    iptables -t nat -A DOCKER ! -i docker0 -p tcp --dport 8081 -j DNAT --to-destination 172.17.0.2:80
+    iptables -t nat -A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE"#;
+
+/// A firewall that drops all incoming connections, except those to some ports.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Firewall {
+    Nftables,
+    Ufw,
+    Iptables,
+}
+
+impl Firewall {
+    /// Writes the configuration, and loads it. `ports` are separated by commas.
+    pub(super) fn enable(self, machine: &FleetMachine, ports: &str) {
+        machine.sh(&match self {
+            Self::Nftables => format!(
+                "echo 'flush ruleset
+                table inet filter {{ chain input {{ type filter hook input priority filter; policy drop
+                    iif lo accept; ct state established,related accept; ct state invalid drop; tcp dport {{ {ports} }} accept
+                }}; }}' >/etc/nftables.conf"
+            ),
+            Self::Ufw => format!("ufw logging off; ufw allow {ports}/tcp; ufw --force enable"),
+            Self::Iptables => format!(
+                r"printf '%s\n' '*mangle' COMMIT '*nat' COMMIT '*filter' ':INPUT DROP' '-A INPUT -i lo -j ACCEPT' \
+                    '-A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT' \
+                    '-A INPUT -p tcp -m multiport --dports {ports} -j ACCEPT' COMMIT >/etc/rules.v4"
+            ),
+        });
+        self.reload(machine);
+    }
+
+    pub(super) fn reload(self, machine: &FleetMachine) {
+        machine.sh(match self {
+            Self::Nftables => "nft -f /etc/nftables.conf",
+            Self::Ufw => "/lib/ufw/ufw-init flush-all; /lib/ufw/ufw-init start",
+            Self::Iptables => "iptables-restore </etc/rules.v4",
+        });
+    }
+}
+
+/// Like [`Fleet::new`], but also requires the firewalls, and `programs`.
+pub(super) fn create_fleet(programs: &str) -> Option<Fleet> {
+    let fleet = Fleet::new()?;
+    if fleet.router().run(&format!("type curl nft ufw {programs}")).code != 0 {
+        test_support::skip(&format!("needs curl nft ufw {programs}"));
+        return None;
+    }
+    Some(fleet)
+}
+
+fn get(machine: &FleetMachine, url: &str) -> String {
+    machine.run(&format!("curl -sfm2 {url}")).stdout
+}
+
+#[test]
+fn a_firewall_keeps_its_effect_and_its_reload_is_repaired() {
+    let Some(fleet) = create_fleet("") else { return };
+    let cp = standalone(&fleet);
+    let [client, stranger] = ["client", "stranger"].map(|name| fleet.machine(name));
+    share_programs(&client);
+    join(&client, &token(&cp, "--workload client"), TRANSPARENT);
+    for (name, firewall) in [("nftables", Firewall::Nftables), ("ufw", Firewall::Ufw)] {
+        let vm = fleet.machine(name);
+        for address in ["0.0.0.0:8081", "0.0.0.0:9100", "0.0.0.0:9200"] {
+            vm.serve(address);
+        }
+        firewall.enable(&vm, "8081,9100");
+        share_programs(&vm);
+        let (before, web) = (vm.sh(HOST_STATE), token(&cp, "--workload web"));
+        let flags = format!("{TRANSPARENT} --service-port 8081/http");
+        let plan = vm.sh(&format!("kuma-dp join {web} {flags} --dry-run; test ! -e lib/kuma-dp"));
+        assert!(
+            plan.contains(&format!("{name}; its rules")) && plan.contains("9100") && plan.contains("TPROXY"),
+            "{plan}"
+        );
+        assert_eq!(vm.sh(HOST_STATE), before);
+        assert!(join(&vm, &web, &flags).contains("\nReady."), "{}", vm.log("dp"));
+
+        let from_stranger = || [8081, 9100, 9200].map(|port| get(&stranger, &format!("{name}.example:{port}")));
+        let is_protected =
+            || get(&client, &format!("{name}.example:8081")) == name && from_stranger() == ["", name, ""];
+        until("only the declared port has changed", is_protected);
+        firewall.reload(&vm);
+        until("the rules are repaired", || vm.log("dp").contains("they are restored"));
+        until("the declared port is protected again", is_protected);
+        assert_prints(&cp, "kumactl check", &["RedirectionRepaired", &format!("{name}.example")]);
+
+        vm.sh("kuma-dp leave");
+        assert_eq!(vm.sh(HOST_STATE), before);
+        assert_eq!(from_stranger(), [name, name, ""]);
+    }
+}
+
+#[test]
+fn an_instance_is_not_ready_while_its_rules_cannot_be_repaired() {
+    let Some(fleet) = create_fleet("") else { return };
+    let cp = standalone(&fleet);
+    let [vm, stranger] = ["vm", "stranger"].map(|name| fleet.machine(name));
+    vm.serve("0.0.0.0:8081");
+    Firewall::Nftables.enable(&vm, "22");
+    share_programs(&vm);
+    let report = join(&vm, &token(&cp, "--workload web"), &format!("{TRANSPARENT} --service-port 8081/http"));
+    assert!(report.contains("Ready, but it is not verified that calls from other machines arrive"), "{report}");
+
+    vm.sh("mount --bind /dev/null /usr/sbin/xtables-nft-multi");
+    Firewall::Nftables.enable(&vm, "8081");
+    assert_prints(&vm, "curl -si 127.0.0.1:9902/ready", &["503", "iptables rules cannot be verified or repaired"]);
+    assert_prints(&cp, "kumactl check || echo failed with $?", &["RedirectionMissing", "vm.example", "failed with 1"]);
+
+    // The rule of the manual, which closes the gap.
+    assert_eq!(get(&stranger, "vm.example:8081"), "vm");
+    vm.sh("sed -i 's/tcp dport { 8081 }/& socket transparent 1/' /etc/nftables.conf");
+    Firewall::Nftables.reload(&vm);
+    assert_eq!(get(&stranger, "vm.example:8081"), "");
+    cp.apply(&[build_mesh_tls("Permissive")]);
+    vm.sh("umount /usr/sbin/xtables-nft-multi");
+    until("calls arrive through the proxy", || vm.is_ready() && get(&stranger, "vm.example:8081") == "vm");
+    until("check passes", || cp.run("kumactl check").code == 0);
+}
+
+#[test]
+fn a_failed_join_restores_the_machine() {
+    let Some(fleet) = create_fleet("") else { return };
+    let (cp, vm) = (standalone(&fleet), fleet.machine("vm"));
+    vm.serve("0.0.0.0:8081");
+    Firewall::Iptables.enable(&vm, "8081");
+    share_programs(&vm);
+    vm.sh(r#"printf '#!/bin/sh\n[ "$1" != --version ] || exec /run/envoy --version\nexec sleep 99' >/run/hangs; chmod +x /run/hangs"#);
+    let (before, web) = (vm.sh(HOST_STATE), token(&cp, "--workload web"));
+    let command = format!("kuma-dp join {web} --transparent-proxy --user nobody --service-port 8081");
+    for mode in ["--foreground", "--background"] {
+        assert_refused(&vm, &format!("{command} {mode} --binary-path /run/hangs --timeout 2s"), "rules are removed");
+        until("the machine is as before", || vm.sh(HOST_STATE) == before);
+        assert_eq!(get(&cp, "vm.example:8081"), "vm");
+    }
+    let other_user = fleet.machine("shared");
+    share_programs(&other_user);
+    other_user.start("application", "setpriv --reuid nobody sleep infinity");
+    until("the application runs", || {
+        other_user.sh(&format!("cat /proc/{}/comm", other_user.pid("application"))) == "sleep"
+    });
+    assert_refused(&other_user, &format!("{command} --binary-path /run/envoy"), "its calls would bypass the proxy");
+    vm.sh("iptables -t nat -N ISTIO_INBOUND");
+    assert_refused(&vm, &format!("{command} --binary-path /run/envoy"), "Istio already redirects");
+}
+
+#[test]
+fn containers_keep_their_network_and_a_published_port_is_protected() {
+    let Some(fleet) = create_fleet("") else { return };
+    let cp = standalone(&fleet);
+    let [vm, client, stranger] = ["vm", "client", "stranger"].map(|name| fleet.machine(name));
+    stranger.serve("0.0.0.0:7000");
+    client.serve("0.0.0.0:7000");
+    share_programs(&client);
+    join(&client, &token(&cp, "--workload client"), &format!("{TRANSPARENT} --service-port 7000/http"));
+    vm.sh(CONTAINER);
+    share_programs(&vm);
+    let (web, flags) = (token(&cp, "--workload web"), format!("{TRANSPARENT} --service-port 8081/http"));
+    assert_refused(&vm, &format!("kuma-dp join {web} {flags}"), "publish the port of a container on 127.0.0.1");
+    assert_refused(&vm, &format!("kuma-dp join {web} {flags} --redirect-all"), "network of Docker");
+
+    // This stands for docker-proxy.
+    vm.serve("0.0.0.0:8081");
+    join(&vm, &web, &flags);
+    until("the mesh reaches the published port", || get(&client, "vm.example:8081") == "vm");
+    assert_eq!(get(&stranger, "vm.example:8081"), "");
+    let from_container = |url| vm.run(&format!("nsenter -n -t $(cat container) curl -sfm2 {url}")).stdout;
+    assert_eq!(from_container("stranger.example:7000"), "stranger");
+    assert_eq!(["client.example:7000", "client.svc.mesh.local:7000"].map(from_container), ["client"; 2]);
+
+    vm.start("server", "nsenter -n -t $(cat container) python3 -m http.server 80");
+    until("the container listens", || vm.run("curl -sf 172.17.0.2").code == 0);
+    fleet.router().sh(&format!("ip route add 172.17.0.2 via {} dev v{} onlink", vm.ip(), vm.ip().octets()[2]));
+    assert_eq!(get(&stranger, "172.17.0.2"), "", "a route to the container bypasses the proxy");
+    vm.sh("kuma-dp leave");
+    assert_ne!(get(&stranger, "172.17.0.2"), "");
+    vm.kill("server");
+    vm.sh("kill $(cat container)");
+}
