@@ -1,7 +1,9 @@
 //! The labels that a machine may claim after it has joined with a join token.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use actors::ActorSettings;
 use identity::token::{
     DataplaneClaims, JoinGrant, JoinedMember, KeyRing, MemberClaims, issue_with_id, latest_signing_key,
 };
@@ -74,8 +76,8 @@ async fn a_joined_machine_has_only_the_labels_of_its_join_token() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_machine_that_joins_with_another_label_replaces_its_dataplane() {
-    let (world, _) = world_with_tokens(settings()).await;
-    let mut proxies = Vec::new();
+    let (world, _) =
+        world_with_tokens(ActorSettings { deregistration_delay: Duration::from_secs(600), ..settings() }).await;
     for tier in ["db", "cache"] {
         let token = join(&world, [("tier".into(), Some(tier.into()))].into()).await;
         let document = dataplane_document("web", &[("kuma.io/workload", "web"), ("tier", tier)]);
@@ -83,6 +85,7 @@ async fn a_machine_that_joins_with_another_label_replaces_its_dataplane() {
             Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, &document)], &[&token]).await;
         proxy.begin().await;
         assert_eq!(proxy.refused_or_served().await.map(|status| status.message().to_owned()), None, "{tier}");
-        proxies.push(proxy);
+        proxy.close().await;
+        world.until(|control_plane| control_plane.proxies().is_empty()).await;
     }
 }
