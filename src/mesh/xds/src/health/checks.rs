@@ -19,11 +19,12 @@ use crate::proxy_builder::redirection_of;
 
 /// Address of Envoy's admin interface when it has a port.
 const LOOPBACK: &str = "127.0.0.1";
-/// The faults of iptables rules, the worst first. Each has a cluster, and the path of a check that passes while the fault lasts.
-pub(super) const RULE_CHECKS: [(RedirectState, &str, &str); 3] = [
+/// The states of iptables rules, the worst first. Each has a cluster, and the path of a check that passes in that state.
+pub(super) const RULE_CHECKS: [(RedirectState, &str, &str); 4] = [
     (RedirectState::Missing, "rules:missing", ProbeRequest::RULES_MISSING_PATH),
     (RedirectState::Bypassed, "rules:bypassed", ProbeRequest::RULES_BYPASSED_PATH),
     (RedirectState::Repaired, "rules:repaired", ProbeRequest::RULES_REPAIRED_PATH),
+    (RedirectState::Installed, "rules:installed", ProbeRequest::RULES_INSTALLED_PATH),
 ];
 
 /// `dpServer.hds`: defaults for health checks that a Dataplane does not define.

@@ -20,12 +20,12 @@ pub fn after_report(dataplane: &Dataplane, report: &[ClusterEndpointsHealth]) ->
     let is_healthy = |name: &str| status(name).map(|it| matches!(it, HealthStatus::Healthy | HealthStatus::Unknown));
     let has_passed = |name: &str| status(name).map(|status| status == HealthStatus::Healthy);
     let mut changed = dataplane.clone();
-    let rule_fault = RULE_CHECKS.iter().find(|(_, name, _)| has_passed(name) == Some(true)).map(|(state, ..)| *state);
-    if RULE_CHECKS.iter().any(|(_, name, _)| status(name).is_some()) {
-        set_redirect_state(&mut changed, rule_fault.unwrap_or(RedirectState::Installed));
+    let rules_state = RULE_CHECKS.iter().find(|(_, name, _)| has_passed(name) == Some(true)).map(|(state, ..)| *state);
+    if let Some(state) = rules_state {
+        changed.set_redirect_state(state);
     }
     let is_proxy_healthy = is_healthy(ENVOY_ADMIN).or_else(|| is_healthy(ENVOY_ADMIN_BEFORE)).unwrap_or(true)
-        && rule_fault != Some(RedirectState::Missing);
+        && rules_state != Some(RedirectState::Missing);
     let is_drained = dataplane.drain().is_some();
     for (inbound, before) in list_inbounds(&mut changed).zip(dataplane.inbounds()) {
         if inbound.service_probe.is_some() {
@@ -55,7 +55,7 @@ pub fn stopping(dataplane: &Dataplane) -> Option<Dataplane> {
 pub fn without_health(dataplane: &Dataplane) -> Dataplane {
     let mut plain = dataplane.clone();
     plain.set_drain(None);
-    set_redirect_state(&mut plain, RedirectState::Installed);
+    plain.set_redirect_state(RedirectState::Installed);
     list_inbounds(&mut plain).flat_map(|inbound| &mut inbound.roles).for_each(|role| role.active = false);
     stopping(&plain).unwrap_or(plain)
 }
@@ -89,7 +89,7 @@ pub fn brought(mut dataplane: Dataplane, stored: Option<&Dataplane>) -> Dataplan
         }
     }
     if let Some(state) = stored.and_then(|stored| stored.redirection()?.state) {
-        set_redirect_state(&mut dataplane, state);
+        dataplane.set_redirect_state(state);
     }
     dataplane
 }
@@ -104,11 +104,4 @@ fn set_ready(inbound: &mut Inbound, ready: bool) {
     }
     inbound.state = if ready { InboundState::Ready } else { InboundState::NotReady };
     inbound.health.get_or_insert_default().ready = ready;
-}
-
-/// Has no effect unless `kuma-dp` watches the rules.
-fn set_redirect_state(dataplane: &mut Dataplane, state: RedirectState) {
-    if let Some(known) = dataplane.networking.as_mut().and_then(|it| it.transparent_proxying.as_mut()?.state.as_mut()) {
-        *known = state;
-    }
 }

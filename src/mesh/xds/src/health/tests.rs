@@ -131,13 +131,13 @@ fn a_role_follows_its_probe_and_survives_a_reconnect() {
 fn neither_missing_rules_nor_maintenance_leave_an_inbound_ready() {
     let mut inline = dataplane(json!({"port": 80, "serviceProbe": {"listening": {}}}));
     inline.networking.as_mut().unwrap().transparent_proxying.as_mut().unwrap().state = Some(RedirectState::Installed);
-    let report_with = |rules| report(&[("localhost:80", HealthStatus::Healthy), ("rules:missing", rules)]);
-    let mut open = after_report(&inline, &report_with(HealthStatus::Healthy)).unwrap();
+    let report_with = |rules| report(&[("localhost:80", HealthStatus::Healthy), (rules, HealthStatus::Healthy)]);
+    let mut open = after_report(&inline, &report_with("rules:missing")).unwrap();
     assert_eq!(open.redirection().unwrap().state, Some(RedirectState::Missing));
     assert_eq!(states(&open), [(InboundState::NotReady, false)]);
 
     open.set_drain(Some(InstanceDrain::default()));
-    let mut repaired = after_report(&open, &report_with(HealthStatus::Unhealthy)).unwrap();
+    let mut repaired = after_report(&open, &report_with("rules:installed")).unwrap();
     assert_eq!(states(&repaired), [(InboundState::NotReady, true)]);
     assert_eq!(without_health(&repaired), without_health(&inline));
     repaired.set_drain(None);

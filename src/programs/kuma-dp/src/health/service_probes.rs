@@ -53,9 +53,9 @@ impl ServiceProbes {
 
     /// The routes of [`ProbeRequest`].
     pub(crate) fn routes(self: Arc<Self>) -> Router {
-        let check_rules = |has_fault: fn(&RulesStatus) -> bool| {
+        let check_rules = |holds: fn(&RulesStatus) -> bool| {
             get(async move |State(probes): State<Arc<Self>>| {
-                to_status(probes.rules.as_ref().is_some_and(|it| has_fault(&it.read())))
+                to_status(probes.rules.as_ref().is_some_and(|it| holds(&it.read())))
             })
         };
         Router::new()
@@ -63,6 +63,10 @@ impl ServiceProbes {
             .route(ProbeRequest::RULES_MISSING_PATH, check_rules(|status| status.problem.is_some()))
             .route(ProbeRequest::RULES_BYPASSED_PATH, check_rules(|status| !status.direct_clients.is_empty()))
             .route(ProbeRequest::RULES_REPAIRED_PATH, check_rules(RulesStatus::was_repaired_recently))
+            .route(
+                ProbeRequest::RULES_INSTALLED_PATH,
+                check_rules(|status| status.problem.is_none() && !status.is_pending()),
+            )
             .with_state(self)
     }
 

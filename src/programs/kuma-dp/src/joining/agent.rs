@@ -10,6 +10,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result, anyhow, ensure};
 use caps::Capability::{CAP_NET_BIND_SERVICE, CAP_NET_RAW};
 use join_client::Membership;
+use model::kinds::dataplane::RedirectState;
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -82,7 +83,10 @@ async fn run_generation(state: &StateDir, mut proxy: JoinedProxy, flags: RunFlag
         proxy.address = network::own_address(&membership.addresses).await?;
         tracing::info!(%former, address = %proxy.address, "the address of this machine has changed");
     }
-    let (dataplane, file) = describe(state, &proxy, flags.successor)?;
+    let (mut dataplane, file) = describe(state, &proxy, flags.successor)?;
+    if state.is_join_unfinished() {
+        dataplane.spec.set_redirect_state(RedirectState::Pending);
+    }
     let mut flags = complete(flags, state, &proxy, &membership);
     flags.dataplane.get_or_insert(dataplane.to_json(&proxy));
     if log_level == "info" {

@@ -50,6 +50,11 @@ impl RulesStatus {
         serde_json::from_slice(&std::fs::read(file).ok()?).ok()
     }
 
+    /// Whether the rules for declared ports wait for Envoy.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.ports.is_some() && self.open_ports.is_none()
+    }
+
     pub(crate) fn was_repaired_recently(&self) -> bool {
         self.last_repair.and_then(|time| time.elapsed().ok()).is_some_and(|elapsed| elapsed < REPAIR_WARNING_TIME)
     }
@@ -90,7 +95,7 @@ impl RulesMonitor {
     /// Why the proxy is not ready.
     pub(crate) fn explain_unready(&self) -> Option<String> {
         let status = self.read();
-        let is_pending = status.ports.is_some() && status.open_ports.is_none();
+        let is_pending = status.is_pending();
         status.problem.or_else(|| is_pending.then(|| "the iptables rules do not lead to Envoy yet".to_owned()))
     }
 

@@ -38,7 +38,7 @@ const NGINX: &str = "echo 'daemon off; user daemon; pid /run/nginx.pid; events {
     exec nginx -e stderr -c /run/nginx.conf";
 
 const ETCD_FLAGS: &str = "--service-port 2379 --service-port 2380";
-const DB_FLAGS: &str = "--service-port 5432 --preserve-source-address --probe 'exec:pg_isready -h 127.0.0.1' \
+const DB_FLAGS: &str = "--service-port 5432 --preserve-source-address --probe 'exec:pg_isready -h 127.0.0.1 -U postgres' \
                         --role 'primary=exec:psql -h 127.0.0.1 -U postgres -d target_session_attrs=primary -c SELECT'";
 const WEB_FLAGS: &str = "--service-port 80/http --preserve-source-address";
 

@@ -47,6 +47,8 @@ impl ProbeRequest {
     pub const RULES_BYPASSED_PATH: &str = "/probe/rules-bypassed";
     /// The path of a check that passes for an hour after `kuma-dp` has repaired the iptables rules.
     pub const RULES_REPAIRED_PATH: &str = "/probe/rules-repaired";
+    /// The path of a check that passes while the iptables rules lead to Envoy.
+    pub const RULES_INSTALLED_PATH: &str = "/probe/rules-installed";
 
     /// The request for a probe of an inbound; `None` for a TCP probe, which Envoy runs.
     pub fn new(probe: &ServiceProbe, inbound: &Inbound, role: Option<&str>, address: SocketAddr) -> Option<Self> {

@@ -47,9 +47,20 @@ pub struct TransparentProxying {
     pub state: Option<RedirectState>,
 }
 
+impl super::Dataplane {
+    /// Has no effect unless `kuma-dp` watches the iptables rules.
+    pub fn set_redirect_state(&mut self, state: RedirectState) {
+        if let Some(known) = self.networking.as_mut().and_then(|it| it.transparent_proxying.as_mut()?.state.as_mut()) {
+            *known = state;
+        }
+    }
+}
+
 /// The state of the iptables rules of a machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RedirectState {
+    /// The machine is joining, and its ports do not lead to the proxy yet. Calls to its address are still in plaintext.
+    Pending,
     /// The rules are in place.
     Installed,
     /// The rules are in place, but another program has changed or deleted them in the last hour.

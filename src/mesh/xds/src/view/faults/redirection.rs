@@ -8,7 +8,7 @@ use crate::view::DataplaneEntry;
 
 pub(super) fn check(entry: &DataplaneEntry) -> Option<Fault> {
     let (reason, message) = match entry.spec.redirection()?.state? {
-        RedirectState::Installed => return None,
+        RedirectState::Pending | RedirectState::Installed => return None,
         RedirectState::Missing => (
             RedirectionMissing,
             "the iptables rules that redirect its traffic are missing, and kuma-dp cannot repair them: strangers may reach the \

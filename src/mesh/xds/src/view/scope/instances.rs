@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
 use model::Timestamp;
+use model::kinds::dataplane::RedirectState;
 use model::kinds::mesh_identity::{accepted_id, selects};
 
 use super::groups::Group;
@@ -139,6 +140,9 @@ impl MeshView {
         if self.settings.kubernetes {
             let excluded = entry.spec.redirection().map(|it| it.excluded_inbound_ports.clone()).unwrap_or_default();
             return (!excluded.contains(&0)).then_some(MeshedPorts::Pod { excluded });
+        }
+        if entry.spec.redirection().is_some_and(|it| it.state == Some(RedirectState::Pending)) {
+            return None;
         }
         let inbounds =
             entry.spec.inbounds().iter().filter(|it| it.address.is_empty() || it.address == entry.spec.address());

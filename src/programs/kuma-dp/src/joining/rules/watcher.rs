@@ -134,7 +134,8 @@ struct Watcher<'a> {
 impl<'a> Watcher<'a> {
     fn new(state: &'a StateDir, proxy: &'a JoinedProxy, user: &'a User) -> Result<Self> {
         let programs = find_programs()?;
-        let previous = RulesStatus::read(&state.rules_status_file()).unwrap_or_default();
+        let before_first_join = || RulesStatus { ports: Some(BTreeSet::new()), ..RulesStatus::default() };
+        let previous = RulesStatus::read(&state.rules_status_file()).unwrap_or_else(before_first_join);
         Ok(Self {
             state,
             proxy,
@@ -197,7 +198,13 @@ impl<'a> Watcher<'a> {
             needs_listeners.then(list_listeners).transpose().context("could not list the listening sockets")?;
         // `kuma-dp` serves DNS before it starts Envoy, and until Envoy has stopped.
         let listeners = listeners.filter(|listeners| !self.sockets.select(listeners).is_empty());
-        let inputs = RuleInputs::collect(self.proxy, &self.wishes, &kernel.others, listeners.as_deref());
+        // Before the rules, which drop connections to other sockets. A failure must not keep them from being repaired.
+        let is_listening = self.sockets.prepare(listeners.as_deref().unwrap_or_default());
+        let mut inputs = RuleInputs::collect(self.proxy, &self.wishes, &kernel.others, listeners.as_deref());
+        if let (None, Some(declared), Some(installed)) = (&listeners, &mut inputs.declared, &self.status.ports) {
+            // A port that joins the mesh stays open until Envoy can take it over.
+            declared.ports.retain(|port| installed.contains(port));
+        }
         let is_damaged = self.installed.as_ref().is_some_and(|(_, rules)| *rules != kernel.own);
         let is_current = !is_damaged && self.installed.as_ref().is_some_and(|(installed, _)| *installed == inputs);
         self.kernel = Some(if is_current { kernel } else { self.apply(inputs)? });
@@ -207,7 +214,7 @@ impl<'a> Watcher<'a> {
             self.status.last_repair = Some(SystemTime::now());
             self.next_connection_scan = Some(Instant::now());
         }
-        let is_listening = self.sockets.prepare(listeners.as_deref().unwrap_or_default())?;
+        let is_listening = is_listening?;
         let declared = self.installed.as_ref().and_then(|(inputs, _)| inputs.declared.as_ref());
         self.status.open_ports = declared.filter(|_| is_listening).map(|declared| declared.open_ports.clone());
         self.scan_connections();
