@@ -6618,6 +6618,11 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
+              instancesWithoutSidecar:
+                description: The IP addresses of instances that have no proxy yet. Callers in this zone reach them at the `targetPort`, without mTLS and permissions. An address is skipped while a Dataplane has it. Only for Universal zones. Not in Kuma.
+                items:
+                  type: string
+                type: array
               ports:
                 description: The ports that workloads call.
                 items:
@@ -6638,7 +6643,7 @@ spec:
                       anyOf:
                       - type: integer
                       - type: string
-                      description: The port or name of the inbound that gets the calls. Without it, no inbound does.
+                      description: The port or name of the inbound that gets the calls, or the name of one of its roles. Without it, no inbound does.
                       x-kubernetes-int-or-string: true
                   required:
                   - port

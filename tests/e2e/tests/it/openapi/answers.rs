@@ -168,6 +168,10 @@ async fn requests_and_responses_conform_to_the_document() -> Result<()> {
             checker.call("post", template, &url, Some(body)).await?;
         }
     }
+    for (verb, body) in [("_drain", json!({"reason": "repair", "force": true})), ("_undrain", json!({}))] {
+        let url = format!("{}/meshes/default/dataplanes/backend-1/{verb}", zone.api());
+        checker.call("post", &format!("/meshes/{{mesh}}/dataplanes/{{name}}/{verb}"), &url, Some(&body)).await?;
+    }
     let url = zone.api() + "/meshes/default/meshzoneaddresses/other";
     checker.call("delete", "/meshes/{mesh}/meshzoneaddresses/{name}", &url, None).await?;
 

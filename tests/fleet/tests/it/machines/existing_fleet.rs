@@ -16,6 +16,7 @@ const ETCD: &str = "name=$(hostname -s)
         --initial-cluster etcd1=http://etcd1.example:2380,etcd2=http://etcd2.example:2380,etcd3=http://etcd3.example:2380";
 
 const POSTGRES: &str = "cd /run; as='setpriv --reuid daemon --regid nogroup --clear-groups'
+    PATH=$(dirname $(realpath $(command -v postgres))):$PATH
     if [ ! -e data ]; then
         install -d -o daemon -m 700 data
         if [ $(hostname -s) = db1 ]; then
