@@ -38,6 +38,8 @@ pub enum LogFormat {
     Unmatched,
     /// A connection to an HTTP port, when it ends. Only a failed handshake counts, because that has no request to be logged.
     Handshake,
+    /// A connection to a strict port at another address of a machine, where no call has mTLS.
+    Refused,
 }
 
 /// How a server names the caller, in the last field of a line.
@@ -79,6 +81,7 @@ impl LogFormat {
             Self::Connection => format!("{STATE}\t%UPSTREAM_TRANSPORT_FAILURE_REASON%\t%BYTES_SENT%"),
             Self::FailedConnect => "FailedConnect".to_owned(),
             Self::Unmatched => "TcpConnectionEnd\t\tNR".to_owned(),
+            Self::Refused => "TcpConnectionEnd\t\tDPE".to_owned(),
             Self::Handshake => "TcpConnectionEnd\t\t\t%DOWNSTREAM_TRANSPORT_FAILURE_REASON%".to_owned(),
         };
         let caller = match caller {

@@ -14,15 +14,23 @@ use crate::envoy::hcm::{HttpConnectionManager, HttpFilter};
 use crate::envoy::http::ext_authz::v3::ExtAuthz;
 use crate::envoy::http::router::v3::Router;
 use crate::envoy::tcp_proxy::TcpProxy;
+use crate::envoy::tcp_proxy::tcp_proxy::ClusterSpecifier;
 use crate::envoy::{pack, seconds, unpack};
 use crate::generators::gateway::FAILURE_NAMESPACE;
-use crate::names::{PASSTHROUGH_INBOUND, PASSTHROUGH_OUTBOUND};
+use crate::names::{NO_DESTINATION_INBOUND, PASSTHROUGH_INBOUND, PASSTHROUGH_OUTBOUND};
 use crate::policies::failover::marked_failures::has_response_flag;
-use crate::resource_set::{FilterStage, Origin, ResourceSet};
+use crate::resource_set::{FilterStage, ListenerResource, Origin, ResourceSet};
+
+/// Stands for the port that a connection has called.
+const LOCAL_PORT: &str = "%DOWNSTREAM_LOCAL_PORT%";
 
 /// A zone ingress logs nothing: it cannot read the calls, and their callers report how they fare through it.
-pub(super) fn add_loggers(set: &mut ResourceSet) {
+pub(super) fn add_loggers(set: &mut ResourceSet, has_declared_ports_only: bool) {
     for listener in set.listeners.values_mut() {
+        if has_declared_ports_only && listener.name().starts_with(PASSTHROUGH_INBOUND) {
+            log_other_addresses(listener);
+            continue;
+        }
         let (side, port) = match (listener.origin, &listener.destination, listener.address()) {
             (Origin::Outbound, Some(destination), _) => (CallSide::Outbound, destination.to_string()),
             (Origin::Inbound, _, Some((_, port))) => (CallSide::Inbound, port.to_string()),
@@ -60,6 +68,19 @@ pub(super) fn add_loggers(set: &mut ResourceSet) {
             } else if let Some(proxy) = chain.tcp_proxy_mut() {
                 log_connections(proxy, side, port, caller);
             }
+        }
+    }
+}
+
+/// With declared ports, the inbound passthrough gets only the calls to these ports at other addresses of the machine, such as a
+/// floating one. They count as calls to the inbound.
+fn log_other_addresses(passthrough: &mut ListenerResource) {
+    let closed = Some(ClusterSpecifier::Cluster(NO_DESTINATION_INBOUND.to_owned()));
+    for proxy in passthrough.chains.iter_mut().filter_map(|chain| chain.tcp_proxy_mut()) {
+        if proxy.cluster_specifier == closed {
+            proxy.access_log.push(build_logger(LogFormat::Refused, CallSide::Inbound, LOCAL_PORT, None));
+        } else {
+            log_connections(proxy, CallSide::Inbound, LOCAL_PORT, Some(CallerField::Address));
         }
     }
 }
@@ -123,6 +144,8 @@ fn exclude(loggers: &mut [AccessLog], event: AccessLogType) {
 fn build_logger(format: LogFormat, side: CallSide, port: &str, caller: Option<CallerField>) -> AccessLog {
     let text = if port.starts_with(GATEWAY_PORT_PREFIX) {
         format.render(side, port, caller).replace("%RESP(", &format!("%DYNAMIC_METADATA({FAILURE_NAMESPACE}:"))
+    } else if port == LOCAL_PORT {
+        format.render(side, port, caller)
     } else {
         format.render(side, &port.replace('%', "%%"), caller)
     };

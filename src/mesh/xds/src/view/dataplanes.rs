@@ -143,6 +143,11 @@ impl DataplaneEntry {
         self.spec.redirection().is_some_and(|it| it.secure_instance_addresses)
     }
 
+    /// Whether incoming connections reach it only on the ports of its inbounds.
+    pub(crate) fn has_declared_ports_only(&self) -> bool {
+        self.spec.redirection().is_some_and(|it| it.declared_ports_only)
+    }
+
     /// The names by which `directAccessServices` selects it.
     pub(crate) fn direct_access_names(&self) -> impl Iterator<Item = &str> {
         [WORKLOAD, "kuma.io/service"].into_iter().filter_map(|key| self.labels.get(key)).map(String::as_str)

@@ -31,6 +31,8 @@ struct EnvoyFacts {
     listeners: Vec<SocketAddr>,
     gateway_ports: Vec<String>,
     spiffe_id: Option<String>,
+    /// Whether all inbounds refuse callers without mTLS.
+    is_strict: bool,
     /// What does not work, or could not be verified.
     limits: Vec<String>,
     /// The sockets of the application on which nothing listens.
@@ -102,7 +104,16 @@ pub(super) async fn when_ready(state: &StateDir, plan: &JoinPlan, timeout: Durat
         }
     }
     if proxy.flags.transparent_proxy {
-        describe_redirection(proxy, &RulesStatus::read(&state.rules_status_file()).unwrap_or_default());
+        let status = RulesStatus::read(&state.rules_status_file()).unwrap_or_default();
+        describe_redirection(proxy, &status);
+        if envoy.is_strict {
+            line("mTLS", "strict, so callers that have not joined are refused");
+            let clients = join_all(&status.direct_clients);
+            limits.extend(
+                (!clients.is_empty())
+                    .then(|| format!("new connections from {clients} are refused unless they have joined")),
+            );
+        }
     }
     println!("Ready{}{}.", if limits.is_empty() { "" } else { ", but " }, limits.join(", and "));
     Ok(())
@@ -248,7 +259,15 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy, dataplane: &LocalDatapla
         limits
             .extend((!status.is_success()).then(|| if is_lasting { format!("it gets no calls: {why}") } else { why }));
     }
-    Ok(EnvoyFacts { listeners, gateway_ports, spiffe_id, limits, closed })
+    let is_strict =
+        spiffe_id.is_some() && !dataplane.spec.inbounds().is_empty() && !has_permissive_inbound(&admin).await?;
+    Ok(EnvoyFacts { listeners, gateway_ports, spiffe_id, is_strict, limits, closed })
+}
+
+/// Only a permissive inbound has a filter chain for Envoy's transport protocol `raw_buffer`.
+async fn has_permissive_inbound(admin: &AdminClient) -> Result<bool> {
+    let dump = admin.get("/config_dump?resource=dynamic_listeners&name_regex=self_inbound_.*").await?;
+    Ok(dump.text().await?.contains("\"raw_buffer\""))
 }
 
 /// Envoy's dump of its routes, as far as it is read here. Envoy omits empty lists.

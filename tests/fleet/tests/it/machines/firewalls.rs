@@ -196,3 +196,30 @@ fn containers_keep_their_network_and_a_published_port_is_protected() {
     vm.kill("server");
     vm.sh("kill $(cat container)");
 }
+
+#[test]
+fn calls_to_a_floating_address_are_reported_as_plaintext_and_then_as_refused() {
+    let Some(fleet) = create_fleet("") else { return };
+    let cp = standalone(&fleet);
+    let [vm, client] = ["vm", "client"].map(|name| fleet.machine(name));
+    cp.apply(&[build_mesh_tls("Permissive")]);
+    vm.sh("ip address add 10.77.99.2/32 dev eth0");
+    fleet.router().sh(&format!("ip route add 10.77.99.2 dev v{}", vm.ip().octets()[2]));
+    vm.serve("10.77.99.2:8082");
+    vm.serve("0.0.0.0:8081");
+    share_programs(&vm);
+    let web = token(&cp, "--workload web");
+    assert_refused(
+        &vm,
+        &format!("kuma-dp join {web} {TRANSPARENT} --service-port 8082"),
+        "listens on 10.77.99.2:8082, but",
+    );
+    let report = join(&vm, &web, &format!("{TRANSPARENT} --service-port 8081/http"));
+    assert!(report.contains("strict mTLS refuses all calls to 10.77.99.2"), "{report}");
+
+    assert_eq!(get(&client, "10.77.99.2:8081"), "vm");
+    client.start("calls", "sh -c 'while :; do curl -sm2 10.77.99.2:8081; sleep 0.2; done'");
+    assert_prints(&cp, "kumactl check", &[&format!("web:8081 has accepted calls without mTLS from {}", client.ip())]);
+    cp.apply(&[build_mesh_tls("Strict")]);
+    assert_prints(&cp, "kumactl check", &["ClientsRefused"]);
+}

@@ -132,7 +132,8 @@ fn a_drain_finds_connections_from_before_the_join_and_from_before_a_reload() {
     db.serve("0.0.0.0:8081");
     open_connection("direct", "db.example/8081");
     share_programs(&db);
-    join(&db, &token(&cp, "--workload db"), &format!("{TRANSPARENT} --service-port 8081"));
+    let report = join(&db, &token(&cp, "--workload db"), &format!("{TRANSPARENT} --service-port 8081"));
+    assert!(report.contains(&format!("Ready, but new connections from {} are refused", caller.ip())), "{report}");
     join(&caller, &token(&cp, "--workload client"), "--outbound 20002=db:8081");
     until("a call succeeds", || caller.call(20002).is_ok());
     open_connection("meshed", "127.0.0.1/20002");

@@ -15,7 +15,7 @@ use crate::view::scope::ServiceAddresses;
 impl ProxyContext<'_> {
     pub(crate) fn passthrough_key(&self) -> InputsHash {
         let ports: Vec<_> = self.inbounds.iter().map(|inbound| inbound.port).collect();
-        let ports = (ports, self.ports_without_source_address());
+        let ports = (ports, self.ports_without_source_address(), self.entry.has_declared_ports_only());
         let refused = self.refused_addresses().map(|addresses| addresses.hash);
         self.key(
             Part::Passthrough,

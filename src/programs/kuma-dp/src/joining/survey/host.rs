@@ -1,12 +1,14 @@
 //! Looks for what transparent proxying could disturb: other servers, containers, the firewall and other proxies.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
 use iptables::KernelRules;
 use nix::unistd::User;
+use server::interfaces::host_addresses;
 use server::socket_table::{SocketEntry, list_listeners};
 
 use crate::joining::proxy::JoinedProxy;
@@ -92,6 +94,14 @@ impl HostSurvey {
                      application listens, or publish the port of a container on 127.0.0.1 too"
                 );
             }
+            let mut on_port = self.listeners.iter().filter(|listener| listener.local.port() == application.port());
+            if let Some(other) = on_port.next().filter(|_| !is_served) {
+                bail!(
+                    "the application listens on {}, but not on {application}, so the proxy could not reach it. Let it listen on \
+                     all addresses, or choose its address with --address",
+                    other.local
+                );
+            }
         }
         Ok(())
     }
@@ -131,6 +141,21 @@ impl HostSurvey {
             line("Containers", &format!("those of {} {effect}", routers.join(" and ")));
         } else if !proxy.redirects_declared() && read_setting("ip_forward") == "1" {
             line("Routing", "this machine forwards packets; routed TCP connections will be REFUSED");
+        }
+        let is_closed =
+            |application: &SocketAddr| !self.listeners.iter().any(|listener| listener.accepts(*application));
+        for application in dataplane.list_inbounds().map(|(_, application)| application).filter(is_closed) {
+            line("Application", &format!("NOTHING listens on port {} at the moment", application.port()));
+        }
+        let is_called =
+            |ip: IpAddr| declared.iter().any(|port| self.listeners.iter().any(|it| it.accepts((ip, *port).into())));
+        let others =
+            host_addresses().into_iter().filter(|ip| *ip != proxy.address && !ip.is_loopback() && is_called(*ip));
+        if let Some(others) = Some(join_all(others)).filter(|others| !others.is_empty()) {
+            line(
+                "Addresses",
+                &format!("only calls to {} get mTLS; strict mTLS refuses all calls to {others}", proxy.address),
+            );
         }
         if !declared.is_empty() && !proxy.flags.preserve_source_address {
             line(
