@@ -31,23 +31,3 @@ test("a proxy that rejects its configuration is not online", async ({ page, api,
   await expectAccessible();
   expect(api.kumactl("inspect", "proxies", "--status=Online")).not.toContain("client-1");
 });
-
-test("the last instance of a service is drained only when the user insists", async ({
-  page,
-  api,
-  allowErrors,
-  expectAccessible,
-}) => {
-  allowErrors(/status of 422/);
-  await page.goto("proxies/default/backend-1");
-  await page.getByRole("button", { name: "Drain", exact: true }).click();
-  await page.getByLabel("Reason").fill("new disk");
-  await page.getByLabel("Reason").press("Enter");
-  await expect(page.getByRole("dialog")).toContainText("last ready instance of the service backend");
-  await expectAccessible();
-  await page.getByRole("button", { name: "Drain anyway" }).click();
-  await expect(page.getByRole("heading", { name: "backend-1 is drained" })).toBeVisible();
-  await expect(page.getByText(/Drained by .*: new disk/)).toBeVisible();
-  await page.getByRole("button", { name: "Undrain" }).click();
-  await expect(page.getByRole("heading", { name: "backend-1 is online" })).toBeVisible();
-});

@@ -89,3 +89,24 @@ test("audit mode names the callers that would be denied", async ({ page, api, ex
   await expect(page.getByText(`${dataplane.spiffeId} last called backend`)).toBeVisible({ timeout: 30_000 });
   await expectAccessible();
 });
+
+// This test is the last one, because calls fail while the instance is drained, and the others would see these errors.
+test("the last instance of a service is drained only when the user insists", async ({
+  page,
+  api,
+  allowErrors,
+  expectAccessible,
+}) => {
+  allowErrors(/status of 422/);
+  await page.goto("proxies/default/backend-1");
+  await page.getByRole("button", { name: "Drain", exact: true }).click();
+  await page.getByLabel("Reason").fill("new disk");
+  await page.getByLabel("Reason").press("Enter");
+  await expect(page.getByRole("dialog")).toContainText("last ready instance of the service backend");
+  await expectAccessible();
+  await page.getByRole("button", { name: "Drain anyway" }).click();
+  await expect(page.getByRole("heading", { name: "backend-1 is drained" })).toBeVisible();
+  await expect(page.getByText(/Drained by .*: new disk/)).toBeVisible();
+  await page.getByRole("button", { name: "Undrain" }).click();
+  await expect(page.getByRole("heading", { name: "backend-1 is online" })).toBeVisible();
+});
