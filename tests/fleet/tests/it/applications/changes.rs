@@ -113,10 +113,11 @@ impl BusyMesh {
         (backends[0]["port"], backends[1]["port"]) = (json!(8001), json!(8002));
         fleet.client("west", "neighbor", &backends);
         share_programs(&client);
+        // A MeshPassthrough, which is among the changes, has no effect without `--redirect-all`.
         join(
             &client,
             &token(&fleet.machine("east"), "--workload client"),
-            "--transparent-proxy --binary-path /run/envoy",
+            "--transparent-proxy --redirect-all --binary-path /run/envoy",
         );
         client.sh("ln -s lib/kuma-dp/work work");
         until("all proxies are ready", || [&ingress, &server, &neighbor].iter().all(|proxy| proxy.is_ready()));

@@ -61,7 +61,7 @@ impl Firewall {
 pub(super) fn create_fleet(programs: &str) -> Option<Fleet> {
     let fleet = Fleet::new()?;
     if fleet.router().run(&format!("type curl nft ufw {programs}")).code != 0 {
-        test_support::skip(&format!("needs curl nft ufw {programs}"));
+        test_support::skip(format!("needs curl nft ufw {programs}"));
         return None;
     }
     Some(fleet)
