@@ -51,7 +51,7 @@ configure() {
 # A proxy that cannot reload keeps serving. A restart would interrupt its calls, so that is left to the operator.
 reload_proxies() {
     # The iptables rules stay in place meanwhile.
-    if has_systemd; then systemctl try-restart kuma-dp-redirect.service 2>/dev/null || true; fi
+    if has_systemd; then systemctl try-restart kuma-redirect.service 2>/dev/null || true; fi
     for process in $(proxies ' (deleted)'); do
         # Only the main process takes the request.
         if [ ! -e "/proc/$process" ] || grep -qszxE -e '--successor|redirect|wait' "/proc/$process/cmdline"; then continue; fi

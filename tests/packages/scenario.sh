@@ -172,7 +172,7 @@ second_boot() {
     prints hello call
     prints revoked kuma-dp leave
     prints revoked kuma-dp leave --state-dir /var/lib/backend
-    prints '^$' find /etc/systemd -name 'kuma-dp*'
+    prints '^$' find /etc/systemd -name 'kuma-dp*' -o -name 'kuma-redirect*'
     [ "$method" != unpacked ] || return 0
     check_proxy_without_join
 

@@ -182,7 +182,8 @@ ReadWritePaths={directory}
 pub(super) struct WatcherUnit;
 
 impl WatcherUnit {
-    pub(super) const NAME: &str = "kuma-dp-redirect.service";
+    /// It does not match `kuma-dp*`, with which operators reload all proxies of a machine.
+    pub(super) const NAME: &str = "kuma-redirect.service";
 
     fn path() -> PathBuf {
         Path::new(DIRECTORY).join(Self::NAME)

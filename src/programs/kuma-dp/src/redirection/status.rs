@@ -85,7 +85,7 @@ impl RulesMonitor {
         if !is_unwatched {
             self.last_watched.send_replace(Instant::now());
         } else if self.last_watched.borrow().elapsed() > WATCHER_TIMEOUT {
-            let remedy = "start kuma-dp-redirect.service, or restart the proxy as root";
+            let remedy = "start kuma-redirect.service, or restart the proxy as root";
             status.problem = Some(format!("no process watches the iptables rules: {remedy}"));
         }
         metrics::counter!("redirect_repairs_total").absolute(status.repairs);
