@@ -67,6 +67,7 @@ fn a_draining_envoy_gets_changes_from_any_replica_and_ends_with_the_proxy() {
     cp.apply(&[identity("identity"), allow_all()]);
     let [server, client] = start_proxies(&fleet);
     start_load(&client, CALLS);
+    until("the instance is in service, which changes its Dataplane", || server.is_ready());
     cp.sh("kumactl wait dataplane server");
     let registered = cp.api("/meshes/default/dataplanes/server");
     for index in 0..3 {
