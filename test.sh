@@ -160,7 +160,7 @@ test_packages() {
 }
 
 run_fleets() {
-    tests/isolate.sh "$target/debug/load" run --proxies 200 --services 20 >"$target/fleet.md" &&
+    tests/isolate.sh "$target/debug/load" run --proxies 200 --services 20 --quiet-seconds 2 >"$target/fleet.md" &&
         tests/isolate.sh "$target/debug/load" envoys --envoys 10 >"$target/envoys.json"
 }
 

@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
+use crate::admission_rate::AdmissionRate;
 use crate::arbiters::Arbiters;
 use crate::identities::CertificateIssuer;
 use crate::insights::{InsightRecorder, InsightWriter};
@@ -57,6 +58,7 @@ pub(crate) struct SharedContext {
     pub(crate) propagation_changed: Arc<Notify>,
     /// The threads that search for the causes of NACKs. The threads are shared fairly among the proxies' namespaces and tokens.
     pub(crate) nack_diagnoses: BlockingPool,
+    pub(crate) admission_rate: AdmissionRate,
     pub(crate) start_permits: Permits,
     pub(crate) write_permits: Permits,
     /// Counts the changes of signing keys and of lists of revoked tokens.
@@ -80,6 +82,7 @@ impl SharedContext {
             settings,
             store,
             runtime: Handle::current(),
+            admission_rate: AdmissionRate::default(),
             start_permits: Permits::for_new_streams(arbiters.count()),
             write_permits: Permits::for_responses(arbiters.count()),
             arbiters,
@@ -146,7 +149,8 @@ impl SharedContext {
     pub(crate) fn start_insight_writer(self: &Arc<Self>) {
         let shared = Arc::clone(self);
         self.spawn(background::named("insight writer", async move {
-            InsightWriter { settings: &shared.settings, store: &*shared.store, insights: &shared.insights }.run().await;
+            let Self { settings, store, insights, admission_rate, .. } = &*shared;
+            InsightWriter { settings, store: &**store, insights, admission_rate }.run().await;
         }));
     }
 

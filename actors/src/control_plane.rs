@@ -18,6 +18,7 @@ use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, PresentedToken};
 use crate::dataplane::expire_traffic;
 use crate::health::{self, HealthService, InboundReachability, InstanceState, MachineDrainError, Watchers};
+use crate::insights::{LiveStream, OtherReplicas};
 use crate::mesh;
 use crate::propagation::commit_latency::PropagationLatency;
 use crate::propagation::{ConnectedProxy, Propagation, RevisionQuery};
@@ -63,10 +64,7 @@ impl ControlPlane {
         shared.spawn(background::named("reconnect period", wait_for_reconnects(Arc::clone(&shared))));
         shared.spawn(background::named("traffic expiry", expire_traffic(Arc::clone(&shared))));
         let watchers = Arc::<Watchers>::default();
-        if shared.settings.health.is_some() {
-            shared
-                .spawn(background::named("health checks", health::follow(Arc::clone(&shared), Arc::clone(&watchers))));
-        }
+        shared.spawn(background::named("health checks", health::follow(Arc::clone(&shared), Arc::clone(&watchers))));
         Self { shared, watchers }
     }
 
@@ -104,7 +102,7 @@ impl ControlPlane {
     }
 
     /// Returns whether the proxy is already among the endpoints that its callers use. `agent_id` identifies the `kuma-dp`
-    /// process that runs the proxy, and `headers` contain the proxy's token.
+    /// process that runs the proxy, and `headers` contain the proxy's token. A negative answer is held back for up to `wait`.
     ///
     /// # Errors
     /// When the token does not belong to the proxy.
@@ -113,8 +111,9 @@ impl ControlPlane {
         headers: &HeaderMap,
         id: &ProxyId,
         agent_id: &str,
+        wait: Duration,
     ) -> Result<InstanceState, AdmissionError> {
-        health::read_instance_state(&self.shared, headers, id, agent_id).await
+        health::read_instance_state(&self.shared, &self.watchers, headers, id, agent_id, wait).await
     }
 
     /// Connects to the inbounds of a proxy whose request has come from `peer`.
@@ -169,6 +168,26 @@ impl ControlPlane {
     /// The proxies connected to this process, by mesh and name.
     pub fn proxies(&self) -> Vec<ConnectedProxy> {
         self.shared.publishers().iter().flat_map(|publisher| publisher.list_connected(None)).collect()
+    }
+
+    /// The proxies that have an open stream to this process.
+    pub fn list_streams(&self) -> Vec<ProxyId> {
+        self.shared.insights.list_connected()
+    }
+
+    /// The stream of a proxy, if it is connected to this process.
+    pub fn find_stream(&self, id: &ProxyId) -> Option<LiveStream> {
+        self.shared.insights.find_stream(id)
+    }
+
+    /// Sets the replicas to ask before a proxy is stored as disconnected. Only the first call has an effect.
+    pub fn set_replicas(&self, replicas: impl OtherReplicas) {
+        self.shared.insights.replicas.get_or_init(|| Box::new(replicas));
+    }
+
+    /// Records whether another replica runs release 0.2. Insights are then written as that release expects.
+    pub fn set_earlier_release(&self, is_present: bool) {
+        self.shared.insights.set_earlier_release(is_present);
     }
 
     /// Returns the connected proxies in `mesh` whose names are in `names`.
@@ -249,8 +268,8 @@ impl ControlPlane {
         self.shared.commit_latency.percentiles()
     }
 
-    /// Shuts down in two steps: ends all streams, so that proxies reconnect to other replicas, and then writes the proxies'
-    /// final DataplaneInsights. Each step takes at most `deadline`. Dataplanes stay registered.
+    /// Shuts down in two steps: ends all streams, so that proxies reconnect to other replicas, and then stores the
+    /// disconnects of those that have not. Each step takes at most `deadline`. Dataplanes stay registered.
     pub async fn drain(&self, deadline: Duration) {
         self.shared.draining.cancel();
         let all_gone = async {

@@ -16,7 +16,7 @@
 //! mesh, and publishes each new view to the affected proxies.
 //!
 //! - **State:** the current `MeshView` and its revision, the resolved addresses of host names, and held-back changes. The
-//!   actor holds changes back while DNS lookups are pending, or while many proxies start at once.
+//!   actor holds changes back while DNS lookups are pending, or while the replica is busy with starting proxies.
 //! - **Messages:** `StoreEvents` (a snapshot or changes), `LookupResults` (from DNS), and `MeshDeleted`.
 //! - **Supervision:** `mesh/supervisor.rs` starts the actor when its Mesh is stored, and stops it when the Mesh is deleted.
 //!   After a panic it restarts the actor with a backoff, and the new actor reads a snapshot of the store. Proxies stay
@@ -61,7 +61,7 @@
 //! | `ingress_feed` | the protocol of ingress replicas, and the control plane's side of it |
 //! | `admission` | who may open a stream: checks the token (`authenticate.rs`), stores the inline Dataplane, and allows one stream per proxy |
 //! | `context.rs` | the state that all actors share |
-//! | `insights` | DataplaneInsights and the presence of connected proxies, written in batches |
+//! | `insights` | the state of each stream, and what is stored of it in DataplaneInsights and in the presence of Dataplanes |
 //! | `identities` | issues and caches the certificates of proxies |
 //! | `publisher` | passes views from a mesh actor to its dataplane actors, and collects the proxies' ACKs and NACKs |
 //! | `propagation` | which proxies run a revision, and which rejected it |
@@ -70,6 +70,7 @@
 //! | `transport` | reads and decodes gRPC requests, and encodes and writes responses |
 
 mod admission;
+mod admission_rate;
 mod ads;
 mod arbiters;
 mod authentication;
@@ -104,6 +105,7 @@ pub use dataplane::read_traffic_clock;
 pub use dns_resolver::{DnsResolver, SystemResolver, host_name_of};
 pub use health::{HealthService, InboundReachability, InstanceState, MachineDrainError};
 pub use ingress_replica::{GroupDialer, IngressReplica, IngressReplicaError};
+pub use insights::{LiveStream, OtherReplicas};
 pub use propagation::commit_latency::PropagationLatency;
 pub use propagation::{
     AcknowledgedProxies, ConnectedProxy, PendingProxy, Propagation, RejectedResource, RejectingProxy,

@@ -48,10 +48,7 @@ pub struct ActorSettings {
     pub expired_token_grace_period: Option<Duration>,
     /// How long an inline Dataplane is kept after its proxy has stopped.
     pub deregistration_delay: Duration,
-    /// How long changes to a DataplaneInsight are batched before they are written to the store.
-    pub status_flush_interval: Duration,
-    /// If a control plane replica writes no heartbeat for this long, its proxies count as disconnected. Each replica writes
-    /// its heartbeat to the insights three times per timeout period.
+    /// After this time without a heartbeat, a leader of release 0.2 stores the proxies of a replica as disconnected.
     pub idle_timeout: Duration,
     /// Back-off after the first failure to issue an identity; it doubles up to `backoff_max`.
     pub backoff_base: Duration,
@@ -101,7 +98,6 @@ impl ActorSettings {
             expired_token_grace_period: Some(tree.get(keys::DP_AUTHN_EXPIRED_TOKEN_GRACE_PERIOD))
                 .filter(|period| !period.is_zero()),
             deregistration_delay: tree.get(keys::XDS_DATAPLANE_DEREGISTRATION_DELAY),
-            status_flush_interval: tree.get(keys::XDS_DATAPLANE_STATUS_FLUSH_INTERVAL),
             idle_timeout: tree.dataplane_idle_timeout(),
             backoff_base: tree.get(keys::GENERAL_CERT_GENERATION_BASE_BACKOFF),
             backoff_max: tree.get(keys::GENERAL_CERT_GENERATION_MAX_BACKOFF),

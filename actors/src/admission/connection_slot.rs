@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use model::Timestamp;
 
 use super::departure::Departure;
@@ -82,17 +83,13 @@ impl Drop for ConnectionSlot {
         if self.registered.is_some() {
             self.shared.last_ended_streams().insert(self.id.clone(), self.stream);
         }
+        let recorded = self.shared.insights.record_disconnect(self.stream, Timestamp::now());
         self.publisher.leave(&self.id.name, self.stream);
-        self.shared.insights.record_disconnect(self.stream, Timestamp::now());
         if let Some((grants, token)) = self.registered.take() {
-            self.shared.spawn(deregister_later(
-                Arc::clone(&self.shared),
-                self.id.clone(),
-                self.stream,
-                grants,
-                token,
-                self.departure,
-            ));
+            let deregister =
+                deregister_later(Arc::clone(&self.shared), self.id.clone(), self.stream, grants, token, self.departure);
+            // The delay starts after the disconnect is stored, so that a replica that has the proxy has time to correct it.
+            self.shared.spawn(recorded.cancelled_owned().then(|()| deregister));
         }
     }
 }

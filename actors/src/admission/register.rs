@@ -291,6 +291,7 @@ pub(super) fn build_deregistration(
     let newest = state.get(&id.insight()).and_then(|insight| insight.spec::<DataplaneInsight>()?.last_subscription());
     let elsewhere = newest.is_some_and(|newest| newest.control_plane_instance_id != *shared.settings.instance_id);
     if elsewhere
+        || state.is_proxy_online(&id.dataplane())
         || is_protected_from(grants, stored)
         || grants.check_stored(state, &shared.settings, id, stored).is_err()
     {

@@ -111,6 +111,7 @@ where
     };
     match admitted {
         Ok(mut admitted) => {
+            shared.admission_rate.record();
             admitted.slot.id.record_in_span();
             admitted.slot.departure.peer = Some(client.peer());
             let counted = StreamCounts::new(start_permit, token, client.authenticated_stream());

@@ -10,11 +10,13 @@ use futures::future::join_all;
 use http::HeaderMap;
 use model::Timestamp;
 use model::kinds::dataplane::{Dataplane, Inbound, InboundState, Presence};
+use store::State;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 use xds::health::pending_probes;
 
 use super::update::Reporter;
+use super::watchers::{Watcher, Watchers};
 use crate::admission::admit_reporter;
 use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, PresentedToken};
@@ -36,22 +38,42 @@ pub enum InstanceState {
     Unknown,
 }
 
+/// Reads the state of an instance. While it is out of service, this waits up to `wait` for a change.
 pub(crate) async fn read_instance_state(
     shared: &SharedContext,
+    watchers: &Arc<Watchers>,
     headers: &HeaderMap,
     id: &ProxyId,
     agent_id: &str,
+    wait: Duration,
 ) -> Result<InstanceState, AdmissionError> {
     let token = PresentedToken::from_headers(headers, Timestamp::now())?;
     let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
     let reporter = Reporter::new(id, &token, grants, agent_id);
-    let Ok(state) = shared.store.caught_up().await else { return Ok(InstanceState::Unknown) };
+    let watcher = Watcher::new(watchers, id.dataplane());
+    let deadline = Instant::now() + wait;
+    let Ok(mut state) = shared.store.caught_up().await else { return Ok(InstanceState::Unknown) };
+    loop {
+        let found = find_instance_state(shared, &state, id, &reporter)?;
+        if !matches!(found, InstanceState::OutOfService(_)) || timeout_at(deadline, watcher.changed()).await.is_err() {
+            return Ok(found);
+        }
+        state = shared.store.snapshot();
+    }
+}
+
+fn find_instance_state(
+    shared: &SharedContext,
+    state: &State,
+    id: &ProxyId,
+    reporter: &Reporter<'_>,
+) -> Result<InstanceState, AdmissionError> {
     // Ignore a Dataplane that a previous `kuma-dp` process has registered: its state says nothing about the process that is
     // asking.
     let own =
         state.get(&id.dataplane()).filter(|it| !reporter.is_registered_by_other_agent(it) && reporter.may_probe(it));
     let Some(stored) = own else { return Ok(InstanceState::OutOfService(Vec::new())) };
-    reporter.check(shared, &state, stored)?;
+    reporter.check(shared, state, stored)?;
     let Some(dataplane) = stored.spec::<Dataplane>() else { return Ok(InstanceState::OutOfService(Vec::new())) };
     if let Some(drain) = dataplane.drain() {
         return Ok(InstanceState::Drained(drain.reason.clone()));

@@ -1,4 +1,4 @@
-//! Notifies each HDS stream when its Dataplane changes. All streams share a single watch on the store.
+//! Notifies HDS streams and waiting requests when their Dataplanes change. All of them share a single watch on the store.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -7,7 +7,9 @@ use model::kinds::dataplane_insight::{
 };
 use model::registry::MESH_TRUST;
 use model::{Kri, Timestamp};
+use serde::{Deserialize, Serialize};
 use store::State;
+use tokio::time::Instant;
 use xds::bootstrap::{ProxyMetadata, is_compatible};
 
 use super::deferred_registration::DeferredRegistration;
@@ -33,6 +35,24 @@ pub(crate) struct OpenedStream<'a> {
     pub(crate) is_resumed: bool,
 }
 
+/// The current state of a stream, which only its replica knows. Replicas of different releases exchange it as JSON.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LiveStream {
+    pub subscription: DiscoverySubscription,
+    /// `None` if this stream has not been sent a certificate.
+    pub mtls: Option<DataplaneMtls>,
+}
+
+impl LiveStream {
+    /// Updates a stored insight. An insight of another process of the proxy is left unchanged.
+    pub fn apply_to(self, insight: &mut DataplaneInsight) {
+        let mut open = insight.subscriptions.iter_mut().filter(|it| it.is_online());
+        let Some(stored) = open.find(|it| it.id == self.subscription.id) else { return };
+        *stored = self.subscription;
+        insight.mtls = self.mtls.or(insight.mtls.take());
+    }
+}
+
 /// The state of one xDS stream. The insight writer stores this state in the proxy's DataplaneInsight.
 #[derive(Clone, Debug)]
 pub(crate) struct StreamInsight {
@@ -40,8 +60,9 @@ pub(crate) struct StreamInsight {
     /// Number of the stream in this process.
     pub(super) stream: u64,
     pub(super) metadata: NodeMetadata,
-    /// The fields that do not change during the stream.
+    /// The fields that do not change during the stream, except that [`Self::continue_subscription`] replaces the id.
     pub(super) opened: Arc<DiscoverySubscription>,
+    pub(super) opened_at: Instant,
     pub(super) log: ExchangeLog,
     pub(super) mtls: Option<DataplaneMtls>,
     pub(super) generation: u32,
@@ -54,6 +75,10 @@ pub(crate) struct StreamInsight {
     pub(super) is_resumed: bool,
     /// Whether the proxy has acknowledged the configuration that it needs to answer calls.
     pub(super) is_configured: bool,
+    /// Whether the writer has compared the stream with the store once, and has stored what a new stream changes in its Dataplane.
+    pub(super) is_registered: bool,
+    /// Whether something has happened that is stored whatever the insight says: a NACK, a renewed certificate, or a heartbeat.
+    pub(super) must_write: bool,
 }
 
 impl StreamInsight {
@@ -70,6 +95,7 @@ impl StreamInsight {
             stream: admitted.stream,
             metadata: admitted.raw_metadata.clone(),
             opened: Arc::new(opened),
+            opened_at: Instant::now(),
             log: ExchangeLog::default(),
             mtls: None,
             generation: 0,
@@ -78,17 +104,44 @@ impl StreamInsight {
             deferred: admitted.deferred.cloned(),
             is_resumed: admitted.is_resumed,
             is_configured: false,
+            is_registered: false,
+            must_write: false,
+        }
+    }
+
+    /// Makes a stream of a proxy that has reconnected use the proxy's stored subscription, if that is still open.
+    pub(super) fn continue_subscription(&mut self, stored: &DataplaneInsight) {
+        let is_same_process = self.is_resumed && stored.metadata.as_ref() == Some(&self.metadata);
+        if let Some(open) = stored.last_subscription().filter(|it| is_same_process && it.is_online()) {
+            Arc::make_mut(&mut self.opened).id.clone_from(&open.id);
+        }
+    }
+
+    /// This stream's subscription in a stored insight.
+    pub(super) fn find_in<'a>(&self, insight: &'a DataplaneInsight) -> Option<&'a DiscoverySubscription> {
+        insight.subscriptions.iter().find(|known| known.id == self.opened.id)
+    }
+
+    pub(super) fn to_live(&self) -> LiveStream {
+        LiveStream { subscription: self.to_subscription(), mtls: self.mtls.clone() }
+    }
+
+    fn to_subscription(&self) -> DiscoverySubscription {
+        DiscoverySubscription {
+            disconnect_time: self.disconnect_time.map(Into::into),
+            status: Some(self.log.status()),
+            generation: self.generation,
+            ..(*self.opened).clone()
         }
     }
 
     /// Adds or updates this stream's subscription in a DataplaneInsight.
     pub(super) fn merge_into(&self, insight: &mut DataplaneInsight) {
-        let subscription = DiscoverySubscription {
-            disconnect_time: self.disconnect_time.map(Into::into),
-            status: Some(self.log.status()),
-            generation: self.generation,
-            ..(*self.opened).clone()
-        };
+        let subscription = self.to_subscription();
+        // A subscription that is opened again becomes the last one.
+        if subscription.is_online() && !insight.is_online() {
+            insight.subscriptions.retain(|known| known.id != subscription.id);
+        }
         let is_newer =
             |other: &DiscoverySubscription| other.connect_time.map(|at| at.0) > self.opened.connect_time.map(|at| at.0);
         let is_outdated = self.disconnect_time.is_some() && insight.subscriptions.iter().any(is_newer);
@@ -160,6 +213,7 @@ pub(super) mod tests {
             stream: 1,
             metadata: NodeMetadata::default(),
             opened: Arc::new(opened),
+            opened_at: Instant::now(),
             log: ExchangeLog::default(),
             mtls: None,
             generation: 0,
@@ -168,6 +222,8 @@ pub(super) mod tests {
             deferred: None,
             is_resumed: false,
             is_configured: false,
+            is_registered: false,
+            must_write: false,
         }
     }
 
@@ -180,6 +236,24 @@ pub(super) mod tests {
         let ids: Vec<_> = insight.subscriptions.iter().map(|s| (s.id.as_str(), s.is_online())).collect();
         assert_eq!(ids, [("3", false), ("4", true)]);
         assert_eq!(insight.subscriptions[0].disconnect_time, insight.subscriptions[1].connect_time);
+    }
+
+    #[test]
+    fn only_the_same_process_continues_an_open_subscription() {
+        let other = NodeMetadata::new(&[("agentId".to_owned(), "other".into())].into_iter().collect());
+        for (case, is_resumed, metadata, is_open, expected) in [
+            ("a reconnect", true, NodeMetadata::default(), true, "stored"),
+            ("a restart", false, NodeMetadata::default(), true, "new"),
+            ("a restart from the cache", true, other, true, "new"),
+            ("after a stored disconnect", true, NodeMetadata::default(), false, "new"),
+        ] {
+            let mut insight = DataplaneInsight::default();
+            let disconnect_time = (!is_open).then_some(Timestamp::UNIX_EPOCH);
+            StreamInsight { disconnect_time, ..connection("stored", 1) }.merge_into(&mut insight);
+            let mut stream = StreamInsight { is_resumed, metadata, ..connection("new", 2) };
+            stream.continue_subscription(&insight);
+            assert_eq!(stream.opened.id, expected, "{case}");
+        }
     }
 
     #[test]

@@ -20,7 +20,9 @@ pub(super) fn change(
 ) -> Option<Op> {
     let stored = state.get(&stream.id.dataplane()).filter(|_| !settings.kubernetes)?;
     let written = state.get(&stream.id.insight()).and_then(|it| it.spec::<DataplaneInsight>());
-    let is_known = written.is_some_and(|it| it.subscriptions.iter().any(|known| known.id == stream.opened.id));
+    // A write whose result was unknown may have been committed.
+    let was_committed = !stream.is_resumed && written.is_some_and(|it| stream.find_in(it).is_some());
+    let is_known = stream.is_registered || was_committed;
     let deferred = stream.deferred.as_ref().filter(|deferred| !is_known && deferred.applies_to(stored));
     let spec = deferred.map_or(&stored.spec, |deferred| &deferred.spec);
     let dataplane = spec.get::<Dataplane>()?;
@@ -57,7 +59,7 @@ pub(super) fn change(
     let status = Spec::from_typed(status).ok()?;
     let spec = unprobed.map_or_else(|| Ok(spec.clone()), Spec::from_typed).ok()?;
     if spec == stored.spec {
-        return Some(Op::PutStatus { key, status });
+        return (stored.status.as_ref() != Some(&status)).then_some(Op::PutStatus { key, status });
     }
     let labels = stored.meta.labels.clone();
     let owner = stored.meta.owner.clone();

@@ -1,120 +1,203 @@
-//! The queue of streams whose insights must be written.
+//! The streams of this process, and which of them the writer must compare with the store.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use tokio::time::Instant;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::StreamInsight;
+use crate::proxy_id::ProxyId;
 
-/// How soon a stream's changes must be written to its DataplaneInsight.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Urgency {
-    /// The stream has no unwritten changes.
-    No,
-    /// For message counts.
-    Later,
-    /// For connects, disconnects, certificates, NACKs and heartbeats.
-    Soon,
-}
-
-/// The control plane shows that it is alive (its heartbeat) by rewriting the insights of this many streams. One stream would be
-/// enough, but the heartbeat would be lost if that stream's Dataplane were deleted.
+/// The number of streams whose insights carry the heartbeat for replicas of release 0.2. One stream would be enough, but the
+/// heartbeat would be lost if that stream's Dataplane were deleted.
 const HEARTBEAT_STREAMS_MAX: usize = 4;
 
-/// All streams of this process with their current state.
+/// All streams of this process with their current state, by stream number.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     streams: BTreeMap<u64, QueuedStream>,
-    /// `soon` and `later` list the streams with unwritten changes, by stream number. An entry is skipped if the stream's
-    /// changes were already written.
-    soon: VecDeque<u64>,
-    later: VecDeque<u64>,
+    /// The open stream of each proxy.
+    open: BTreeMap<ProxyId, u64>,
+    /// The streams to compare with the store, in the order of their changes.
+    due: VecDeque<u64>,
+    /// The streams to compare later.
+    timers: BTreeSet<(Instant, u64)>,
+    /// The streams that have ended, oldest first, while their proxies may still reconnect.
+    pub(super) lost: VecDeque<LostStream>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct QueuedStream {
     connection: StreamInsight,
-    due: Urgency,
+    is_due: bool,
+    timer: Option<Instant>,
+    /// Set when the stream has ended, and dropped when it is forgotten.
+    ended: Option<DropGuard>,
+}
+
+/// A stream that has ended.
+#[derive(Debug)]
+pub(super) struct LostStream {
+    pub(super) id: ProxyId,
+    pub(super) stream: u64,
+    pub(super) ended_at: Instant,
+    pub(super) disconnect_time: model::Timestamp,
 }
 
 impl Queue {
-    /// The highest urgency in the queue. The result may be too high, because the queue can contain stale entries for streams
-    /// that were already written.
-    pub(super) fn most_urgent(&self) -> Urgency {
-        match (self.soon.is_empty(), self.later.is_empty()) {
-            (false, _) => Urgency::Soon,
-            (true, false) => Urgency::Later,
-            (true, true) => Urgency::No,
-        }
+    pub(super) fn has_due(&self) -> bool {
+        !self.due.is_empty()
     }
 
-    /// Adds a stream, or adds it again after a failed write.
+    /// The open stream of a proxy.
+    pub(super) fn find_open(&self, id: &ProxyId) -> Option<&StreamInsight> {
+        Some(&self.streams.get(self.open.get(id)?)?.connection)
+    }
+
+    pub(super) fn list_open(&self) -> impl Iterator<Item = &StreamInsight> {
+        self.open.values().filter_map(|number| Some(&self.streams.get(number)?.connection))
+    }
+
+    /// Adds a new stream.
     pub(super) fn put(&mut self, connection: StreamInsight) {
         let number = connection.stream;
-        self.streams.entry(number).or_insert(QueuedStream { connection, due: Urgency::No });
-        self.raise(number, Urgency::Soon);
+        self.open.insert(connection.id.clone(), number);
+        self.streams.insert(number, QueuedStream { connection, is_due: false, timer: None, ended: None });
+        self.mark_due(number);
     }
 
-    /// Changes a stream; `change` returns how soon the change must be written.
-    pub(super) fn note(&mut self, number: u64, change: impl FnOnce(&mut StreamInsight) -> Urgency) {
-        let Some(queued) = self.streams.get_mut(&number) else { return };
-        let due = change(&mut queued.connection);
-        self.raise(number, due);
-    }
-
-    /// Sends a heartbeat: increments the `generation` counter of a few open streams, so that their insights are written again.
-    pub(super) fn send_heartbeat(&mut self) {
-        let open = self.streams.iter_mut().filter(|(_, queued)| queued.connection.disconnect_time.is_none());
-        for (number, queued) in open.take(HEARTBEAT_STREAMS_MAX) {
-            queued.connection.generation = queued.connection.generation.wrapping_add(1);
-            if queued.due < Urgency::Soon {
-                queued.due = Urgency::Soon;
-                self.soon.push_back(*number);
-            }
+    /// Changes a stream; `change` returns whether the stream must be compared with the store.
+    pub(super) fn note(&mut self, number: u64, change: impl FnOnce(&mut StreamInsight) -> bool) {
+        if self.streams.get_mut(&number).is_some_and(|queued| change(&mut queued.connection)) {
+            self.mark_due(number);
         }
     }
 
-    /// Takes at most `count` streams whose urgency is at least `due`. Within each urgency, the streams that have waited longest
-    /// are taken first. The result is sorted by stream number. A stream that has ended is forgotten once it is taken.
-    pub(super) fn take(&mut self, due: Urgency, count: usize) -> Vec<StreamInsight> {
+    /// Moves a stream to [`Self::lost`]. The returned token is cancelled when the stream is forgotten.
+    pub(super) fn end(&mut self, number: u64, disconnect_time: model::Timestamp) -> CancellationToken {
+        let forgotten = CancellationToken::new();
+        let guard = forgotten.clone().drop_guard();
+        if let Some(queued) = self.streams.get_mut(&number) {
+            let id = queued.connection.id.clone();
+            queued.ended = Some(guard);
+            if self.open.get(&id) == Some(&number) {
+                self.open.remove(&id);
+            }
+            self.lost.push_back(LostStream { id, stream: number, ended_at: Instant::now(), disconnect_time });
+        }
+        forgotten
+    }
+
+    pub(super) fn forget(&mut self, number: u64) {
+        if let Some(at) = self.streams.remove(&number).and_then(|queued| queued.timer) {
+            self.timers.remove(&(at, number));
+        }
+    }
+
+    /// Makes the open stream of a proxy due.
+    pub(super) fn recheck(&mut self, id: &ProxyId) {
+        if let Some(number) = self.open.get(id) {
+            self.mark_due(*number);
+        }
+    }
+
+    pub(super) fn recheck_all(&mut self) {
+        Vec::from_iter(self.open.values().copied()).into_iter().for_each(|number| self.mark_due(number));
+    }
+
+    /// Increments the `generation` counter of a few open streams, which replicas of release 0.2 take for a heartbeat.
+    pub(super) fn send_heartbeat(&mut self) {
+        for number in Vec::from_iter(self.open.values().copied().take(HEARTBEAT_STREAMS_MAX)) {
+            self.note(number, |connection| {
+                connection.generation = connection.generation.wrapping_add(1);
+                connection.must_write = true;
+                true
+            });
+        }
+    }
+
+    pub(super) fn next_timer(&self) -> Option<Instant> {
+        self.timers.first().map(|(at, _)| *at)
+    }
+
+    /// Makes the streams due whose timers have expired.
+    pub(super) fn expire_timers(&mut self, now: Instant) {
+        while let Some(&(_, number)) = self.timers.first().filter(|(at, _)| *at <= now) {
+            self.timers.pop_first();
+            self.mark_due(number);
+        }
+    }
+
+    /// Takes at most `count` due streams, those that have waited longest first. The result is sorted by stream number. Each must be
+    /// passed to [`Self::finish`] or [`Self::retry`]. A lost stream is left out until it has a disconnect time.
+    pub(super) fn take(&mut self, count: usize) -> Vec<StreamInsight> {
         let mut taken = Vec::new();
-        while taken.len() < count {
-            let next = match self.soon.pop_front() {
-                Some(number) => Some((number, Urgency::Soon)),
-                None if due <= Urgency::Later => self.later.pop_front().map(|number| (number, Urgency::Later)),
-                None => None,
-            };
-            let Some((number, due)) = next else { break };
-            let Some(queued) = self.streams.get_mut(&number).filter(|queued| queued.due == due) else { continue };
-            queued.due = Urgency::No;
-            taken.push(queued.connection.clone());
-            if queued.connection.disconnect_time.is_some() {
-                self.streams.remove(&number);
+        while taken.len() < count
+            && let Some(number) = self.due.pop_front()
+        {
+            let Some(queued) = self.streams.get_mut(&number) else { continue };
+            queued.is_due = false;
+            let is_gone = queued.connection.disconnect_time.is_some();
+            if is_gone && self.open.contains_key(&queued.connection.id) {
+                // The proxy has come back while its disconnect could not be stored.
+                self.forget(number);
+            } else if is_gone || queued.ended.is_none() {
+                taken.push(queued.connection.clone());
+                queued.connection.must_write = false;
             }
         }
         taken.sort_by_key(|connection| connection.stream);
         taken
     }
 
-    fn raise(&mut self, number: u64, due: Urgency) {
-        let Some(queued) = self.streams.get_mut(&number).filter(|queued| queued.due < due) else { return };
-        queued.due = due;
-        match due {
-            Urgency::No => {}
-            Urgency::Later => self.later.push_back(number),
-            Urgency::Soon => self.soon.push_back(number),
+    /// Records that the store is up to date for a taken stream, until `recheck_at`.
+    pub(super) fn finish(&mut self, taken: &StreamInsight, recheck_at: Option<Instant>) {
+        let number = taken.stream;
+        if taken.disconnect_time.is_some() {
+            return self.forget(number);
+        }
+        let Some(queued) = self.streams.get_mut(&number) else { return };
+        queued.connection.is_registered = taken.is_registered;
+        queued.connection.opened = Arc::clone(&taken.opened);
+        if let Some(previous) = std::mem::replace(&mut queued.timer, recheck_at) {
+            self.timers.remove(&(previous, number));
+        }
+        self.timers.extend(recheck_at.map(|at| (at, number)));
+    }
+
+    /// Makes a taken stream due again after a failed write.
+    pub(super) fn retry(&mut self, taken: &StreamInsight) {
+        self.note(taken.stream, |connection| {
+            connection.must_write |= taken.must_write;
+            true
+        });
+    }
+
+    fn mark_due(&mut self, number: u64) {
+        if self.streams.get_mut(&number).is_some_and(|queued| !std::mem::replace(&mut queued.is_due, true)) {
+            self.due.push_back(number);
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use model::Timestamp;
+
     use super::super::connection::tests::connection;
     use super::*;
 
+    /// A queue in which no stream is due.
     fn queue(streams: std::ops::Range<u64>) -> Queue {
         let mut queue = Queue::default();
         for number in streams {
-            queue.put(StreamInsight { stream: number, ..connection(&number.to_string(), 1) });
+            let id = ProxyId { mesh: "m".into(), name: number.to_string().into() };
+            queue.put(StreamInsight { id, stream: number, ..connection(&number.to_string(), 1) });
         }
+        queue.take(usize::MAX);
         queue
     }
 
@@ -123,50 +206,59 @@ mod tests {
     }
 
     #[test]
-    fn what_happens_next_to_an_opening_is_written_with_it() {
-        let mut queue = queue(1..3);
-        queue.note(1, |connection| {
-            connection.generation = 7;
-            Urgency::Later
-        });
-        let taken = queue.take(Urgency::Later, 10);
-        assert_eq!((numbers(&taken), taken[0].generation), (vec![1, 2], 7));
-        assert!(queue.take(Urgency::Later, 10).is_empty());
-        assert_eq!(queue.most_urgent(), Urgency::No);
-    }
-
-    #[test]
-    fn what_is_urgent_comes_first_and_nobody_starves() {
+    fn each_changed_stream_is_taken_once_and_in_order() {
         let mut queue = queue(1..5);
-        queue.take(Urgency::Soon, 10);
-        (1..5).for_each(|number| queue.note(number, |_| Urgency::Later));
-        queue.note(4, |_| Urgency::Soon);
-        assert_eq!(numbers(&queue.take(Urgency::Soon, 10)), [4]);
-        assert_eq!(numbers(&queue.take(Urgency::Later, 2)), [1, 2]);
-        queue.note(1, |_| Urgency::Later);
-        assert_eq!(numbers(&queue.take(Urgency::Later, 1)), [3]);
-        assert_eq!(numbers(&queue.take(Urgency::Later, 9)), [1]);
+        [3, 1, 3, 2].into_iter().for_each(|number| queue.note(number, |_| true));
+        queue.note(4, |_| false);
+        assert_eq!(numbers(&queue.take(2)), [1, 3]);
+        assert_eq!(numbers(&queue.take(9)), [2]);
     }
 
     #[test]
-    fn some_streams_show_life_for_all() {
+    fn a_forced_write_survives_a_failure() {
         let mut queue = queue(1..100);
-        queue.take(Urgency::Later, 1000);
         queue.send_heartbeat();
-        let taken = queue.take(Urgency::Soon, 1000);
+        let taken = queue.take(1000);
         assert_eq!((taken.len(), taken[0].generation), (HEARTBEAT_STREAMS_MAX, 1));
+        queue.retry(&taken[0]);
+        queue.recheck(&taken[1].id);
+        assert_eq!(Vec::from_iter(queue.take(9).iter().map(|it| it.must_write)), [true, false]);
     }
 
     #[test]
-    fn a_stream_that_ended_is_forgotten_when_it_is_taken() {
+    fn only_the_last_timer_of_a_stream_counts() {
+        let mut queue = queue(1..2);
+        let now = Instant::now();
+        let second = Duration::from_secs(1);
+        let stream = queue.list_open().next().unwrap().clone();
+        queue.finish(&stream, Some(now + second));
+        queue.finish(&stream, Some(now + 2 * second));
+        for (at, expected) in [(now + second, 0), (now + 2 * second, 1), (now + 3 * second, 0)] {
+            queue.expire_timers(at);
+            assert_eq!(queue.take(9).len(), expected);
+        }
+    }
+
+    #[test]
+    fn a_pending_disconnect_is_dropped_when_the_proxy_is_back() {
+        let mut queue = queue(1..2);
+        let stream = queue.list_open().next().unwrap().clone();
+        let forgotten = queue.end(1, Timestamp::UNIX_EPOCH);
+        queue.note(1, |connection| connection.disconnect_time.replace(Timestamp::UNIX_EPOCH).is_none());
+        queue.put(StreamInsight { stream: 2, ..stream });
+        assert_eq!((numbers(&queue.take(9)), forgotten.is_cancelled()), (vec![2], true));
+    }
+
+    #[test]
+    fn a_lost_stream_is_forgotten_when_its_disconnect_is_stored() {
         let mut queue = queue(1..3);
-        queue.note(1, |connection| {
-            connection.disconnect_time = connection.opened.connect_time.map(|time| time.0);
-            Urgency::Soon
-        });
-        let taken = queue.take(Urgency::Soon, 9);
-        assert_eq!((taken.len(), queue.streams.len()), (2, 1));
-        queue.put(taken[0].clone());
-        assert_eq!(numbers(&queue.take(Urgency::Soon, 9)), [1]);
+        let forgotten = queue.end(1, Timestamp::UNIX_EPOCH);
+        queue.note(1, |_| true);
+        assert_eq!((queue.take(9).len(), queue.list_open().count()), (0, 1));
+        queue.note(1, |connection| connection.disconnect_time.replace(Timestamp::UNIX_EPOCH).is_none());
+        let taken = queue.take(9);
+        assert!(!forgotten.is_cancelled());
+        queue.finish(&taken[0], None);
+        assert!(forgotten.is_cancelled() && queue.end(7, Timestamp::UNIX_EPOCH).is_cancelled());
     }
 }

@@ -1,23 +1,41 @@
 //! Records the changes that dataplane actors report, and wakes the insight writer.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use model::Timestamp;
 use model::kinds::dataplane::Presence;
 use model::kinds::dataplane_insight::DataplaneMtls;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use super::StreamInsight;
+use super::connection::{LiveStream, StreamInsight};
 use super::exchange_log::ExchangeLog;
-use super::queue::{Queue, Urgency};
+use super::queue::Queue;
+use crate::proxy_id::ProxyId;
+
+/// The other replicas of this control plane.
+pub trait OtherReplicas: std::fmt::Debug + Send + Sync + 'static {
+    /// Whether the control plane has other replicas.
+    fn exist(&self) -> bool;
+
+    /// Returns the `proxies` that are connected to a replica that answers.
+    fn find_connected(&self, proxies: Vec<ProxyId>) -> BoxFuture<'_, BTreeSet<ProxyId>>;
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct InsightRecorder {
     queue: Mutex<Queue>,
-    /// Notified when the queue stops being empty, or when its highest urgency rises.
+    /// Not set in a process that cannot have replicas.
+    pub(crate) replicas: OnceLock<Box<dyn OtherReplicas>>,
+    has_earlier_release: AtomicBool,
+    /// Notified when a stream becomes due, and no other one was.
     pub(super) wake: Notify,
+    /// Notified when a stream ends.
+    pub(super) stream_lost: Notify,
     /// Cancelled at shutdown, when no further changes will be recorded. The writer then writes the remaining insights.
     pub(super) last_write: CancellationToken,
     /// Cancelled when all insights are written.
@@ -29,15 +47,12 @@ impl InsightRecorder {
         self.change(|queue| queue.put(connection));
     }
 
-    /// Records message counts.
+    /// Records message counts. Only a NACK is stored, because it tells other replicas and the global control plane to look.
     pub(crate) fn record_counts(&self, stream: u64, log: ExchangeLog) {
         self.note(stream, |connection| {
-            let previous = std::mem::replace(&mut connection.log, log);
-            match previous == log {
-                true => Urgency::No,
-                false if previous.rejected() < log.rejected() => Urgency::Soon,
-                false => Urgency::Later,
-            }
+            let has_rejected = std::mem::replace(&mut connection.log, log).rejected() < log.rejected();
+            connection.must_write |= has_rejected;
+            has_rejected
         });
     }
 
@@ -45,45 +60,66 @@ impl InsightRecorder {
     pub(crate) fn record_certificate(&self, stream: u64, mtls: Option<DataplaneMtls>) {
         self.note(stream, |connection| {
             let previous = std::mem::replace(&mut connection.mtls, mtls);
-            if previous == connection.mtls { Urgency::No } else { Urgency::Soon }
+            let has_changed = previous != connection.mtls;
+            connection.must_write |= has_changed && previous.is_some();
+            has_changed
         });
     }
 
-    /// Records whether the proxy can answer calls. This triggers no write if its Dataplane is already marked as serving.
+    /// Records whether the proxy can answer calls. `presence` is that of its stored Dataplane.
     pub(crate) fn record_configured(&self, stream: u64, is_configured: bool, presence: Presence) {
         self.note(stream, |connection| {
-            connection.is_configured = is_configured;
-            if presence == Presence::Serving { Urgency::No } else { Urgency::Soon }
+            let was_configured = std::mem::replace(&mut connection.is_configured, is_configured);
+            was_configured != is_configured || presence != Presence::Serving
         });
     }
 
-    pub(crate) fn record_disconnect(&self, stream: u64, now: Timestamp) {
-        self.note(
-            stream,
-            |connection| {
-                if connection.disconnect_time.replace(now).is_none() { Urgency::Soon } else { Urgency::No }
-            },
-        );
+    /// Records the end of a stream. The returned token is cancelled when the proxy has reconnected, or its disconnect is stored.
+    pub(crate) fn record_disconnect(&self, stream: u64, now: Timestamp) -> CancellationToken {
+        let forgotten = self.queue().end(stream, now);
+        self.stream_lost.notify_one();
+        forgotten
+    }
+
+    /// The open stream of a proxy.
+    pub(crate) fn find_stream(&self, id: &ProxyId) -> Option<LiveStream> {
+        self.queue().find_open(id).map(StreamInsight::to_live)
+    }
+
+    /// The proxies that have an open stream.
+    pub(crate) fn list_connected(&self) -> Vec<ProxyId> {
+        self.queue().list_open().map(|stream| stream.id.clone()).collect()
+    }
+
+    /// Records whether a replica runs release 0.2. That release closes insights that get no heartbeats.
+    pub(crate) fn set_earlier_release(&self, is_present: bool) {
+        if !self.has_earlier_release.swap(is_present, Ordering::Relaxed) && is_present {
+            self.change(Queue::recheck_all);
+        }
+    }
+
+    pub(super) fn has_earlier_release(&self) -> bool {
+        self.has_earlier_release.load(Ordering::Relaxed)
     }
 
     /// Waits at most `deadline` until the insights of ended streams are written.
     pub(crate) async fn finish_writing(&self, deadline: Duration) {
         self.last_write.cancel();
-        // Without a leader nothing can be written. The insights are corrected when the proxies reconnect.
+        // Without a leader nothing can be written. The next leader closes the insights of proxies that do not reconnect.
         drop(tokio::time::timeout(deadline, self.all_written.cancelled()).await);
     }
 
-    /// Changes a stream; `change` returns how soon the change must be written.
-    fn note(&self, stream: u64, change: impl FnOnce(&mut StreamInsight) -> Urgency) {
+    /// Changes a stream; `change` returns whether the stream must be compared with the store.
+    fn note(&self, stream: u64, change: impl FnOnce(&mut StreamInsight) -> bool) {
         self.change(|queue| queue.note(stream, change));
     }
 
-    /// Wakes the writer if the queue has become more urgent.
-    fn change(&self, change: impl FnOnce(&mut Queue)) {
+    /// Changes the queue, and wakes the writer if it has new work.
+    pub(super) fn change(&self, change: impl FnOnce(&mut Queue)) {
         let mut queue = self.queue();
-        let was_due = queue.most_urgent();
+        let had_due = queue.has_due();
         change(&mut queue);
-        let wakes = queue.most_urgent() > was_due;
+        let wakes = queue.has_due() && !had_due;
         drop(queue);
         if wakes {
             self.wake.notify_one();

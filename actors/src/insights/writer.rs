@@ -2,36 +2,36 @@
 
 use std::time::Duration;
 
-use model::registry::DATAPLANE;
-use store::{CommitError, Op, Store};
+use futures::StreamExt;
+use model::kinds::dataplane_insight::DataplaneInsight;
+use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT};
+use store::{CommitError, Event, KindFilter, Op, ReconnectPeriod, State, Store};
 use tokio::time::{Instant, sleep_until};
 use tracing::warn;
 
 use super::StreamInsight;
-use super::queue::Urgency;
+use super::disconnects::confirm_disconnects;
+use super::queue::Queue;
 use super::recorder::InsightRecorder;
-use super::transaction::build_transaction;
+use super::staleness::GroupFacts;
+use super::transaction::{InsightWrite, build_transaction};
+use crate::admission_rate::AdmissionRate;
+use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
 /// Maximum number of streams per transaction.
 const BATCH_LEN_MAX: usize = 128;
 
-/// Delay of urgent writes when there are many. The delay lets a single write record both the certificate and the first
-/// configuration of a new proxy.
+/// Delay of writes when there are many, so that they share transactions.
 const SOON: Duration = Duration::from_secs(1);
 
-/// Delay of urgent writes when there are few, so that users see a new proxy immediately.
+/// Delay of writes when there are few, so that users see a new proxy immediately.
 const AT_ONCE: Duration = Duration::from_millis(30);
 
-/// The writer uses the delay [`AT_ONCE`] for up to this many urgent writes per second, and [`SOON`] beyond that.
+/// The writer uses the delay [`AT_ONCE`] for up to this many writes per second, and [`SOON`] beyond that.
 const FEW: usize = 16;
 
-/// After a batch that only updates message counts, the writer pauses this long for each insight in the batch. This limits such
-/// updates to a hundred insights per second, however many proxies there are.
-const PACE: Duration = Duration::from_millis(10);
-
-/// The rate limit counts one extra insight for each `INSIGHT_BYTES` bytes in a batch. Size must count, because a proxy can make
-/// its own insight large.
+/// Each `INSIGHT_BYTES` bytes in a batch count as one more write. Size must count, because a proxy can make its own insight large.
 const INSIGHT_BYTES: usize = 16 << 10;
 
 /// Pause after a failed write.
@@ -42,62 +42,59 @@ pub(crate) struct InsightWriter<'a> {
     pub(crate) settings: &'a ActorSettings,
     pub(crate) store: &'a dyn Store,
     pub(crate) insights: &'a InsightRecorder,
+    pub(crate) admission_rate: &'a AdmissionRate,
 }
 
 impl InsightWriter<'_> {
     /// Writes insights until shutdown, then writes the remaining ones.
     pub(crate) async fn run(self) {
-        let settings = self.settings;
-        let heartbeat_interval = settings.idle_timeout / 3;
-        let soon = SOON.min(settings.status_flush_interval);
-        let mut heartbeat_at = Instant::now() + heartbeat_interval;
-        let mut soon_at: Option<Instant> = None;
-        let mut later_at: Option<Instant> = None;
-        let mut recent_writes = RecentWrites { since: Instant::now(), written: 0 };
-        loop {
-            tokio::select! {
-                () = self.insights.wake.notified() => {
-                    let due = self.insights.queue().most_urgent();
-                    if due >= Urgency::Soon {
-                        soon_at.get_or_insert_with(|| Instant::now() + soon.min(recent_writes.timeout()));
-                    }
-                    if due >= Urgency::Later {
-                        later_at.get_or_insert_with(|| Instant::now() + settings.status_flush_interval);
-                    }
-                }
-                () = at(soon_at) => {
-                    let written = self.flush(Urgency::Soon).await;
-                    recent_writes.written += written.weight();
-                    let is_left = self.insights.queue().most_urgent() >= Urgency::Soon;
-                    let pause = if written.count == BATCH_LEN_MAX { Duration::ZERO } else { soon.min(recent_writes.timeout()) };
-                    soon_at = is_left.then(|| Instant::now() + pause);
-                    if self.insights.queue().most_urgent() >= Urgency::Later {
-                        later_at.get_or_insert_with(|| Instant::now() + settings.status_flush_interval);
-                    }
-                }
-                () = at(later_at) => {
-                    let written = self.flush(Urgency::Later).await;
-                    let is_left = self.insights.queue().most_urgent() >= Urgency::Later;
-                    later_at = is_left.then(|| Instant::now() + PACE * u32::try_from(written.weight()).unwrap_or(u32::MAX));
-                }
-                () = sleep_until(heartbeat_at) => {
-                    heartbeat_at += heartbeat_interval;
-                    self.insights.queue().send_heartbeat();
-                    // The heartbeat is written before message counts.
-                    soon_at.get_or_insert_with(Instant::now);
-                }
-                () = self.insights.last_write.cancelled() => break,
-            }
-        }
-        while self.flush(Urgency::Later).await.count > 0 {}
+        let (confirmed, is_confirmed) = tokio::sync::oneshot::channel::<()>();
+        let confirm = async {
+            confirm_disconnects(self.insights).await;
+            drop(confirmed);
+        };
+        tokio::join!(confirm, self.write_until(is_confirmed));
+        while self.flush().await.compared > 0 {}
         self.insights.all_written.cancel();
     }
 
-    /// Writes a batch of streams whose urgency is at least `due`, and returns the size of the batch. If the write fails, each
-    /// insight is retried separately, so that one deleted Dataplane does not block the other insights.
-    async fn flush(&self, due: Urgency) -> Written {
-        let batch = self.insights.queue().take(due, BATCH_LEN_MAX);
-        let mut written = Written { count: batch.len(), bytes: 0 };
+    async fn write_until(&self, mut stop: impl Future + Unpin) {
+        let heartbeat_interval = self.settings.idle_timeout / 3;
+        let mut heartbeat_at = Instant::now() + heartbeat_interval;
+        let mut write_at: Option<Instant> = None;
+        let mut recent_writes = RecentWrites { since: Instant::now(), written: 0 };
+        let mut changes =
+            self.store.watch(None, KindFilter::Only(vec![DATAPLANE_INSIGHT, CONFIG])).into_stream().boxed().fuse();
+        loop {
+            let timer = self.insights.queue().next_timer();
+            tokio::select! {
+                () = self.insights.wake.notified() => {
+                    write_at.get_or_insert_with(|| Instant::now() + recent_writes.timeout());
+                }
+                () = at(write_at) => {
+                    let written = self.flush().await;
+                    recent_writes.written += written.weight();
+                    let pause = if written.compared == BATCH_LEN_MAX { Duration::ZERO } else { recent_writes.timeout() };
+                    write_at = self.insights.queue().has_due().then(|| Instant::now() + pause);
+                }
+                () = at(timer) => self.insights.change(|queue| queue.expire_timers(Instant::now())),
+                Some(event) = changes.next() => self.insights.change(|queue| recheck_affected(queue, &event)),
+                () = sleep_until(heartbeat_at) => {
+                    heartbeat_at = Instant::now() + heartbeat_interval;
+                    if self.insights.has_earlier_release() {
+                        self.insights.change(Queue::send_heartbeat);
+                    }
+                }
+                _ = &mut stop => return,
+            }
+        }
+    }
+
+    /// Compares a batch of due streams with the store, and writes the stale insights. If the write fails, each insight is retried
+    /// separately, so that one deleted Dataplane does not block the other insights.
+    async fn flush(&self) -> Written {
+        let batch = self.insights.queue().take(BATCH_LEN_MAX);
+        let mut written = Written { compared: batch.len(), ..Written::default() };
         let Err(error) = self.commit(&batch, &mut written).await else { return written };
         let mut still_failed = Vec::new();
         if batch.len() == 1 || error.is_outage() {
@@ -112,49 +109,71 @@ impl InsightWriter<'_> {
         if still_failed.is_empty() {
             return written;
         }
-        {
-            let mut queue = self.insights.queue();
-            still_failed.into_iter().for_each(|connection| queue.put(connection));
-        }
-        self.insights.wake.notify_one();
+        self.insights.change(|queue| still_failed.iter().for_each(|connection| queue.retry(connection)));
         tokio::time::sleep(RETRY_PAUSE).await;
         Written::default()
     }
 
-    /// Writes the insights of these streams in one transaction. After an error, the caller must retry the write.
+    fn read_facts(&self, state: &State) -> GroupFacts {
+        GroupFacts {
+            now: model::Timestamp::now(),
+            reconnect_period: state.get(&ReconnectPeriod::key()).map(|marker| marker.meta.version),
+            has_earlier_release: self.insights.has_earlier_release(),
+            is_busy: self.admission_rate.is_busy(),
+        }
+    }
+
+    /// Writes the stale insights of these streams in one transaction. After an error, the caller must retry the write.
     async fn commit(&self, batch: &[StreamInsight], written: &mut Written) -> Result<(), CommitError> {
-        let mut txn = build_transaction(self.settings, &self.store.snapshot(), batch);
+        let build = |state: &State| build_transaction(self.settings, state, batch, self.read_facts(state));
+        let mut write = build(&self.store.snapshot());
         // A Dataplane write resets the health of a restarted instance, so the write must not commit late: a late reset would
         // take a serving instance out of service. A leader that has just lost its quorum would keep the write in its Raft log,
         // and commit it when the quorum returns. So check the quorum first with a read, which leaves nothing in the log if it
         // fails.
-        if txn.ops.iter().any(|op| matches!(op, Op::Put(put) if put.key.kind == DATAPLANE)) {
+        if write.txn.ops.iter().any(|op| matches!(op, Op::Put(put) if put.key.kind == DATAPLANE)) {
             let state = self.store.caught_up().await.map_err(|error| CommitError::Unavailable(error.to_string()))?;
-            txn = build_transaction(self.settings, &state, batch);
+            write = build(&state);
         }
+        let InsightWrite { txn, streams } = write;
         let count = txn.ops.len();
-        written.bytes +=
-            txn.ops.iter().map(|op| if let Op::Put(put) = op { put.spec.json().len() } else { 0 }).sum::<usize>();
-        if count == 0 {
-            return Ok(());
+        for op in &txn.ops {
+            if let Op::Put(put) = op {
+                written.insights += usize::from(put.key.kind == DATAPLANE_INSIGHT);
+                written.bytes += put.spec.json().len();
+            }
         }
-        match self.store.commit(txn).await {
-            Ok(_) => {
-                metrics::counter!("dataplane_insight_writes", "result" => "written").increment(count as u64);
-                Ok(())
-            }
-            Err(error) => {
-                metrics::counter!("dataplane_insight_writes", "result" => "failed").increment(count as u64);
-                if batch.len() == 1 && !error.is_outage() {
+        if count > 0 {
+            let committed = self.store.commit(txn).await;
+            let result = if committed.is_ok() { "written" } else { "failed" };
+            metrics::counter!("dataplane_insight_writes", "result" => result).increment(count as u64);
+            match committed {
+                Ok(_) => {}
+                // Do not retry: the store would reject this insight every time, and that would delay the insights of all other
+                // proxies.
+                Err(error @ CommitError::Refused(_)) if batch.len() == 1 => {
                     warn!(proxy = %batch[0].id, %error, "could not write an insight");
-                    // Do not retry: the store would reject this insight every time, and that would delay the insights of
-                    // all other proxies.
-                    if matches!(error, CommitError::Refused(_)) {
-                        return Ok(());
-                    }
                 }
-                Err(error)
+                Err(error) => return Err(error),
             }
+        }
+        let mut queue = self.insights.queue();
+        for (stream, recheck_after) in streams {
+            queue.finish(&stream, recheck_after.and_then(|after| Instant::now().checked_add(after)));
+        }
+        Ok(())
+    }
+}
+
+/// Makes the open streams due that the store shows as disconnected, or that must show that they have reconnected.
+fn recheck_affected(queue: &mut Queue, event: &Event) {
+    let Event::Batch(batch) = event else { return queue.recheck_all() };
+    for change in &batch.changes {
+        let is_online = change.after.as_ref().and_then(|it| it.spec()).is_some_and(DataplaneInsight::is_online);
+        if change.key.kind == DATAPLANE_INSIGHT && !is_online {
+            queue.recheck(&ProxyId { mesh: change.key.mesh.clone(), name: change.key.name.clone() });
+        } else if change.key.kind == CONFIG && change.key == ReconnectPeriod::key() {
+            queue.recheck_all();
         }
     }
 }
@@ -162,25 +181,27 @@ impl InsightWriter<'_> {
 /// The size of a batch.
 #[derive(Clone, Copy, Default)]
 struct Written {
-    count: usize,
+    /// The streams that were compared with the store.
+    compared: usize,
+    insights: usize,
     bytes: usize,
 }
 
 impl Written {
     /// The cost of the batch, as a number of insights of the usual size.
     fn weight(self) -> usize {
-        self.count + self.bytes / INSIGHT_BYTES
+        self.insights + self.bytes / INSIGHT_BYTES
     }
 }
 
-/// Number of urgent writes since `since`. The count is reset every second.
+/// Number of writes since `since`. The count is reset every second.
 struct RecentWrites {
     since: Instant,
     written: usize,
 }
 
 impl RecentWrites {
-    /// The delay of the next urgent write.
+    /// The delay of the next write.
     fn timeout(&mut self) -> Duration {
         if self.since.elapsed() >= SOON {
             *self = Self { since: Instant::now(), written: 0 };
@@ -213,7 +234,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn one_large_insight_counts_as_many() {
-        let written = Written { count: 1, bytes: 300 << 10 }.weight();
+        let written = Written { compared: 1, insights: 1, bytes: 300 << 10 }.weight();
         assert_eq!(RecentWrites { since: Instant::now(), written }.timeout(), SOON);
     }
 }

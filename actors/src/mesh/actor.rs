@@ -19,9 +19,10 @@ use xds::{MeshView, Touched};
 
 use super::addresses::{Found, ResolvedNames};
 use super::lookups::{FOUND_LEN_MAX, PendingLookups};
-use super::mass_start::{self, COLLECT_TIME, DEFER_TIME, MassStart, ViewUpdate};
+use super::starts::{self, FLUSH_INTERVAL, ReplicaLoad, StartBatches, ViewUpdate};
 use super::stored_addresses::StoredAddresses;
 use super::view;
+use crate::admission_rate::AdmissionRate;
 use crate::context::SharedContext;
 use crate::propagation::{RevisionEffect, ViewChanges};
 use crate::publisher::{MeshPublisher, PublishedView};
@@ -65,9 +66,10 @@ pub(crate) struct MeshActor {
     lookups: PendingLookups,
     /// Set while a snapshot waits for DNS lookups.
     held: Option<Held>,
-    mass_start: MassStart,
-    /// The timer that ends the current round of collecting changes. Set only during a mass start (see [`mass_start`]).
-    collect_timer: Option<SpawnHandle>,
+    admission_rate: AdmissionRate,
+    start_batches: StartBatches,
+    /// Set while changes are collected, or callers have pending additions (see [`starts`]).
+    flush_timer: Option<SpawnHandle>,
     names_ttl: Duration,
     /// Timer of the next DNS lookup.
     lookup_timer: Option<SpawnHandle>,
@@ -90,6 +92,7 @@ impl MeshActor {
         let stored_addresses = StoredAddresses::new(Arc::clone(&shared.store), &mesh);
         let names_ttl = shared.settings.names_ttl.max(NAMES_TTL_MIN);
         let verifier = shared.settings.verify_views.then(|| Arc::clone(shared));
+        let admission_rate = shared.admission_rate.clone();
         let actor = shared.mesh_arbiters.spawn(Span::none(), move |ctx: &mut Context<Self>| {
             ctx.add_stream(events.boxed());
             ctx.add_stream(ReceiverStream::new(results).ready_chunks(FOUND_LEN_MAX).map(LookupResults));
@@ -105,8 +108,9 @@ impl MeshActor {
                 is_saving: false,
                 lookups,
                 held: None,
-                mass_start: MassStart::default(),
-                collect_timer: None,
+                admission_rate,
+                start_batches: StartBatches::default(),
+                flush_timer: None,
                 names_ttl,
                 lookup_timer: None,
                 verifier,
@@ -161,9 +165,9 @@ impl MeshActor {
         let translated = self.addresses.translated(&batch.changes);
         // Never defer endpoint updates on Kubernetes, where applications call a Pod by its address as soon as the Pod exists.
         // Do not defer them during verification either, which needs every view to reach every proxy.
-        let may_defer = self.mass_start.is_active() && !self.settings.kubernetes && self.verifier.is_none();
+        let load = (!self.settings.kubernetes && self.verifier.is_none()).then(|| self.read_load());
         let ViewUpdate { view, touched, urgent: added } =
-            mass_start::fold(view, translated.as_deref().unwrap_or(&batch.changes), may_defer);
+            starts::fold(view, translated.as_deref().unwrap_or(&batch.changes), load);
         *urgent = std::mem::take(urgent).or(added);
         let view = self.view.insert(Arc::new(view));
         let causes = batch.changes.iter().filter(|change| !view::is_dataplane_status(change));
@@ -294,7 +298,9 @@ impl MeshActor {
         }
         if let Some(mut folded) = folded {
             folded.changes.urgent = urgent;
+            folded.changes.addition_interval = self.read_load().addition_interval();
             self.publish(folded);
+            self.schedule_flush(ctx);
         }
         span.record("revision", self.revision.0.cast_signed());
         drop(span);
@@ -329,21 +335,29 @@ impl Actor for MeshActor {
 
 impl StreamHandler<StoreEvents> for MeshActor {
     fn handle(&mut self, StoreEvents(events): StoreEvents, ctx: &mut Self::Context) {
-        let due = self.mass_start.filter(&self.mesh, events, Instant::now());
-        if self.mass_start.is_active() {
-            self.collect_timer.get_or_insert_with(|| ctx.run_later(COLLECT_TIME, Self::continue_mass_start));
-        }
+        let due = self.start_batches.filter(events, self.read_load());
         self.receive(due, ctx);
+        self.schedule_flush(ctx);
     }
 }
 
 impl MeshActor {
-    fn continue_mass_start(&mut self, ctx: &mut Context<Self>) {
-        let collected = Vec::from_iter(self.mass_start.end_round());
-        self.receive(collected, ctx);
-        let is_active = self.mass_start.is_active();
-        self.collect_timer = is_active.then(|| ctx.run_later(COLLECT_TIME, Self::continue_mass_start));
-        self.publisher.wake_deferred(if is_active { DEFER_TIME } else { Duration::ZERO });
+    fn read_load(&self) -> ReplicaLoad {
+        if self.admission_rate.is_busy() { ReplicaLoad::Busy } else { ReplicaLoad::Normal }
+    }
+
+    /// Starts the timer that applies collected changes and wakes callers, if there are any.
+    fn schedule_flush(&mut self, ctx: &mut Context<Self>) {
+        if self.flush_timer.is_some() || self.start_batches.is_empty() && !self.publisher.has_deferred() {
+            return;
+        }
+        self.flush_timer = Some(ctx.run_later(FLUSH_INTERVAL, |actor, ctx| {
+            actor.flush_timer = None;
+            let collected = Vec::from_iter(actor.start_batches.take());
+            actor.receive(collected, ctx);
+            actor.publisher.wake_deferred(actor.read_load().addition_interval());
+            actor.schedule_flush(ctx);
+        }));
     }
 
     fn receive(&mut self, mut events: Vec<Event>, ctx: &mut Context<Self>) {

@@ -3,7 +3,7 @@
 mod actor;
 mod addresses;
 mod lookups;
-mod mass_start;
+mod starts;
 mod stored_addresses;
 mod supervisor;
 pub(crate) mod view;

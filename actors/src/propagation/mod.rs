@@ -19,4 +19,4 @@ pub use rejected_resource::RejectedResource;
 pub(crate) use report::RevisionQuery;
 pub use report::{AcknowledgedProxies, ConnectedProxy, PendingProxy, Propagation, RejectingProxy};
 pub(crate) use revision_history::RevisionEffect;
-pub(crate) use subscribers::{Subscribers, ViewChanges};
+pub(crate) use subscribers::{ADDITION_INTERVAL, Subscribers, ViewChanges};

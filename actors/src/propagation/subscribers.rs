@@ -13,6 +13,9 @@ use super::revision_history::{KnownEffect, RevisionEffect, RevisionHistory};
 use super::unaltered::UnalteredRevisions;
 use super::{AcknowledgedProxies, PendingProxy, Propagation, RejectedResource, RejectingProxy, RevisionQuery};
 
+/// The usual shortest time between two updates of a proxy that are not urgent, because they only add endpoints.
+pub(crate) const ADDITION_INTERVAL: Duration = Duration::from_secs(1);
+
 #[derive(Debug)]
 pub(crate) struct Subscriber<T> {
     /// The ID of the proxy's xDS stream.
@@ -29,9 +32,10 @@ pub(crate) struct Subscriber<T> {
     notified: Revision,
     /// When the proxy was notified of its oldest unanswered view.
     behind_since: Instant,
-    /// Since when the wake-up of the proxy's actor has been deferred; `None` if no wake-up is pending. A non-urgent view is
-    /// delivered to the actor immediately, but the actor is woken later.
-    deferred_since: Option<Instant>,
+    /// Whether the proxy's actor has been given a non-urgent view, but has not been woken yet.
+    is_deferred: bool,
+    /// When the actor was last woken for a non-urgent view.
+    last_addition: Instant,
     answered: Option<Revision>,
     rejections: Arc<[RejectedResource]>,
     /// When the proxy first rejected each resource, by resource name.
@@ -64,6 +68,16 @@ impl<T> Subscriber<T> {
         &self.rejections
     }
 
+    /// Wakes the actor for a deferred view, unless it was woken for another one within `interval`. Returns whether it is woken.
+    fn end_deferral(&mut self, now: Instant, interval: Duration) -> bool {
+        let is_due = self.is_deferred && now.saturating_duration_since(self.last_addition) >= interval;
+        if is_due {
+            self.is_deferred = false;
+            self.last_addition = now;
+        }
+        is_due
+    }
+
     /// Whether the proxy was notified of a view that Envoy has not yet ACKed or NACKed.
     fn is_behind(&self) -> bool {
         self.answered.is_none_or(|answered| answered < self.notified)
@@ -87,8 +101,9 @@ pub(crate) struct ViewChanges {
     /// The proxies affected by changes that have no revision, such as a host name that resolves to a new address.
     pub(crate) touched_otherwise: Touched,
     /// The proxies whose actors are woken at once. The other affected proxies are also reported as pending, but their actors
-    /// are woken later, see [`Subscribers::take_deferred`].
+    /// are woken only once in each `addition_interval`, see [`Subscribers::take_deferred`].
     pub(crate) urgent: Touched,
+    pub(crate) addition_interval: Duration,
     /// Revision of the view.
     pub(crate) revision: Revision,
 }
@@ -101,6 +116,7 @@ impl ViewChanges {
             steps: Vec::new(),
             touched_otherwise: Touched::None,
             urgent: Touched::All,
+            addition_interval: ADDITION_INTERVAL,
             revision,
         }
     }
@@ -122,12 +138,18 @@ pub(crate) struct Subscribers<T> {
     /// Revision of the newest view.
     published: Revision,
     folded: Revision,
+    may_have_deferred: bool,
 }
 
 impl<T> Default for Subscribers<T> {
     fn default() -> Self {
-        let by_name = BTreeMap::new();
-        Self { by_name, history: RevisionHistory::default(), published: Revision(0), folded: Revision(0) }
+        Self {
+            by_name: BTreeMap::new(),
+            history: RevisionHistory::default(),
+            published: Revision(0),
+            folded: Revision(0),
+            may_have_deferred: false,
+        }
     }
 }
 
@@ -145,7 +167,9 @@ impl<T> Subscribers<T> {
             first_view: self.published,
             notified: self.published,
             behind_since: now,
-            deferred_since: None,
+            is_deferred: false,
+            // A new proxy gets its first addition at once, unless the replica is busy.
+            last_addition: now.checked_sub(ADDITION_INTERVAL).unwrap_or(now),
             answered: None,
             rejections: Arc::new([]),
             rejected_at: BTreeMap::new(),
@@ -193,9 +217,10 @@ impl<T> Subscribers<T> {
             }
             subscriber.notified = changes.revision;
             count += 1;
-            let is_urgent = changes.urgent.contains(name);
-            subscriber.deferred_since = (!is_urgent).then(|| subscriber.deferred_since.unwrap_or(now));
-            tell(&subscriber.offers, is_urgent);
+            subscriber.is_deferred = !changes.urgent.contains(name);
+            subscriber.end_deferral(now, changes.addition_interval);
+            self.may_have_deferred |= subscriber.is_deferred;
+            tell(&subscriber.offers, !subscriber.is_deferred);
         };
         match touched {
             Touched::None => {}
@@ -209,12 +234,22 @@ impl<T> Subscribers<T> {
         count
     }
 
-    /// Yields the channels of the proxies whose wake-up has been deferred for at least `delay`. The caller must wake these
-    /// proxies.
-    pub(crate) fn take_deferred(&mut self, now: Instant, delay: Duration) -> impl Iterator<Item = &T> {
-        self.by_name.values_mut().filter_map(move |subscriber| {
-            subscriber.deferred_since.take_if(|since| now - *since >= delay).map(|_| &subscriber.offers)
-        })
+    /// Whether [`Self::take_deferred`] may have a proxy to wake, now or later.
+    pub(crate) fn has_deferred(&self) -> bool {
+        self.may_have_deferred
+    }
+
+    /// Returns the channels of the proxies with a deferred view that have not been woken for another one within `interval`. The
+    /// caller must wake these proxies.
+    pub(crate) fn take_deferred(&mut self, now: Instant, interval: Duration) -> Vec<&T> {
+        let mut due = Vec::new();
+        self.may_have_deferred = false;
+        for subscriber in self.by_name.values_mut() {
+            let is_due = subscriber.end_deferral(now, interval);
+            self.may_have_deferred |= subscriber.is_deferred;
+            due.extend(is_due.then_some(&subscriber.offers));
+        }
+        due
     }
 
     /// The last revision that the mesh has processed, whether or not it led to a new view.

@@ -252,15 +252,17 @@ fn proxy_whose_configuration_stays_the_same_is_not_concerned_once_it_has_answere
 }
 
 #[test]
-fn a_deferred_proxy_is_pending_and_further_views_do_not_prolong_its_wait() {
-    let (mut subscribers, start, delay) = (subscribers(&["a", "b", "c"]), Instant::now(), Duration::from_secs(10));
-    for (revision, urgent, at) in [(2, "a", start), (3, "b", start + delay / 2)] {
-        let (update, mut woken) =
-            (ViewChanges { urgent: some(&[urgent]), ..changes(vec![step(revision, Touched::All)]) }, 0);
-        subscribers.publish(&update, &update.touched(), at, |(), wakes| woken += usize::from(wakes));
-        assert_eq!(woken, 1);
+fn a_proxy_is_woken_for_additions_once_in_each_interval_and_is_pending_meanwhile() {
+    let mut subscribers = subscribers(&["a", "b", "c"]);
+    let start = Instant::now();
+    let at = |ms| start + Duration::from_millis(ms);
+    for (revision, urgent, ms, expected) in [(2, "a", 0, 3), (3, "b", 400, 2), (4, "b", 800, 1)] {
+        let update = ViewChanges { urgent: some(&[urgent]), ..changes(vec![step(revision, Touched::All)]) };
+        let mut woken = 0;
+        subscribers.publish(&update, &update.touched(), at(ms), |(), wakes| woken += usize::from(wakes));
+        assert_eq!(woken, expected, "revision {revision}");
     }
-    assert_eq!(ask(&subscribers, RevisionQuery::Exactly(Revision(3))).pending.len(), 3);
-    let times = [delay / 2, delay, delay, 2 * delay];
-    assert_eq!(times.map(|after| subscribers.take_deferred(start + after, delay).count()), [0, 1, 0, 1]);
+    assert_eq!(ask(&subscribers, RevisionQuery::Exactly(Revision(4))).pending.len(), 3);
+    let woken = [900, 1000, 1000, 1400].map(|ms| subscribers.take_deferred(at(ms), ADDITION_INTERVAL).len());
+    assert_eq!((woken, subscribers.has_deferred()), ([0, 1, 0, 1], false));
 }

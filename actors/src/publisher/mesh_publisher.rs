@@ -147,9 +147,17 @@ impl MeshPublisher {
         count
     }
 
-    /// Wakes the proxies whose wake-up for a non-urgent view has been deferred for at least `delay`.
-    pub(crate) fn wake_deferred(&self, delay: Duration) {
-        self.subscribers().take_deferred(Instant::now(), delay).for_each(|offers| offers.send_modify(|_| {}));
+    /// Whether a proxy has not been woken for a non-urgent view yet.
+    pub(crate) fn has_deferred(&self) -> bool {
+        self.subscribers().has_deferred()
+    }
+
+    /// Wakes those of these proxies that have not been woken for another non-urgent view within `interval`.
+    pub(crate) fn wake_deferred(&self, interval: Duration) {
+        self.subscribers()
+            .take_deferred(Instant::now(), interval)
+            .into_iter()
+            .for_each(|offers| offers.send_modify(|_| {}));
     }
 
     /// Records a revision that does not affect the mesh.

@@ -8,9 +8,10 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures::stream::{Once, StreamExt, once};
 use hyper::body::{Body, Frame};
+use server::http::ConnectionDrain;
 use server::limits::FirstMessageError;
 use tokio::sync::mpsc;
-use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
+use tokio_util::sync::WaitForCancellationFutureOwned;
 use tonic::Status;
 use xds::session::DeltaResponse;
 
@@ -56,18 +57,19 @@ pub(crate) struct OutgoingBody {
     current: Option<(Encoder, Option<Permit>)>,
     /// Fires when the server closes the connection to move the proxy to another replica.
     closing: WhenWoken<Once<WaitForCancellationFutureOwned>>,
+    connection: ConnectionDrain,
     ended: bool,
 }
 
 impl OutgoingBody {
-    /// Creates a body that writes the messages from `responses`, until `closing` is cancelled.
+    /// Creates a body that writes the messages from `responses`, until `connection` is closed.
     pub(crate) fn new(
         responses: mpsc::Receiver<Box<Outgoing>>,
         control_plane: Arc<str>,
-        closing: CancellationToken,
+        connection: ConnectionDrain,
     ) -> Self {
-        let closing = WhenWoken::new(once(closing.cancelled_owned()));
-        Self { responses, control_plane, current: None, closing, ended: false }
+        let closing = WhenWoken::new(once(connection.begin_stream().cancelled_owned()));
+        Self { responses, control_plane, current: None, closing, connection, ended: false }
     }
 
     fn end(&mut self, status: &Status) -> Frame<Bytes> {
@@ -95,7 +97,10 @@ impl Body for OutgoingBody {
                 return Poll::Ready(None);
             }
             if self.closing.poll_next_unpin(cx).is_ready() {
-                let status = Status::unavailable("another replica of the control plane has fewer proxies");
+                let mut status = Status::unavailable("the control plane moves this proxy to another replica");
+                if let Some(Ok(target)) = self.connection.target().map(str::parse) {
+                    status.metadata_mut().insert(failover::MOVE_TARGET_TRAILER, target);
+                }
                 return Poll::Ready(Some(Ok(self.end(&status))));
             }
             match self.responses.poll_recv(cx).map(|message| message.map(|boxed| *boxed)) {
@@ -132,20 +137,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn stream_of_a_connection_that_is_closed_ends_with_the_reason() {
+    async fn stream_of_a_connection_that_is_closed_ends_with_its_target() {
         let (_out, responses) = mpsc::channel(1);
-        let closing = CancellationToken::new();
-        let mut body = OutgoingBody::new(responses, "cp".into(), closing.clone());
-        closing.cancel();
+        let connection = ConnectionDrain::default();
+        let mut body = OutgoingBody::new(responses, "cp".into(), connection.clone());
+        connection.redirect("cp2:5678");
         let frame = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await.unwrap().unwrap();
         let status = Status::from_header_map(&frame.into_trailers().unwrap()).unwrap();
-        assert!(status.message().contains("fewer proxies"), "{status}");
+        assert_eq!(status.metadata().get(failover::MOVE_TARGET_TRAILER).unwrap(), "cp2:5678");
     }
 
     #[tokio::test]
     async fn stream_of_an_actor_that_is_gone_ends_so_that_the_proxy_connects_anew() {
         let (out, responses) = mpsc::channel(1);
-        let mut body = OutgoingBody::new(responses, "cp".into(), CancellationToken::new());
+        let mut body = OutgoingBody::new(responses, "cp".into(), ConnectionDrain::default());
         drop(out);
         let frame = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await.unwrap().unwrap();
         let trailers = frame.into_trailers().unwrap();

@@ -305,7 +305,9 @@ async fn a_proxy_reports_often_until_it_is_in_service() {
 async fn a_process_is_in_service_from_its_healthy_report_until_its_stop_notice() {
     let world = World::with(actors::ActorSettings { health: Some(Default::default()), ..settings() }).await;
     let (id, headers) = (ProxyId::parse("default.web").unwrap(), http::HeaderMap::new());
-    let state = async |agent| world.control_plane.instance_state(&headers, &id, agent).await.unwrap();
+    let state = async |agent| {
+        world.control_plane.instance_state(&headers, &id, agent, std::time::Duration::ZERO).await.unwrap()
+    };
     let mut proxy = Proxy::with(world.channel().await, None, &[], &[]).await;
     proxy.node = Some(node("first"));
     proxy.begin().await;

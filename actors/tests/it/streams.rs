@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use actors::ActorSettings;
+use actors::{ControlPlane, ProxyId};
 use envoy_types::pb::envoy::service::discovery::v3::DiscoveryRequest;
 use envoy_types::pb::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use model::kinds::dataplane_insight::DataplaneInsight;
@@ -10,7 +10,7 @@ use store::Store;
 use tonic::Code;
 use xds::ResourceType;
 
-use crate::world::{INSIGHT, World, settings};
+use crate::world::{INSIGHT, World};
 
 fn has(name: &'static str) -> impl Fn(&std::collections::BTreeMap<String, String>) -> bool {
     move |clusters| clusters.keys().any(|cluster| cluster.contains(name))
@@ -143,14 +143,10 @@ async fn insight_tells_of_the_stream_from_its_start_to_its_end() {
     let mut proxy = world.proxy("web").await;
     proxy.begin().await;
     proxy.next_clusters().await;
-    world
-        .until_stored(|state| {
-            insight(state).is_some_and(|insight| {
-                let status = insight.last_subscription().and_then(|s| s.status.clone()).unwrap_or_default();
-                status.cds.is_some_and(|cds| cds.responses_acknowledged == 1)
-            })
-        })
-        .await;
+    world.until_stored(|state| insight(state).is_some()).await;
+    let id = ProxyId::parse("default.web").unwrap();
+    let count_acks = |control_plane: &ControlPlane| control_plane.find_stream(&id)?.subscription.status?.cds;
+    world.until(|it| count_acks(it).is_some_and(|cds| cds.responses_acknowledged == 1)).await;
     let online = insight(&world.store.snapshot()).unwrap();
     assert!(online.is_online());
     assert_eq!(online.subscriptions[0].control_plane_instance_id, "cp-1");
@@ -159,35 +155,28 @@ async fn insight_tells_of_the_stream_from_its_start_to_its_end() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn unchanged_insight_is_not_written() {
-    let world = World::with(ActorSettings { status_flush_interval: Duration::from_millis(5), ..settings() }).await;
+async fn acknowledgements_write_nothing_and_a_wrong_disconnect_is_corrected() {
+    let world = World::new().await;
+    let key = model::Key::new(INSIGHT, "default", "web");
     world.dataplane("web").await;
     let mut proxy = world.proxy("web").await;
     proxy.begin().await;
-    proxy.next_clusters().await;
-    let listeners = proxy.next().await;
-    proxy.answer(&listeners, None).await;
-    world
-        .until_stored(|state| {
-            let stored = state.get(&model::Key::new(INSIGHT, "default", "web"));
-            let status = stored.and_then(|s| s.spec::<DataplaneInsight>()?.last_subscription()?.status.clone());
-            status.and_then(|s| s.total).is_some_and(|total| total.responses_acknowledged == 2)
-        })
-        .await;
-    let settled = world.store.snapshot().revision();
-    // Insights that are due are written together: one of a later stream would bring this one along.
+    let mut proxy = proxy.accept_all();
+    world.until_serving("web").await;
+    let written = world.store.snapshot().get(&key).unwrap().clone();
+    world.service("api", 80).await;
+    proxy.until(has("api")).await;
+    // Insights are written in order, so the insight of a later proxy shows that none is pending.
     world.dataplane("later").await;
     let mut later = world.proxy("later").await;
     later.begin().await;
-    later.next_clusters().await;
-    let key = |name: &str| model::Key::new(INSIGHT, "default", name);
-    let acknowledged = |state: &store::State, name: &str| {
-        let insight = state.get(&key(name))?.spec::<DataplaneInsight>()?;
-        Some(insight.last_subscription()?.status.as_ref()?.total.as_ref()?.responses_acknowledged)
-    };
-    world.until_stored(|state| acknowledged(state, "later").is_some_and(|count| count > 0)).await;
-    let state = world.store.snapshot();
-    assert!(state.get(&key("web")).unwrap().meta.version <= settled.0, "written again after {settled}");
+    let _later = later.accept_all();
+    world.until_serving("later").await;
+    assert_eq!(world.store.snapshot().get(&key).unwrap().meta.version, written.meta.version);
+
+    let closed = controllers::stale_insights::close_subscriptions(&written, model::Timestamp::now()).unwrap();
+    world.store.commit(store::Txn::new().put(key.clone(), model::Labels::new(), closed)).await.unwrap();
+    world.until_stored(|state| state.spec(&key).is_some_and(DataplaneInsight::is_online)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

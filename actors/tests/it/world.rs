@@ -38,12 +38,11 @@ pub(crate) struct World {
     address: String,
 }
 
-/// Settings of tests: no credentials, status soon, one thread of actors.
+/// Settings of tests: no credentials, short delays, two threads of actors.
 pub(crate) fn settings() -> ActorSettings {
     ActorSettings {
         instance_id: "cp-1".into(),
         authentication: Authentication::None,
-        status_flush_interval: Duration::from_millis(50),
         deregistration_delay: Duration::from_millis(200),
         health: Some(xds::health::HealthSettings { report_interval: Duration::from_millis(50), ..Default::default() }),
         arbiters: Some(2),

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_service::{MeshService, MeshServiceStatus};
 use model::kri::display_name;
 use model::labels::{DELETION_GRACE_PERIOD_STARTED_AT, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, ZONE};
-use model::{Key, Resource, Spec, registry};
+use model::{Key, Resource, Spec};
 
 use super::copy_name::copy_name;
 use super::direction::{Direction, flows};
@@ -54,7 +53,6 @@ pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCop
         Some(service) => {
             Spec::from_typed(MeshService { instances_without_sidecar: Vec::new(), ..service.clone() }).ok()?
         }
-        None if kind == registry::DATAPLANE_INSIGHT => without_heartbeats(resource)?,
         None => resource.spec.clone(),
     };
     let status = match resource.status::<MeshServiceStatus>().filter(|status| status.endpoints.is_some()) {
@@ -81,11 +79,4 @@ pub fn name_at_global(resource: &Resource, zone: &str) -> String {
             copy_name(&key.mesh, &key.name, &mut labels)
         }
     }
-}
-
-/// Resets the heartbeat counters of a DataplaneInsight, so that its copy does not change while the proxy merely stays connected.
-fn without_heartbeats(insight: &Resource) -> Option<Spec> {
-    let mut insight = insight.spec::<DataplaneInsight>()?.clone();
-    insight.subscriptions.iter_mut().for_each(|subscription| subscription.generation = 0);
-    Spec::from_typed(insight).ok()
 }

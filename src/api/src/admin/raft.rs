@@ -11,7 +11,7 @@ use axum::response::Response;
 use bytes::{Bytes, BytesMut};
 use http::{HeaderValue, Method, header};
 use model::registry::MESH;
-use status::{Group, GroupChange, GroupError, list_ingress_replicas};
+use status::{Group, GroupChange, GroupError};
 use tokio::fs::File;
 use tokio::io::AsyncReadExt;
 
@@ -101,8 +101,8 @@ fn group(call: &Call) -> Result<Arc<dyn Group>, Problem> {
 }
 
 async fn status(call: Call) -> Answer {
-    let state = call.api.store.snapshot();
-    Ok(json::response(&RaftStatus { group: group(&call)?.status(), ingress_replicas: list_ingress_replicas(&state) }))
+    let group = group(&call)?.status();
+    Ok(json::response(&RaftStatus { group, ingress_replicas: call.api.status.list_ingress_replicas().await }))
 }
 
 async fn join_token(call: Call) -> Answer {

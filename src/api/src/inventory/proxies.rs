@@ -1,8 +1,10 @@
 //! The proxies of a mesh with their health, and the details of one.
 
+use std::sync::Arc;
+
 use analysis::explain::{find_dataplane, host_port};
 use analysis::namespaced_name;
-use api_types::{ProxyDetails, ProxyHealth, ProxyPort, ProxySummary, UnappliedStatus};
+use api_types::{ProxyDetails, ProxyHealth, ProxyPort, ProxySummary, StatusPage, UnappliedStatus};
 use model::kinds::dataplane::{Dataplane, ListenerType, Networking, ProxyRole};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_gateway::MeshGateway;
@@ -10,7 +12,7 @@ use model::kri::display_name;
 use model::labels::{NAMESPACE, WORKLOAD, ZONE};
 use model::registry::{DATAPLANE, MESH_GATEWAY, MESH_SERVICE};
 use model::{Key, Kri, Resource};
-use status::{ProxyReports, StatusFilter, StoredProxy, is_on_proxy};
+use status::{LiveInsights, ProxyReports, StatusFilter, StoredProxy, is_on_proxy};
 use store::State;
 use xds::view::find_gateway;
 
@@ -26,7 +28,7 @@ use crate::response::json;
 struct Proxy<'a> {
     stored: StoredProxy<'a>,
     dataplane: Option<&'a Resource>,
-    insight: Option<&'a DataplaneInsight>,
+    insight: Option<&'a Arc<Resource>>,
 }
 
 pub(super) async fn list(call: Call) -> Answer {
@@ -48,7 +50,16 @@ pub(super) async fn list(call: Call) -> Answer {
         all.retain(|it| it.stored.name.contains(name));
     }
     let rows = all.into_iter().map(|it| (reports.health(it.stored).0, it.stored.zone, it)).collect();
-    Ok(json::response(&status_page(&call, rows, &total.unknown, |it: Proxy<'_>| it.summary(&reports))?))
+    let StatusPage { total: count, next, items, counts, zones, unknown } =
+        status_page(&call, rows, &total.unknown, |it| it)?;
+    let items = summarize(&call, &items, &reports).await;
+    Ok(json::response(&StatusPage { total: count, next, items, counts, zones, unknown }))
+}
+
+/// Describes proxies with the current state of their connections.
+async fn summarize(call: &Call, proxies: &[Proxy<'_>], reports: &ProxyReports<'_>) -> Vec<ProxySummary> {
+    let live = call.api.status.collect_live_insights(&Vec::from_iter(proxies.iter().filter_map(|it| it.insight))).await;
+    proxies.iter().map(|proxy| proxy.summary(reports, &live)).collect()
 }
 
 pub(super) async fn one(call: Call) -> Answer {
@@ -72,8 +83,9 @@ pub(super) async fn one(call: Call) -> Answer {
     let services = state.in_mesh(MESH_SERVICE, mesh).filter(|it| proxy.dataplane.is_some_and(selector_of(it)));
     let mut ports = proxy.stored.spec.and_then(|spec| spec.networking.as_ref()).map(ports).unwrap_or_default();
     ports.extend(proxy.dataplane.and_then(|it| list_gateway_ports(&state, it)).unwrap_or_default());
+    let live = call.api.status.collect_live_insights(proxy.insight.as_slice()).await;
     Ok(json::response(&ProxyDetails {
-        summary: proxy.summary(&reports),
+        summary: proxy.summary(&reports, &live),
         labels: proxy.dataplane.map(|it| it.meta.labels.clone()).unwrap_or_default(),
         ports,
         drain: proxy.stored.spec.and_then(Dataplane::drain).cloned(),
@@ -125,12 +137,12 @@ fn ports(networking: &Networking) -> Vec<ProxyPort> {
 
 impl<'a> Proxy<'a> {
     fn new(state: &'a State, dataplane: &'a Resource) -> Self {
-        let insight = insight_of(state, dataplane).and_then(|it| it.spec::<DataplaneInsight>());
+        let insight = insight_of(state, dataplane);
         let stored = StoredProxy {
             name: &dataplane.key.name,
             zone: dataplane.label(ZONE).unwrap_or_default(),
             spec: dataplane.spec::<Dataplane>(),
-            is_connected: insight.is_some_and(DataplaneInsight::is_online),
+            is_connected: state.is_proxy_online(&dataplane.key),
         };
         Self { stored, dataplane: Some(dataplane), insight }
     }
@@ -140,8 +152,9 @@ impl<'a> Proxy<'a> {
         Self { stored, dataplane: None, insight: None }
     }
 
-    fn summary(self, reports: &ProxyReports<'_>) -> ProxySummary {
+    fn summary(self, reports: &ProxyReports<'_>, live: &LiveInsights) -> ProxySummary {
         let Self { stored, dataplane, insight } = self;
+        let insight = insight.and_then(|it| live.complete(it).spec::<DataplaneInsight>());
         let (status, message) = reports.health(stored);
         let outdated = insight.filter(|_| status == ProxyHealth::Online).and_then(status::describe_outdated);
         let message = outdated.unwrap_or(message);

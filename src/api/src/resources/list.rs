@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
+use api_types::UnreachablePeer;
+use axum::http::{HeaderValue, header};
+use axum::response::Response;
 use model::{Key, Kind, Resource, document, registry};
+use status::LiveInsights;
 use store::{Query, State};
 
 use super::put::with_revision;
@@ -18,20 +22,51 @@ const PAGE_LEN_MAX: usize = 16 << 20;
 
 const TITLE: &str = "Could not retrieve resources";
 
+/// How the items of a response are rendered.
+#[derive(Clone, Copy)]
+enum ItemForm {
+    Resource,
+    /// A resource with its insight.
+    Overview,
+}
+
 /// `GET /meshes/{mesh}/things` and `GET /things`.
 pub(crate) async fn list(call: Call, kind: Kind) -> Answer {
-    page(call, kind, |_, _, resource| Ok(document::render(resource))).await
+    page(call, kind, ItemForm::Resource).await
 }
 
 /// A list of overviews. Filters and pages work as for the resources themselves.
 pub(crate) async fn overviews(call: Call, kind: Kind) -> Answer {
-    page(call, kind, render_overview).await
+    page(call, kind, ItemForm::Overview).await
 }
 
 /// A resource with its insight.
-pub(super) fn render_overview(call: &Call, state: &State, base: &Resource) -> Result<String, Problem> {
-    let insight = insight_of(state, base).map(|insight| sources::redact_for_client(call, insight)).transpose()?;
+pub(super) fn render_overview(
+    call: &Call,
+    base: &Resource,
+    insight: Option<&Arc<Resource>>,
+) -> Result<String, Problem> {
+    let insight = insight.map(|insight| sources::redact_for_client(call, insight)).transpose()?;
     Ok(document::render_overview(base, insight.as_ref().map(|insight| &insight.spec)))
+}
+
+/// Adds a header `Warning` for each replica or zone that did not report on its proxies. Kuma's formats have no field for them.
+pub(super) fn with_warnings(mut response: Response, live: &LiveInsights) -> Response {
+    for peer in &live.unknown {
+        let text = format!("connections and counts of proxies may be outdated: {}", describe_unreachable(peer));
+        let text = text.replace(|it: char| !matches!(it, ' '..='~') || matches!(it, '"' | '\\'), "'");
+        if let Ok(value) = HeaderValue::try_from(format!("299 - \"{text}\"")) {
+            response.headers_mut().append(header::WARNING, value);
+        }
+    }
+    response
+}
+
+fn describe_unreachable(peer: &UnreachablePeer) -> String {
+    match peer {
+        UnreachablePeer::Replica { id, address, why, .. } => format!("replica {id} at {address} did not answer: {why}"),
+        UnreachablePeer::Zone { zone, why, .. } => format!("zone {zone} did not answer: {why}"),
+    }
 }
 
 /// The insight that belongs to a resource.
@@ -40,7 +75,7 @@ pub(crate) fn insight_of<'a>(state: &'a State, base: &Resource) -> Option<&'a Ar
     state.get(&Key::new(kind, &base.key.mesh, &base.key.name))
 }
 
-async fn page(call: Call, kind: Kind, render: fn(&Call, &State, &Resource) -> Result<String, Problem>) -> Answer {
+async fn page(call: Call, kind: Kind, form: ItemForm) -> Answer {
     let size = paging::size(&call, TITLE)?;
     let filters = Filters::parse(&call, kind, TITLE)?;
     let state = call.state_for(kind).await?;
@@ -59,15 +94,26 @@ async fn page(call: Call, kind: Kind, render: fn(&Call, &State, &Resource) -> Re
         query.offset = state.list(&Query { size: 0, ..query.clone() }, is_before).total;
     }
     let page = state.list(&query, |resource| filters.admit(resource));
+    let insights = Vec::from_iter(page.items.iter().filter_map(|resource| match form {
+        ItemForm::Resource => Some(resource),
+        ItemForm::Overview => insight_of(&state, resource),
+    }));
+    let live = call.api.status.collect_live_insights(&insights).await;
     let (mut items, mut len, mut next) = (Vec::new(), 0, page.next);
     for resource in &page.items {
         if len >= PAGE_LEN_MAX {
             next = Some(query.offset + items.len());
             break;
         }
-        let item = render(&call, &state, &*sources::redact_for_client(&call, resource)?)?;
+        let shown = sources::redact_for_client(&call, live.complete(resource))?;
+        let item = match form {
+            ItemForm::Resource => document::render(&shown),
+            ItemForm::Overview => {
+                render_overview(&call, &shown, insight_of(&state, resource).map(|it| live.complete(it)))?
+            }
+        };
         len += item.len();
         items.push(item);
     }
-    Ok(with_revision(paging::answer(&call, &items, page.total, next), state.revision()))
+    Ok(with_warnings(with_revision(paging::answer(&call, &items, page.total, next), state.revision()), &live))
 }

@@ -6,7 +6,7 @@ use axum::response::Response;
 use model::{Key, Kind, Resource, document};
 use store::{Revision, State};
 
-use super::list::render_overview;
+use super::list::{insight_of, render_overview, with_warnings};
 use super::put::with_revision;
 use super::sources;
 use crate::request::call::Call;
@@ -20,15 +20,19 @@ pub(crate) const TITLE: &str = "Could not retrieve a resource";
 pub(crate) async fn read(call: Call, kind: Kind) -> Answer {
     let state = call.state_for(kind).await?;
     let resource = find(&call, &state, kind)?;
-    let response = answer(&call, &resource, TITLE, call.query.get("namespace"))?;
-    Ok(with_revision(response, Revision(resource.meta.version)))
+    let live = call.api.status.collect_live_insights(&[&resource]).await;
+    let response = answer(&call, live.complete(&resource), TITLE, call.query.get("namespace"))?;
+    Ok(with_warnings(with_revision(response, Revision(resource.meta.version)), &live))
 }
 
 /// The overview of one resource.
 pub(crate) async fn overview(call: Call, kind: Kind) -> Answer {
     let state = call.state_for(kind).await?;
     let base = find(&call, &state, kind)?;
-    Ok(json::document(&render_overview(&call, &state, &base)?))
+    let insight = insight_of(&state, &base);
+    let live = call.api.status.collect_live_insights(insight.as_slice()).await;
+    let overview = render_overview(&call, &base, insight.map(|it| live.complete(it)))?;
+    Ok(with_warnings(json::document(&overview), &live))
 }
 
 /// The resource in the path.

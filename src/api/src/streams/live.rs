@@ -1,8 +1,8 @@
 //! `GET /_live`: tells a browser when to ask again for what it shows.
 //!
 //! Connections and rejections of proxies reach all replicas and the global control plane at once, in insights. Acknowledgements
-//! are written there seconds later, and the cause of a rejection never. Both follow a change closely, so the stream repeats its
-//! signal after a change, with pauses that double.
+//! and the cause of a rejection are not stored. Both follow a change closely, so the stream repeats its signal after a change,
+//! with pauses that double.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,8 +21,10 @@ use super::subscription::{EventSource, HEARTBEAT, PACE, StreamEnd, Subscription,
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 
-/// The longest pause between repeated signals. Later acknowledgements are seen in insights.
-const REPEAT_PAUSE_MAX: Duration = Duration::from_secs(4);
+/// The longest pause between repeated signals.
+const REPEAT_PAUSE_MAX: Duration = Duration::from_secs(60);
+/// A stream that opens within this time after a change repeats its signal too.
+const RECENT_CHANGE: Duration = Duration::from_secs(4);
 
 /// What has changed since the previous event.
 #[skip_serializing_none]
@@ -62,17 +64,19 @@ impl EventSource for LiveSource {
         }
         let state = subscription.state()?;
         let batches = self.sent.replace(state.revision()).and_then(|sent| state.since(sent));
-        let (reload, mut kinds, mut activity) = (batches.is_none(), BTreeSet::new(), ProxyActivity::None);
+        let reload = batches.is_none();
+        let mut kinds = BTreeSet::new();
+        let mut has_activity = false;
         for change in batches.into_iter().flatten().flat_map(|batch| &batch.changes) {
             if change.before.iter().chain(&change.after).any(|version| subscription.call.permissions.may_read(version))
             {
                 kinds.insert(change.key.kind.name);
             }
-            activity = activity.max(ProxyActivity::from_change(change));
+            has_activity |= affects_proxies(change);
         }
         // A page that opens just after a change must see its acknowledgements too.
         let has_recent_change = || state.recent_batches().next().is_some_and(|batch| is_recent(batch.at));
-        self.count(if reload && has_recent_change() { ProxyActivity::Begun } else { activity });
+        self.count(has_activity || reload && has_recent_change());
         Ok(frame(&LiveEvent { kinds, reload, stale: subscription.stale(), ..self.heartbeat() }))
     }
 
@@ -86,11 +90,11 @@ impl LiveSource {
         LiveEvent { revision: self.sent.unwrap_or_default().0, proxies: self.proxies, ..LiveEvent::default() }
     }
 
-    fn count(&mut self, activity: ProxyActivity) {
+    fn count(&mut self, has_activity: bool) {
         let now = Instant::now();
         let due = self.repeat.take_if(|(at, _)| *at <= now);
-        self.proxies += u64::from(due.is_some() || activity != ProxyActivity::None);
-        let pause = if activity == ProxyActivity::Begun { Some(PACE) } else { due.map(|(_, pause)| 2 * pause) };
+        self.proxies += u64::from(due.is_some() || has_activity);
+        let pause = if has_activity { Some(PACE) } else { due.map(|(_, pause)| 2 * pause) };
         if let Some(pause) = pause.filter(|pause| *pause <= REPEAT_PAUSE_MAX) {
             self.repeat = Some((now + pause, pause));
         }
@@ -98,35 +102,18 @@ impl LiveSource {
 }
 
 fn is_recent(at: model::Timestamp) -> bool {
-    model::Timestamp::now().duration_since(at).unsigned_abs() < REPEAT_PAUSE_MAX
+    model::Timestamp::now().duration_since(at).unsigned_abs() < RECENT_CHANGE
 }
 
-/// What a change says about proxies.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum ProxyActivity {
-    /// Nothing; for example, it is a heartbeat.
-    None,
-    /// One has acknowledged something.
-    Finished,
-    /// Answers of proxies may follow.
-    Begun,
-}
-
-impl ProxyActivity {
-    fn from_change(change: &Change) -> Self {
-        if change.key.kind != DATAPLANE_INSIGHT {
-            return if [CONFIG, ZONE_INSIGHT].contains(&change.key.kind) { Self::None } else { Self::Begun };
-        }
-        let summary = |insight: Option<&Arc<Resource>>| {
-            let stream = insight?.spec::<DataplaneInsight>()?.subscriptions.last()?;
-            let total = stream.status.as_ref().and_then(|status| status.total).unwrap_or_default();
-            let connected = stream.connect_time.map(|at| at.0);
-            Some(((connected, stream.is_online(), total.responses_rejected), total.responses_acknowledged))
-        };
-        match (summary(change.before.as_ref()), summary(change.after.as_ref())) {
-            (before, after) if before == after => Self::None,
-            (Some((before, _)), Some((after, _))) if before == after => Self::Finished,
-            _ => Self::Begun,
-        }
+/// Whether answers of proxies may follow a change.
+fn affects_proxies(change: &Change) -> bool {
+    if change.key.kind != DATAPLANE_INSIGHT {
+        return ![CONFIG, ZONE_INSIGHT].contains(&change.key.kind);
     }
+    let summary = |insight: Option<&Arc<Resource>>| {
+        let stream = insight?.spec::<DataplaneInsight>()?.subscriptions.last()?;
+        let total = stream.status.as_ref().and_then(|status| status.total).unwrap_or_default();
+        Some((stream.connect_time.map(|at| at.0), stream.is_online(), total.responses_rejected))
+    };
+    summary(change.before.as_ref()) != summary(change.after.as_ref())
 }

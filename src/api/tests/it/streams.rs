@@ -162,6 +162,10 @@ async fn the_live_stream_is_paced_and_becomes_quiet() {
         assert_eq!(live.next().await[0]["proxies"], proxies);
         assert_eq!(started.elapsed(), Duration::from_millis(ms));
     }
+    while started.elapsed() < Duration::from_mins(5) {
+        live.next().await;
+    }
+    assert_eq!(live.next().await[0]["proxies"], 11);
 }
 
 #[tokio::test]

@@ -125,11 +125,11 @@ impl IndexedState {
 
 /// Whether a change can affect the controllers.
 fn concerns(change: &Change) -> bool {
-    KINDS.contains(&change.key.kind) && !is_heartbeat(change) || change.key == ReconnectPeriod::key()
+    KINDS.contains(&change.key.kind) && !keeps_connection_state(change) || change.key == ReconnectPeriod::key()
 }
 
 /// Whether an insight changed although the proxy neither connected nor disconnected.
-fn is_heartbeat(change: &Change) -> bool {
+fn keeps_connection_state(change: &Change) -> bool {
     let online = |resource: &Option<Arc<model::Resource>>| {
         resource.as_ref().and_then(|r| r.spec::<DataplaneInsight>()).is_some_and(DataplaneInsight::is_online)
     };

@@ -85,6 +85,13 @@ impl Pass {
         self.work_set.workloads.insert((Arc::clone(mesh), workload.to_owned()));
     }
 
+    /// Adds a MeshService or a Workload to the work set, so that its proxies are counted.
+    pub(crate) fn recount(&mut self, key: Key) {
+        let is_workload = key.kind == model::registry::WORKLOAD;
+        let keys = if is_workload { &mut self.work_set.counts } else { &mut self.work_set.services };
+        keys.insert(key);
+    }
+
     /// The state including the writes of this pass.
     pub fn state(&self) -> &State {
         &self.scratch

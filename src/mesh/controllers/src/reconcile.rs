@@ -8,11 +8,12 @@ use store::ResourceTimers;
 
 use super::identities::{ExpiryTimes, WaitingMeshes};
 use super::pass::Pass;
+use super::services::count_pacer::CountPacer;
 use super::services::{
     hostnames, mesh_services, multi_zone_services, offline_instances, reconnects, service_status, zone_addresses,
 };
 use super::settings::ControllerSettings;
-use super::stale_insights::{self, Heartbeats, close_dead, collect_garbage};
+use super::stale_insights::{after, collect_garbage};
 use super::vips::LastAllocated;
 use super::{backend_refs, identities, revoked_tokens, vips, workloads};
 
@@ -21,7 +22,7 @@ use super::{backend_refs, identities, revoked_tokens, vips, workloads};
 pub struct ReconcileState {
     last_allocated: LastAllocated,
     timers: ResourceTimers,
-    heartbeats: Heartbeats,
+    counts: CountPacer,
     offline_timers: offline_instances::OfflineTimers,
     reconnects: reconnects::ReconnectProgress,
     waiting_for_authorities: WaitingMeshes,
@@ -45,11 +46,10 @@ pub fn reconcile_all(
         // A Dataplane that was never connected has a timer for its missing insight.
         let exists = |key: &Key| pass.state().get(key).is_some();
         timers.retain(|key| exists(key) || exists(&Key { kind: DATAPLANE, ..key.clone() }));
-        close_dead(pass, settings, &mut reconcile_state.heartbeats);
         let retiring: Vec<_> = pass.index().retiring().cloned().collect();
         retiring.iter().for_each(|service| pass.look_at(&service.mesh, &service.name));
-    } else {
-        stale_insights::watch(pass, settings, &mut reconcile_state.heartbeats);
+    } else if pass.work_set().left {
+        pass.wake_at(after(pass.now(), settings.dataplane_cleanup_age));
     }
     if !settings.kubernetes {
         offline_instances::reconcile(pass, timed, settings, timers, &mut reconcile_state.offline_timers);
@@ -60,6 +60,7 @@ pub fn reconcile_all(
     if timed || pass.work_set().token_secrets {
         revoked_tokens::deregister(pass, settings, timers);
     }
+    reconcile_state.counts.begin_pass(pass);
     pass.leave_out(|state, mesh: &Arc<str>| state.get(&Key::global(MESH, mesh)).is_none());
     let ReconcileState { waiting_for_authorities, expiry_of_authorities, .. } = reconcile_state;
     identities::reconcile(pass, timed, settings, waiting_for_authorities, expiry_of_authorities);
@@ -71,8 +72,9 @@ pub fn reconcile_all(
     measure("component_vip_allocator", || vips::reconcile(pass, settings, &mut reconcile_state.last_allocated));
     measure("component_mzms_status_updater", || multi_zone_services::reconcile(pass));
     measure("component_hostname_generator", || hostnames::reconcile(pass));
-    measure("component_ms_status_updater", || service_status::reconcile(pass, settings));
-    measure("component_workload_status_updater", || workloads::reconcile_status(pass));
+    let counts = &mut reconcile_state.counts;
+    measure("component_ms_status_updater", || service_status::reconcile(pass, settings, counts));
+    measure("component_workload_status_updater", || workloads::reconcile_status(pass, counts));
     measure("component_motb_status_updater", || backend_refs::reconcile(pass));
 }
 

@@ -30,8 +30,6 @@ pub struct ControllerSettings {
     pub dataplane_cleanup_age: Duration,
     /// `xdsServer.dataplaneDeregistrationDelay`.
     pub deregistration_delay: Duration,
-    /// `metrics.dataplane.idleTimeout`: a subscription without a heartbeat for this time is closed.
-    pub dataplane_idle_timeout: Duration,
     /// What resources may read of this machine.
     pub local_sources: LocalSources,
 }
@@ -73,7 +71,6 @@ impl ControllerSettings {
                 .then(|| LabelPropagation { allowed_keys: tree.get(keys::LABEL_PROPAGATION_ALLOWED_LABEL_KEYS) }),
             dataplane_cleanup_age: tree.get(keys::UNIVERSAL_DATAPLANE_CLEANUP_AGE),
             deregistration_delay: tree.get(keys::XDS_DATAPLANE_DEREGISTRATION_DELAY),
-            dataplane_idle_timeout: tree.dataplane_idle_timeout(),
             local_sources: LocalSources::from_tree(tree),
         })
     }

@@ -29,7 +29,7 @@ pub struct WorkSet {
     pub addresses: bool,
     /// Whether a list of revoked dataplane tokens may have changed.
     pub token_secrets: bool,
-    /// Insights of proxies that connected. Their control plane may crash without closing them.
+    /// Insights of proxies that connected.
     pub came: BTreeSet<Key>,
     /// Dataplanes that have changed, or whose proxies have disconnected.
     pub presences: BTreeSet<Key>,

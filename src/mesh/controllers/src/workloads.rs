@@ -13,6 +13,7 @@ use model::kri::display_name;
 use model::labels::{ENV, MANAGED_BY, MESH as MESH_LABEL, WORKLOAD as WORKLOAD_LABEL, ZONE};
 
 use super::pass::Pass;
+use super::services::count_pacer::CountPacer;
 use super::settings::ControllerSettings;
 
 const GENERATOR: &str = "workload-generator";
@@ -57,7 +58,7 @@ fn named(pass: &Pass, mesh: &Arc<str>, workload: &str) -> Vec<Arc<Resource>> {
 }
 
 /// Updates the number of dataplanes in the status of local Workloads.
-pub fn reconcile_status(pass: &mut Pass) {
+pub fn reconcile_status(pass: &mut Pass, pacer: &mut CountPacer) {
     for key in pass.work_set().counts.clone() {
         let Some(workload) = pass.state().get(&key).filter(|w| w.is_local()).cloned() else { continue };
         let mut counts = WorkloadProxies::default();
@@ -67,6 +68,9 @@ pub fn reconcile_status(pass: &mut Pass) {
             counts.connected += u32::from(pass.state().is_proxy_online(&dataplane.key));
             counts.healthy += u32::from(ready && Presence::from_dataplane(dataplane) == Presence::Serving);
         }
-        pass.put_status(&workload.key, WorkloadStatus { dataplane_proxies: counts });
+        let stored = workload.status::<WorkloadStatus>().map(|status| &status.dataplane_proxies);
+        if stored.is_none_or(|stored| *stored != counts && pacer.allows_write(pass, &key)) {
+            pass.put_status(&workload.key, WorkloadStatus { dataplane_proxies: counts });
+        }
     }
 }

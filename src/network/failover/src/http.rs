@@ -104,7 +104,7 @@ impl Connector {
         let probe = |target| async move {
             self.probe(target, has_alternative).await.map_err(|error| ConnectFailure::from_error(&error))
         };
-        let replica = race(targets, failures, probe).await?;
+        let replica = race(targets, failures, probe, || false).await?;
         *self.chosen() = Some(replica.clone());
         Ok(replica)
     }

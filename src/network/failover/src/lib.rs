@@ -15,4 +15,4 @@ mod stream;
 pub use addresses::{AddressList, AddressListError};
 pub use error::{ConnectFailure, SendError, Unreachable};
 pub use http::{Connector, NO_QUORUM_HEADER};
-pub use stream::{ByteStream, StreamDialer, connect_stream};
+pub use stream::{ByteStream, MOVE_TARGET_TRAILER, StreamDialer, connect_stream};

@@ -12,6 +12,8 @@ use crate::error::{ConnectFailure, Unreachable};
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// After this time without an answer, the next address is tried too.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(500);
+/// The additional time for a replica that has accepted the TCP connection. It is probably busy, and so are the others.
+const HANDSHAKE_DELAY: Duration = Duration::from_millis(2500);
 /// How long a better replica is awaited before a degraded one is used.
 const DEGRADED_DELAY: Duration = Duration::from_secs(2);
 
@@ -26,11 +28,13 @@ pub(crate) enum Reached<T> {
     Degraded(T),
 }
 
-/// The first healthy result of `connect`, which must have no side effects. Errors are added to `failures`.
+/// The first healthy result of `connect`, which must have no side effects. Errors are added to `failures`. `is_connected`
+/// tells whether an attempt has a TCP connection, and waits for the TLS handshake.
 pub(crate) async fn race<T, F: Future<Output = Result<Reached<T>, ConnectFailure>>>(
     targets: Vec<Target>,
     mut failures: Unreachable,
     connect: impl Fn(Target) -> F,
+    is_connected: impl Fn() -> bool,
 ) -> Result<T, Unreachable> {
     let (mut waiting, mut running) = (targets.into_iter(), FuturesUnordered::new());
     let (mut degraded, mut deadline) = (None, Instant::now());
@@ -40,6 +44,12 @@ pub(crate) async fn race<T, F: Future<Output = Result<Reached<T>, ConnectFailure
             running.push(async move { (target, attempt.await.unwrap_or(Err(ConnectFailure::Timeout))) });
             deadline = Instant::now() + DEGRADED_DELAY;
         }
+        let delay = async {
+            sleep(ATTEMPT_DELAY).await;
+            if is_connected() {
+                sleep(HANDSHAKE_DELAY).await;
+            }
+        };
         tokio::select! {
             ended = running.next() => match ended {
                 Some((_, Ok(Reached::Healthy(replica)))) => return Ok(replica),
@@ -47,7 +57,7 @@ pub(crate) async fn race<T, F: Future<Output = Result<Reached<T>, ConnectFailure
                 Some((target, Err(cause))) => failures.add(target, cause),
                 None => break,
             },
-            () = sleep(ATTEMPT_DELAY), if waiting.len() > 0 => {}
+            () = delay, if waiting.len() > 0 => {}
             () = sleep_until(deadline), if degraded.is_some() => break,
         }
     }
@@ -64,6 +74,7 @@ mod tests {
             (&["healthy", "healthy"][..], Some(0), 0),
             (&["refuses", "degraded", "healthy"], Some(2), 0),
             (&["silent", "silent", "healthy"], Some(2), 1000),
+            (&["busy", "healthy"], Some(1), 3000),
             (&["degraded", "silent"], Some(0), 2000),
             (&["silent", "refuses"], None, 10_000),
         ] {
@@ -77,7 +88,7 @@ mod tests {
                 }
             };
             let (targets, start) = ((0..).take(replicas.len()).map(target).collect(), Instant::now());
-            let winner = race(targets, Unreachable::default(), connect).await.ok();
+            let winner = race(targets, Unreachable::default(), connect, || replicas[0] == "busy").await.ok();
             assert_eq!((winner, start.elapsed().as_millis()), (expected, after_ms), "{replicas:?}");
         }
     }

@@ -30,7 +30,9 @@ impl Inspector {
             Ok(PortConnections { port: inbound.port, open })
         });
         // A reload opens a new stream.
-        let insight = state.spec::<DataplaneInsight>(&Key { kind: DATAPLANE_INSIGHT, ..key.clone() });
+        let stored = state.get(&Key { kind: DATAPLANE_INSIGHT, ..key.clone() });
+        let live = self.status.collect_live_insights(stored.as_slice()).await;
+        let insight = stored.and_then(|stored| live.complete(stored).spec::<DataplaneInsight>());
         let connected = insight.and_then(|insight| insight.last_subscription()?.connect_time);
         let is_new_stream =
             connected.is_none_or(|time| time.0.duration_until(Timestamp::now()).as_secs() < RELOAD_DRAIN_TIME_S);

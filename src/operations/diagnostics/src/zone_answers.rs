@@ -11,7 +11,7 @@ use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
 use status::{
     AdminPageQuestion, Dispatcher, FilteredZoneFaultsQuestion, GatewayCallsQuestion, GatewayDenialsQuestion,
-    ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion, ZoneTrafficQuestion,
+    ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion, ZoneStreamsQuestion, ZoneTrafficQuestion,
 };
 use zones::zone::{LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
 
@@ -39,6 +39,7 @@ fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatch
         .try_on(|question: ZonePropagationQuestion| async move {
             status.report_propagation_to_global(question).await.map(Some)
         })
+        .on(|question: ZoneStreamsQuestion| status.report_streams_to_global(question))
         .on(|question: GatewayCallsQuestion| ready(status.report_gateway_calls(&question)))
         .on(|question: GatewayDenialsQuestion| ready(status.report_gateway_denials(&question)))
         .try_on(|question: AdminPageQuestion| read_admin_page(zone, question))

@@ -31,6 +31,7 @@
 //! |---|---|
 //! | `components` | what the service needs from the actors of proxies and from the Raft group |
 //! | `questions` | typed questions, their wire formats, and their dispatch to handlers |
+//! | `connections` | the current streams of proxies, the load of replicas, and the leader's search for proxies that no replica has |
 //! | `faults` | the first collector: the resources that are not in effect |
 //! | `propagation` | the second collector: which proxies run a revision; the leader's loop that admits new endpoints |
 //! | `check` | the problems of replicas, zones, proxies and resources, by code |
@@ -42,6 +43,7 @@
 mod ask;
 mod check;
 mod components;
+mod connections;
 pub mod control_plane_ca;
 mod faults;
 mod mesh_ca;
@@ -59,6 +61,9 @@ pub use actors::read_traffic_clock;
 pub use check::versions::describe_outdated;
 pub use components::group::{Group, GroupChange, GroupError};
 pub use components::running::RunningControlPlane;
+pub use connections::live_insights::{FoundStreams, LiveInsights, ReplicaLookup, ZoneStreamsQuestion};
+pub use connections::load::{GroupLoad, MoveTarget};
+pub use connections::lost_proxies::disconnect_lost_proxies;
 pub use faults::collect::{FilteredZoneFaultsQuestion, is_on_proxy};
 pub use faults::credentials::{is_invalid_at, list_gateway_expiries, read_workload_certificate};
 pub use faults::gateway_denials::{GatewayCallsQuestion, GatewayDenialsQuestion};
@@ -76,7 +81,6 @@ pub use questions::zone_link::{ZoneLinks, answer_global, to_text};
 pub use questions::zone_questions::{
     AdminPageQuestion, AdminRequest, ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion,
 };
-pub use reports::ingress_replicas::list_ingress_replicas;
 pub use reports::proxy_health::{ProxyReports, StoredProxy};
 pub use reports::readiness::{PolicyGeneration, ReadinessTracker};
 pub use reports::stage::StageReport;

@@ -5,6 +5,9 @@ use std::future::ready;
 use serde_json::Value;
 
 use crate::ask::ForwardToZone;
+use crate::connections::live_insights::ReplicaStreamsQuestion;
+use crate::connections::load::LoadQuestion;
+use crate::connections::lost_proxies::ConnectedProxiesQuestion;
 use crate::faults::collect::{FilteredReplicaFaultsQuestion, ReplicaFaultsQuestion};
 use crate::faults::features::{FeaturesQuestion, name_features};
 use crate::propagation::own::ReplicaPropagationQuestion;
@@ -25,6 +28,9 @@ impl StatusService {
             .on(|_: ReplicaFaultsQuestion| ready(self.own_faults()))
             .on(|FilteredReplicaFaultsQuestion(filter)| ready(Some(self.list_own_faults(Some(&filter)))))
             .on(|_: FeaturesQuestion| ready(Some(name_features())))
+            .on(|ReplicaStreamsQuestion(proxies)| ready(Some(self.find_own_streams(&proxies))))
+            .on(|_: ConnectedProxiesQuestion| ready(Some(self.list_own_proxies())))
+            .on(|_: LoadQuestion| ready(Some(self.read_own_load())))
             .on(|ReplicaTrafficQuestion(query)| self.read_own_traffic(query))
             .on(|ReplicaCallersQuestion(mesh)| ready(self.read_recent_callers(&mesh, &|_| true)))
             .try_on(|question: ReplicaStageQuestion| self.read_own_stage(question))

@@ -1,5 +1,6 @@
 //! The components of this process that know what is in effect.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use api_types::StoreType;
@@ -41,6 +42,8 @@ pub struct StatusService {
     pub expiry_sources: Vec<ExpirySource>,
     /// The joins that this replica has refused.
     pub refused_joins: Arc<join_server::RefusedJoins>,
+    /// Where other replicas may send proxies; `None` while this one is unhealthy or stops.
+    pub proxy_listener: watch::Sender<Option<SocketAddr>>,
     /// Who new CAs wait for. It is current only on the leader.
     pub(crate) trust_waits: watch::Sender<Vec<Fault>>,
     /// The parsed records of callers.
@@ -62,6 +65,7 @@ impl StatusService {
             unapplied_sources: Vec::new(),
             expiry_sources: Vec::new(),
             refused_joins: Arc::default(),
+            proxy_listener: watch::Sender::default(),
             trust_waits: watch::Sender::default(),
             stored_callers: StoredCallers::default(),
         }

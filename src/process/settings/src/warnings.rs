@@ -44,6 +44,7 @@ pub(crate) const WITHOUT_EFFECT: Successors = Successors(&[
     ("xdsServer.dataplaneConfigurationRefreshInterval dpServer.hds.refreshInterval coreResources.status.* ipam.allocationInterval *.generationInterval metrics.mesh.* eventBus.*", NO_POLLING),
     ("multizone.global.kds.eventBasedWatchdog.* multizone.zone.kds.eventBasedWatchdog.*", NO_POLLING),
     ("store.upsert.* *.nackBackoff *.responseBackoff *.msgSendTimeout multizone.global.kds.zoneHealthCheck.* general.resilientComponentMaxBackoff general.certGenerationCircuitBreakerMinProxies", "these retries and timeouts are not configurable"),
+    ("xdsServer.dataplaneStatusFlushInterval", "message counts are not stored; the API reads them from the replicas"),
     ("runtime.kubernetes.clientConfig.*", "use runtime.kubernetes.controllersConcurrency.podController"),
     ("policies.pluginPoliciesEnabled coreResources.enabled", "all kinds are always enabled"),
     ("dnsServer.*", "use a HostnameGenerator; services keep their own ports"),

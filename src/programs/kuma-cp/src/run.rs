@@ -22,6 +22,7 @@ use crate::replica::{group_settings, replica_admin, restored_state};
 use crate::server::certificates::hostname;
 use crate::server::client_limits::{SharedLimits, raise_descriptors};
 use crate::server::context::ServerContext;
+use crate::server::proxy_mover::ProxyMover;
 use crate::server::startup::StartupServer;
 use crate::settings::{Loaded, Mode, Settings};
 use crate::tasks::{self, TaskInputs};
@@ -61,7 +62,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     }
     let default_resources = context.readiness.register("default resources");
     if settings.mode != Mode::Global && open.cluster.is_none() {
-        let idle_timeout = settings.controllers()?.dataplane_idle_timeout;
+        let idle_timeout = settings.tree.dataplane_idle_timeout();
         signals.interrupt(restored_state::detect_outage(&*open.store, idle_timeout)).await?;
     }
     let proxies = start_proxies(&settings, &open, &context.instance_id)?;
@@ -78,12 +79,15 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     if let Some(replica) = open.replica() {
         replica_admin::respond(&replica, Arc::clone(&api.status));
     }
+    let connections = context.proxy_connections.clone();
+    let mover = proxies.clone().map(|it| ProxyMover::new(&settings, Arc::clone(&api.status), it, connections));
     let inputs = TaskInputs {
         status: Arc::clone(&api.status),
         inspector: Arc::new(api.inspector.clone()),
         oidc: Arc::clone(&api.settings.oidc),
         joining: Arc::clone(&api.joining),
         proxies: proxies.clone(),
+        mover: mover.clone(),
         readiness,
         default_resources,
         keys,
@@ -93,6 +97,9 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     };
     let (drain, tasks) = (context.drain.clone(), tasks::start(&open, context, inputs)?);
     let outcome = wait_for_shutdown(&open, &mut signals).await;
+    if let (Ok(Next::Exit), Some(mover)) = (&outcome, &mover) {
+        mover.hand_over().await;
+    }
     if let (Ok(Next::Exit), Some(replica)) = (&outcome, open.replica()) {
         replica_admin::transfer_leadership(&replica).await;
     }

@@ -45,6 +45,9 @@ pub(crate) fn connect(
     }
     let has_catalog = open.cluster.is_some() || open.postgres.is_some();
     let status = if has_catalog { peers::start(settings, status, context) } else { Arc::new(status) };
+    if let Some(proxies) = proxies {
+        proxies.set_replicas(status::ReplicaLookup(Arc::downgrade(&status)));
+    }
 
     let mut api = ApiState::with_status(status, api_settings);
     api.inspector.controllers = Some(settings.controllers()?);

@@ -20,7 +20,7 @@ use crate::access_log;
 use crate::bootstrap::{self, Bootstrap, Request};
 use crate::cache::ConfigCache;
 use crate::control_plane::{
-    AnnouncementHandler, CaRotation, ConnectionMonitor, ProxyClient, ServiceCheck, StopNotice, VirtualRangesFile,
+    AnnouncementHandler, CaRotation, ConnectionMonitor, ProxyClient, StopNotice, VirtualRangesFile,
 };
 use crate::credentials::CredentialSources;
 use crate::dataplane::{self, DataplaneResource};
@@ -41,7 +41,7 @@ use crate::machine::{self, RESOLV_CONF, private_files, socket_path};
 use crate::metrics::{self, MetricsHandler, OwnMetrics, Scraper, SharedConfig};
 use crate::otel::{self, OtelHandler, SharedPlan};
 use crate::redirection::{DeclaredPort, RedirectRequester, RulesMonitor};
-use crate::relay::{AddressTableReader, CallReporter, XdsSource};
+use crate::relay::{AddressTableReader, CallReporter, ServiceCheck, XdsSource};
 use crate::reload::{self, Handover};
 use crate::settings::flags::RunFlags;
 use crate::settings::{Settings, TransparentProxy, env};
@@ -423,7 +423,7 @@ impl Proxy {
             let probes =
                 Arc::new(ServiceProbes::new(std::mem::take(&mut self.commands), rules.clone(), self.is_redirected));
             let check =
-                Arc::new(ServiceCheck { client: self.client.clone(), agent_id, probes: Arc::clone(&probes), rules });
+                Arc::new(ServiceCheck::new(self.client.clone(), &self.xds, agent_id, Arc::clone(&probes), rules));
             let envoy = AdminClient::new(admin, ADMIN_TIMEOUT)?;
             routes = Arc::clone(&check).routes().merge(probes.routes());
             // A reload does not take the instance out of service.

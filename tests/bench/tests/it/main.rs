@@ -2,10 +2,10 @@
 
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use sandbox::Sandbox;
 
-const TINY: &str = "--proxies 14 --services 6 --rounds 2 --seconds 1";
+const TINY: &str = "--proxies 14 --services 6 --rounds 2 --seconds 1 --quiet-seconds 0";
 
 fn load(arguments: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_load"));
@@ -13,12 +13,22 @@ fn load(arguments: &str) -> Command {
     command
 }
 
-fn check(command: &mut Command, expected: &str) -> Result<()> {
+/// The table of figures.
+fn run(command: &mut Command) -> Result<String> {
     let output = command.output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let table = String::from_utf8(output.stdout)?;
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+fn check(command: &mut Command, expected: &str) -> Result<()> {
+    let table = run(command)?;
     ensure!(table.contains(expected), "{table}");
     Ok(())
+}
+
+fn read_figure(table: &str, name: &str) -> Result<f64> {
+    let row = table.lines().find_map(|line| line.strip_prefix(&format!("| {name} | ")));
+    Ok(row.with_context(|| format!("no {name} in {table}"))?.trim_end_matches(" |").parse()?)
 }
 
 #[test]
@@ -36,11 +46,20 @@ fn a_moved_endpoint_affects_only_permitted_callers() -> Result<()> {
 }
 
 #[test]
-fn all_callers_get_all_instances_after_a_mass_start() -> Result<()> {
-    check(
-        &mut load("run --proxies 120 --services 4 --mesh bare --only connect"),
-        "| all connect: affected proxies | 120 |",
-    )
+fn a_mass_start_reaches_all_callers_and_causes_few_writes() -> Result<()> {
+    let sizes = "--proxies 120 --services 4 --rounds 1 --quiet-seconds 2";
+    let table = run(&mut load(&format!("run {sizes} --mesh bare --only endpoint")))?;
+    for (figure, expected) in [
+        ("all connect: affected proxies", 120.0..=120.0),
+        // An idle machine needs 4. On a busy one, proxies that start slowly get a second insight.
+        ("all connect: writes for each proxy", 3.0..=6.0),
+        ("endpoint moves: affected proxies", 120.0..=120.0),
+        // The Dataplane and its record in the history, and delayed numbers of the four services.
+        ("endpoint moves: writes", 2.0..=8.0),
+    ] {
+        ensure!(expected.contains(&read_figure(&table, figure)?), "{figure} is not in {expected:?}: {table}");
+    }
+    Ok(())
 }
 
 #[test]
@@ -51,7 +70,8 @@ fn a_real_envoy_accepts_the_production_mesh() -> Result<()> {
 #[test]
 fn no_instance_leaves_its_service_while_replicas_come_and_go() -> Result<()> {
     let scenarios = "cold-start,new-replica,replica-loss,rolling-restart";
-    let mut command = load(&format!("run --proxies 6 --services 4 --replicas 2 --reports --only {scenarios}"));
+    let mut command =
+        load(&format!("run --proxies 6 --services 4 --replicas 2 --reports --quiet-seconds 0 --only {scenarios}"));
     check(&mut command, "| replica lost: endpoints removed at a caller | 0 |")
 }
 

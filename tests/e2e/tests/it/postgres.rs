@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use nix::sys::signal::Signal;
 use sandbox::{
-    Calls, ControlPlaneProcess, ControlPlaneSettings, JoinRole, Postgres, Proxy, RunningWorkload, Sandbox, free_port,
+    Calls, ControlPlaneProcess, ControlPlaneSettings, JoinRole, Postgres, Proxy, ProxySettings, RunningWorkload,
+    Sandbox, free_port,
 };
 use serde_json::Value;
 
@@ -66,6 +68,30 @@ async fn a_crash_of_the_database_fails_the_check_but_no_call() -> Result<()> {
     let shown = format!("{}{}", one.get("/config").await?, one.process().log());
     assert!(!shown.contains(Postgres::PASSWORD));
     check_shared_callers(&kumactl, &mut backend, &mut other, "/client last called backend").await
+}
+
+#[tokio::test]
+async fn proxies_move_to_an_idle_replica_and_a_silent_one_is_named_in_a_warning() -> Result<()> {
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
+    let (sandbox, database) = (Sandbox::new().await?, Postgres::start().await?);
+    let (one, mut other) = two_replicas(&sandbox, &database, "zone").await?;
+    let start = async |name| {
+        let settings = ProxySettings { workload_port: None, ..ProxySettings::service("default", name, "client", 0) };
+        Proxy::start(&sandbox, &one, &settings).await
+    };
+    let _proxies = tokio::try_join!(start("a"), start("b"), start("c"))?;
+    let instance = other.get("/").await?["instanceId"].as_str().context("no instance ID")?.to_owned();
+    let path = "/meshes/default/dataplanes/_overview";
+    one.until(path, SOON, |overviews| overviews.to_string().contains(&instance)).await?;
+
+    other.process().signal(Signal::SIGSTOP)?;
+    let response = sandbox::http_client().build()?.get(format!("{}{path}", one.api())).send().await?;
+    let warning = response.headers().get("warning").context("no warning")?.to_str()?;
+    ensure!(warning.contains("did not answer"), "{warning}");
+    ensure!(response.json::<Value>().await?["total"] == 3);
+    other.process().kill().await.map(drop)
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Proxies of three control planes behind one address: where they are when one dies and comes back.
+//! Proxies of several control planes behind one address: where they are when replicas die, come back, are added and stop.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use sandbox::{
-    ControlPlaneProcess, Place, Proxy, ProxySettings, Replicas, RunningWorkload, Sandbox, TcpLoadBalancer, Upstream,
+    ControlPlaneProcess, Place, Proxy, ProxySettings, ReplicaSettings, Replicas, RunningWorkload, Sandbox,
+    TcpLoadBalancer, Upstream,
 };
 use serde_json::{Value, json};
 
@@ -22,12 +23,13 @@ struct Crowd {
     sandbox: Sandbox,
     replicas: Replicas,
     proxies: Vec<Proxy>,
+    variables: Vec<(&'static str, String)>,
     _load_balancer: TcpLoadBalancer,
     _workload: RunningWorkload,
 }
 
 impl Crowd {
-    async fn start() -> Result<Self> {
+    async fn start(count: u64) -> Result<Self> {
         let sandbox = Sandbox::new().await?;
         let load_balancer = TcpLoadBalancer::open().await?;
         let mut variables = load_balancer.variables();
@@ -43,7 +45,7 @@ impl Crowd {
         let backend = ProxySettings::service("default", "backend-1", "backend", workload.port());
         let backend = Proxy::start(&sandbox, founder, &backend).await?;
         let port = backend.inbound_port();
-        let clients = (1..PROXIES).map(|n| {
+        let clients = (1..count).map(|n| {
             let settings = ProxySettings {
                 workload_port: None,
                 outbounds: vec![Upstream { kind: "MeshService", name: "backend".to_owned(), port }],
@@ -57,7 +59,7 @@ impl Crowd {
             client.call_until(SOON, |status, _| status == 200).await.context("the client is not let in")?;
         }
         proxies.push(backend);
-        Ok(Self { sandbox, replicas, proxies, _load_balancer: load_balancer, _workload: workload })
+        Ok(Self { sandbox, replicas, proxies, variables, _load_balancer: load_balancer, _workload: workload })
     }
 
     /// Waits until the numbers of proxies at all replicas that answer are as wanted.
@@ -82,6 +84,12 @@ impl Crowd {
 }
 
 impl Crowd {
+    /// The sum of a metric over all replicas.
+    async fn sum_metric(&self, name: &str, label: &str) -> Result<f64> {
+        let values = self.replicas.iter().map(|(_, replica)| replica.control_plane.metric(name, label));
+        Ok(try_join_all(values).await?.into_iter().sum())
+    }
+
     /// The newest revision of a replica.
     async fn revision(&self, at: Place) -> Result<String> {
         Ok(self.replicas.get(at)?.control_plane.get("/raft").await?["revision"].to_string())
@@ -114,7 +122,7 @@ async fn settled(control_plane: &ControlPlaneProcess) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proxies_of_a_dead_replica_go_on_elsewhere_and_spread_again_when_it_is_back() -> Result<()> {
-    let mut crowd = Crowd::start().await?;
+    let mut crowd = Crowd::start(PROXIES).await?;
     let all = |numbers: &[u64]| numbers.iter().sum::<u64>() == PROXIES;
     let even = |numbers: &[u64]| numbers.iter().max() <= numbers.iter().min().map(|fewest| fewest + 2).as_ref();
     let before = crowd.until(0, |numbers| all(numbers) && even(numbers) && numbers.len() == 3).await?;
@@ -160,5 +168,59 @@ async fn proxies_of_a_dead_replica_go_on_elsewhere_and_spread_again_when_it_is_b
         ensure!(differences == 0.0, "replica {place}: {differences} differences");
     }
     drop(crowd.sandbox);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn three_replicas_become_five_and_three_again_without_a_failed_call_or_a_write() -> Result<()> {
+    const COUNT: u64 = 9;
+    let mut crowd = Crowd::start(COUNT).await?;
+    let has_all = |numbers: &[u64], replicas| numbers.len() == replicas && numbers.iter().sum::<u64>() == COUNT;
+    let is_counted = |service: &Value| service["status"]["dataplaneProxies"]["healthy"] == 1;
+    crowd.replicas.get(0)?.control_plane.until("/meshes/default/meshservices/backend", SOON, is_counted).await?;
+    crowd.until(0, |numbers| has_all(numbers, 3)).await?;
+    settled(&crowd.replicas.get(0)?.control_plane).await?;
+    let (stop, answered) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+    let port = crowd.proxies[0].outbound_port(0).context("a client has an outbound")?;
+    let calls = tokio::spawn(call_until(port, Arc::clone(&stop), Arc::clone(&answered)));
+    until_more(&answered, 100).await?;
+    // The label matches Dataplanes and their insights.
+    let writes = crowd.sum_metric("store_writes_total", "\"Dataplane").await?;
+
+    // The load balancer does not lead to the new replicas, so only a named target brings a proxy there.
+    for _ in 0..2 {
+        let settings = ReplicaSettings { variables: crowd.variables.clone(), ..ReplicaSettings::default() };
+        let place = crowd.replicas.launch(&crowd.sandbox, settings)?;
+        crowd.replicas.until_it_votes(place).await?;
+    }
+    let is_even = |numbers: &[u64]| numbers.iter().all(|own| numbers.iter().all(|other| *own <= other + 2));
+    crowd.until(0, |numbers| has_all(numbers, 5) && is_even(numbers)).await?;
+    let count_streams = async |place| crowd.replicas.get(place)?.control_plane.metric("xds_streams_active", "").await;
+    ensure!(count_streams(3).await? + count_streams(4).await? > 0.0);
+    for (place, left) in [(4, 4), (3, 3)] {
+        ensure!(crowd.replicas.at(place)?.control_plane.process().stop().await?.success());
+        crowd.replicas.change("remove", place).await?;
+        crowd.replicas.take(place)?;
+        crowd.until(0, |numbers| has_all(numbers, left)).await?;
+    }
+
+    until_more(&answered, 20).await?;
+    stop.store(true, Ordering::Release);
+    assert_eq!(calls.await?, Vec::<String>::new());
+    assert_eq!(crowd.sum_metric("store_writes_total", "\"Dataplane").await?, writes);
+    // Each replica shows the current connections, although the stored insights are those of the start.
+    let mut instances = Vec::new();
+    for (_, replica) in crowd.replicas.iter() {
+        let instance = replica.control_plane.get("/").await?["instanceId"].clone();
+        let proxies = replica.control_plane.metric("xds_streams_active", "").await?;
+        instances.push((instance, proxies));
+    }
+    let insights = crowd.replicas.get(1)?.control_plane.get("/meshes/default/dataplane-insights").await?;
+    let streams = Vec::from_iter(insights["items"].as_array().into_iter().flatten().map(|it| &it["subscriptions"]));
+    ensure!(streams.iter().all(|all| all[1].is_null() && all[0]["disconnectTime"].is_null()), "{insights}");
+    for (instance, proxies) in instances {
+        let shown = streams.iter().filter(|all| all[0]["controlPlaneInstanceId"] == instance).count();
+        ensure!(shown as f64 == proxies, "{instance} has {proxies} proxies: {insights}");
+    }
     Ok(())
 }

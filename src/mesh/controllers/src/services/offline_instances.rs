@@ -203,8 +203,7 @@ mod tests {
 
     #[test]
     fn a_new_leader_waits_for_proxies_and_retires_only_those_that_others_replace() {
-        let settings =
-            ControllerSettings { dataplane_idle_timeout: std::time::Duration::from_mins(5), ..Default::default() };
+        let settings = ControllerSettings::default();
         let (mut state, mut leader) = (zone(), ReconcileState::default());
         let at = |second| Timestamp::from_second(second).unwrap();
         let (serving, offline) = (Some(Presence::Serving), Some(Presence::Offline(at(1041))));

@@ -89,7 +89,10 @@ fn take_from_service(pass: &mut Pass, period: ReconnectPeriod, dataplanes: &[Arc
     for dataplane in dataplanes {
         tracing::info!(dataplane = %dataplane.key, "the proxy has not reconnected");
         pass.put_status(&dataplane.key, presence.in_status_of(dataplane));
-        close_subscriptions(pass, &insight_key(&dataplane.key), |_| true);
+        let Some(insight) = pass.state().get(&insight_key(&dataplane.key)).cloned() else { continue };
+        if let Some(closed) = close_subscriptions(&insight, pass.system_time()) {
+            pass.put(insight.key.clone(), insight.meta.labels.clone(), closed, None);
+        }
     }
 }
 

@@ -18,10 +18,11 @@ use model::{Key, Labels, Resource, Spec};
 use super::super::pass::Pass;
 use super::super::selectors::{selects, serves_all_ports};
 use super::super::settings::ControllerSettings;
+use super::count_pacer::CountPacer;
 use crate::identities::mesh_ca::{self, has_provider};
 
 /// Updates state, identities and status of local MeshServices.
-pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
+pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, pacer: &mut CountPacer) {
     let mut by_mesh: BTreeMap<Arc<str>, MeshIdentities<'_>> = BTreeMap::new();
     for key in pass.work_set().services.clone() {
         let Some(service) = pass.state().get(&key).filter(|s| s.is_local()).cloned() else { continue };
@@ -46,7 +47,8 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
         }
         let state = if proxies.healthy > 0 { ServiceState::Available } else { ServiceState::Unavailable };
         let identities = mesh_identities.identities_of(&selected);
-        if state != spec.state || identities != spec.identities {
+        let has_new_spec = state != spec.state || identities != spec.identities;
+        if has_new_spec {
             let spec = MeshService { state, identities, ..spec.clone() };
             match Spec::from_typed(spec) {
                 Ok(spec) => pass.put(service.key.clone(), service.meta.labels.clone(), spec, None),
@@ -54,8 +56,13 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
             }
         }
         let mut status = service.status::<MeshServiceStatus>().cloned().unwrap_or_default();
-        status.tls = MeshServiceTls { status: Some(mesh_identities.tls(&status, &selected)) };
-        status.dataplane_proxies = proxies;
+        let tls = MeshServiceTls { status: Some(mesh_identities.tls(&status, &selected)) };
+        // `kumactl check` needs to know whether a service has any instance.
+        let is_urgent = has_new_spec || tls != status.tls || proxies.total.min(status.dataplane_proxies.total) == 0;
+        if proxies != status.dataplane_proxies && (is_urgent || pacer.allows_write(pass, &key)) {
+            status.dataplane_proxies = proxies;
+        }
+        status.tls = tls;
         pass.put_status(&service.key, status);
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::kinds::dataplane_insight::DataplaneInsight;
 use model::labels::{DELETION_GRACE_PERIOD_STARTED_AT, MANAGED_BY};
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH, MESH_SERVICE};
 use model::{Key, Labels, Timestamp};
@@ -26,13 +25,12 @@ pub(super) fn put(state: &mut State, key: &Key, labels: Labels, spec: Value, sec
 #[test]
 fn nothing_is_deleted_early_or_kept_forever_because_of_a_clock() {
     let settings = ControllerSettings {
-        dataplane_idle_timeout: Duration::from_secs(60),
         dataplane_cleanup_age: Duration::from_secs(100),
         deletion_grace_period: Duration::from_secs(200),
         ..Default::default()
     };
     let (gone, service) = (Key::new(DATAPLANE, "m", "gone"), Key::new(MESH_SERVICE, "m", "empty"));
-    let [closed, open] = ["gone", "live"].map(|name| Key::new(DATAPLANE_INSIGHT, "m", name));
+    let closed = Key::new(DATAPLANE_INSIGHT, "m", "gone");
     // The error of the leader's clock at its start, and 40 seconds later.
     for (boot, later) in [(0, 0), (0, YEARS), (0, -YEARS), (YEARS, YEARS), (YEARS, 0), (-YEARS, 0), (45, 45)] {
         let (mut state, mut leader) = (State::new(), ReconcileState::default());
@@ -42,18 +40,13 @@ fn nothing_is_deleted_early_or_kept_forever_because_of_a_clock() {
         let labels = [(MANAGED_BY, model::kinds::mesh_service::GENERATOR), (DELETION_GRACE_PERIOD_STARTED_AT, START)];
         put(&mut state, &service, labels.map(|(k, v)| (k.to_owned(), v.to_owned())).into(), json!({}), 0);
         for second in (0..=200).step_by(10) {
-            if second % 20 == 0 {
-                let heartbeat = json!({"subscriptions": [{"connectTime": START, "generation": second}]});
-                put(&mut state, &open, Labels::new(), heartbeat, second);
-            }
             let index = Index::from_state(&state, &settings, &mut WorkSet::default());
             let mut pass = Pass::new(Arc::new(state), index, WorkSet::default(), at(boot + second))
                 .with_system_time(at(second + if second < 40 { boot } else { later }));
             reconcile_all(&mut pass, true, &settings, &mut leader);
             state = pass.state().clone();
-            let is_online = state.spec(&open).is_some_and(DataplaneInsight::is_online);
-            let seen = (state.get(&gone).is_some(), state.get(&service).is_some(), is_online);
-            assert_eq!(seen, (second < 100, second < 200, true), "errors {boot} and {later}, after {second} s");
+            let seen = (state.get(&gone).is_some(), state.get(&service).is_some());
+            assert_eq!(seen, (second < 100, second < 200), "errors {boot} and {later}, after {second} s");
         }
     }
 }

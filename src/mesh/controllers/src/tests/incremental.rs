@@ -42,7 +42,6 @@ fn settings() -> ControllerSettings {
     ControllerSettings {
         label_propagation: Some(LabelPropagation::default()),
         deletion_grace_period: Duration::from_secs(60),
-        dataplane_idle_timeout: Duration::from_secs(90),
         dataplane_cleanup_age: Duration::from_secs(120),
         mesh_service_cidr: "241.0.0.0/29".parse().unwrap(),
         ..ControllerSettings::default()

@@ -1,7 +1,7 @@
 //! Closes one connection, so that its client opens a new one, maybe to another server.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use tokio_util::sync::CancellationToken;
 
@@ -11,12 +11,24 @@ pub struct ConnectionDrain {
     token: CancellationToken,
     has_stream: Arc<AtomicBool>,
     is_aborted: Arc<AtomicBool>,
+    target: Arc<OnceLock<String>>,
 }
 
 impl ConnectionDrain {
     /// Closes the connection: it takes no new requests, and its long-lived streams end.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         self.token.cancel();
+    }
+
+    /// Closes the connection, and names the `host:port` to which its client should connect next.
+    pub fn redirect(&self, target: &str) {
+        self.target.get_or_init(|| target.to_owned());
+        self.close();
+    }
+
+    /// The address that [`Self::redirect`] has named.
+    pub fn target(&self) -> Option<&str> {
+        self.target.get().map(String::as_str)
     }
 
     /// Closes the connection without waiting for its requests.

@@ -14,11 +14,12 @@ pub struct OpenConnections {
 }
 
 impl OpenConnections {
-    /// Closes up to `count` connections with long-lived streams, the oldest first. Returns how many were closed.
-    pub fn close_streaming(&self, count: usize) -> usize {
+    /// Closes up to `count` connections with long-lived streams, the oldest first, and tells their clients to connect to `target`.
+    /// Returns how many were closed.
+    pub fn redirect_streams(&self, count: usize, target: &str) -> usize {
         let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let streaming = open.values().filter(|drain| drain.has_stream()).take(count);
-        streaming.map(ConnectionDrain::close).count()
+        streaming.map(|drain| drain.redirect(target)).count()
     }
 
     /// Closes all connections without waiting for their requests. Returns how many there were.
@@ -59,8 +60,9 @@ mod tests {
         let open: Vec<_> = (0..4).map(|_| connections.enter()).collect();
         let streams: Vec<_> = open[1..].iter().map(|entered| entered.drain.begin_stream()).collect();
         let closed = || streams.iter().map(|stream| stream.is_cancelled()).collect::<Vec<_>>();
-        assert_eq!((connections.close_streaming(1), closed()), (1, vec![true, false, false]));
-        assert_eq!(connections.close_streaming(9), 2, "a connection that is being closed does not count");
+        assert_eq!((connections.redirect_streams(1, "a:1"), closed()), (1, vec![true, false, false]));
+        assert_eq!(connections.redirect_streams(9, "b:1"), 2, "a connection that is being closed does not count");
+        assert_eq!(Vec::from_iter(open.iter().filter_map(|it| it.drain.target())), ["a:1", "b:1", "b:1"]);
         drop(open);
         assert!(connections.open.lock().unwrap().is_empty());
     }

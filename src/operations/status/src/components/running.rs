@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use actors::ConnectedProxy;
+use actors::{ConnectedProxy, LiveStream, ProxyId};
 use api_types::PropagationStatus;
 use call_stats::TrafficTable;
 use model::{Fault, Key};
@@ -27,6 +27,15 @@ pub trait RunningControlPlane: Send + Sync + 'static {
 
     /// The connected proxies, with what could not be applied to them.
     fn proxies(&self, filter: Option<&StatusFilter>) -> Vec<ConnectedProxy>;
+
+    /// The number of connected proxies.
+    fn proxy_count(&self) -> usize;
+
+    /// The proxies that have an open stream.
+    fn list_streams(&self) -> Vec<ProxyId>;
+
+    /// The stream of a proxy, if it is connected.
+    fn find_stream(&self, id: &ProxyId) -> Option<LiveStream>;
 
     /// The resources that are not in effect, whichever proxies are connected.
     fn unapplied(&self) -> Vec<Fault>;
@@ -57,6 +66,18 @@ impl RunningControlPlane for actors::ControlPlane {
 
     fn proxies(&self, filter: Option<&StatusFilter>) -> Vec<ConnectedProxy> {
         filter.map_or_else(|| actors::ControlPlane::proxies(self), |it| self.find_proxies(&it.mesh, &it.proxies))
+    }
+
+    fn proxy_count(&self) -> usize {
+        actors::ControlPlane::proxy_count(self)
+    }
+
+    fn list_streams(&self) -> Vec<ProxyId> {
+        actors::ControlPlane::list_streams(self)
+    }
+
+    fn find_stream(&self, id: &ProxyId) -> Option<LiveStream> {
+        actors::ControlPlane::find_stream(self, id)
     }
 
     fn unapplied(&self) -> Vec<Fault> {

@@ -47,6 +47,11 @@ pub(super) const STORE: MetricGroup = MetricGroup {
             "Time of a transaction, named after its first resource, or of a consistent read. Other reads use memory.",
         )
         .by(&[("operation", &["create", "update", "delete", "get", "list"]), ("resource_type", ANY)]),
+        counter(
+            "store_writes_total",
+            "Resources that this replica has created, updated or deleted. Every replica applies them.",
+        )
+        .by(&[("resource_type", ANY)]),
         counter("store_conflicts", "Transactions that failed because a resource had changed.")
             .by(&[("resource_type", ANY)]),
         counter("store_errors_total", "Transactions and consistent reads that failed for another reason.")

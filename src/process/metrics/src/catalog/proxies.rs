@@ -12,8 +12,7 @@ pub(super) const XDS: MetricGroup = MetricGroup {
         gauge("xds_streams_active", "Proxies that are connected to this replica.").zeroed(),
         gauge("xds_client_versions", "The same by the version of `kuma-dp`.").by(&[("client_version", ANY)]),
         counter("xds_streams_refused", "Refused connection attempts. The log has the reason.").zeroed(),
-        counter("xds_streams_moved_total", "Connections that were closed to balance proxies between replicas.")
-            .zeroed(),
+        counter("xds_streams_moved_total", "Proxies that this replica has sent to another one.").zeroed(),
         histogram(
             "xds_generation",
             Milliseconds,

@@ -25,7 +25,6 @@ settings! {
     /// Maximum size of a configuration update for a proxy with a reloadable token.
     BOOTSTRAP_XDS_GRPC_MAX_RECEIVE_MESSAGE_BYTES: u32 = 2_147_483_647, "bootstrapServer.params.xdsGrpcMaxReceiveMessageBytes", "BOOTSTRAP_SERVER_PARAMS_XDS_GRPC_MAX_RECEIVE_MESSAGE_BYTES";
     XDS_DATAPLANE_CONFIGURATION_REFRESH_INTERVAL: Duration = "10s", "xdsServer.dataplaneConfigurationRefreshInterval", "XDS_SERVER_DATAPLANE_CONFIGURATION_REFRESH_INTERVAL";
-    /// How long changes of a DataplaneInsight are collected before they are written.
     XDS_DATAPLANE_STATUS_FLUSH_INTERVAL: Duration = "10s", "xdsServer.dataplaneStatusFlushInterval", "XDS_SERVER_DATAPLANE_STATUS_FLUSH_INTERVAL";
     XDS_POLICY_MATCHING_CACHE_SIZE: u32 = 10000, "xdsServer.policyMatchingCacheSize", "XDS_SERVER_POLICY_MATCHING_CACHE_SIZE";
     XDS_NACK_BACKOFF: Duration = "5s", "xdsServer.nackBackoff", "XDS_SERVER_NACK_BACKOFF";

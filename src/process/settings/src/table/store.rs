@@ -29,7 +29,7 @@ settings! {
     RAFT_PEERS: Strings = &[], "store.raft.peers", "STORE_RAFT_PEERS";
     /// File with a secret of at least 16 characters that the `peers` share. Anyone who knows it can join.
     RAFT_SECRET_FILE: str = "", "store.raft.secretFile", "STORE_RAFT_SECRET_FILE";
-    /// Moves proxies to replicas that have fewer, by closing their connections.
+    /// Moves proxies to replicas that have fewer, and away from a replica that stops. Despite its name, it applies to every store.
     RAFT_SPREAD_PROXIES: bool = true, "store.raft.spreadProxies", "STORE_RAFT_SPREAD_PROXIES";
     /// Interval of the leader's heartbeats.
     RAFT_HEARTBEAT: Duration = "80ms", "store.raft.heartbeat", "STORE_RAFT_HEARTBEAT";

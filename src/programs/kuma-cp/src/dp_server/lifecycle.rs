@@ -1,6 +1,8 @@
 //! Requests of a proxy that starts, stops or is drained. They have the query `node=<mesh>.<name>&agent=<id>`, and its token in the header
 //! `authorization`.
 
+use std::time::Duration;
+
 use actors::{ControlPlane, InboundReachability, InstanceState, MachineDrainError, ProxyId};
 use axum::extract::{Extension, Query, State};
 use axum::http::{HeaderMap, StatusCode};
@@ -12,11 +14,20 @@ use server::limits::{Client, LogLimit};
 
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 
+/// How long `wait=true` holds back the answer that an instance is not in service yet.
+const HOLD_TIME_MAX: Duration = Duration::from_secs(2);
+
 #[derive(Deserialize)]
 pub(super) struct Agent {
     node: String,
     #[serde(default)]
     agent: String,
+}
+
+#[derive(Deserialize)]
+pub(super) struct WaitQuery {
+    #[serde(default)]
+    wait: bool,
 }
 
 #[derive(Deserialize)]
@@ -29,14 +40,15 @@ pub(super) struct DrainQuery {
 }
 
 /// `POST /service-check`: 204 if the instance is in service. Else 202, with `[host, port]` of each TCP probe that has not passed,
-/// or 409 with the reason why the instance is drained.
+/// or 409 with the reason why the instance is drained. With `wait=true` in the query, a 202 is held back in case that changes.
 pub(super) async fn check_service(
     State(proxies): State<ControlPlane>,
+    Query(WaitQuery { wait }): Query<WaitQuery>,
     Query(Agent { node, agent }): Query<Agent>,
     headers: HeaderMap,
 ) -> Result<Response, (StatusCode, String)> {
     let id = ProxyId::parse(&node).map_err(|error| (StatusCode::BAD_REQUEST, format!("{error}\n")))?;
-    match proxies.instance_state(&headers, &id, &agent).await {
+    match proxies.instance_state(&headers, &id, &agent, if wait { HOLD_TIME_MAX } else { Duration::ZERO }).await {
         Ok(InstanceState::InService) => Ok(StatusCode::NO_CONTENT.into_response()),
         Ok(InstanceState::OutOfService(probes)) => {
             Ok((StatusCode::ACCEPTED, json!(probes).to_string()).into_response())

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use actors::{LiveStream, ProxyId};
 use api_types::UnappliedList;
 use metric_catalog::MetricScrape;
 use model::kinds::config::Config;
@@ -24,7 +25,7 @@ pub(crate) fn add(scrape: &mut MetricScrape, status: &StatusService) {
     for kind in KINDS {
         scrape.sample("resources_count", &[kind.name], state.count(*kind) as f64);
     }
-    add_proxies(scrape, &state, instance_id);
+    add_proxies(scrape, &state, status);
     add_zones(scrape, &state, status);
     add_group(scrape, status);
     let faults = status.own_faults();
@@ -32,20 +33,23 @@ pub(crate) fn add(scrape: &mut MetricScrape, status: &StatusService) {
     add_expiries(scrape, &faults);
 }
 
-fn add_proxies(scrape: &mut MetricScrape, state: &State, instance_id: &str) {
+fn add_proxies(scrape: &mut MetricScrape, state: &State, status: &StatusService) {
     let mut versions = BTreeMap::new();
     for mesh in state.list_kind(MESH).map(|mesh| &*mesh.key.name) {
         let (mut online, mut expiries, mut last_issued) = (0_usize, Vec::new(), None);
-        for insight in state.in_mesh(DATAPLANE_INSIGHT, mesh).filter_map(|stored| stored.spec::<DataplaneInsight>()) {
-            let Some(stream) = insight.subscriptions.iter().rfind(|stream| stream.is_online()) else { continue };
+        let insights = state.in_mesh(DATAPLANE_INSIGHT, mesh);
+        for Key { mesh, name, .. } in
+            insights.filter(|it| it.spec().is_some_and(DataplaneInsight::is_online)).map(|it| &it.key)
+        {
             online += 1;
-            if stream.control_plane_instance_id == instance_id {
-                let agent = stream.version.as_ref().and_then(|version| version.kuma_dp.as_ref());
-                *versions.entry(agent.map_or("", |agent| agent.version.as_str())).or_insert(0.0) += 1.0;
-                expiries.extend(insight.mtls.as_ref().and_then(|mtls| mtls.certificate_expiration_time));
-                let issued = insight.mtls.as_ref().and_then(|mtls| mtls.last_certificate_regeneration);
-                last_issued = last_issued.max(issued.map(|time| time.0.as_second()));
-            }
+            let id = ProxyId { mesh: mesh.clone(), name: name.clone() };
+            let stream = status.running.as_ref().and_then(|running| running.find_stream(&id));
+            let Some(LiveStream { subscription, mtls }) = stream else { continue };
+            let agent = subscription.version.and_then(|version| version.kuma_dp);
+            *versions.entry(agent.map(|agent| agent.version).unwrap_or_default()).or_insert(0.0) += 1.0;
+            expiries.extend(mtls.as_ref().and_then(|mtls| mtls.certificate_expiration_time));
+            let issued = mtls.and_then(|mtls| mtls.last_certificate_regeneration);
+            last_issued = last_issued.max(issued.map(|time| time.0.as_second()));
         }
         let offline = state.in_mesh(DATAPLANE, mesh).count().saturating_sub(online);
         scrape.sample("mesh_dataplanes", &[mesh, "online"], online as f64);
@@ -58,7 +62,7 @@ fn add_proxies(scrape: &mut MetricScrape, state: &State, instance_id: &str) {
         }
     }
     for (version, count) in versions {
-        scrape.sample("xds_client_versions", &[version], count);
+        scrape.sample("xds_client_versions", &[&version], count);
     }
 }
 

@@ -24,7 +24,12 @@ impl Store for TimedStore {
             Some(Op::Put(_) | Op::PutStatus { .. }) | None => "update",
         };
         let kind = txn.ops.first().map_or("", |op| op.key().kind.name);
-        timed(operation, kind, self.0.commit(txn)).await.inspect_err(|error| match error {
+        let kinds = Vec::from_iter(txn.ops.iter().map(|op| op.key().kind.name));
+        let committed = timed(operation, kind, self.0.commit(txn)).await;
+        for same in kinds.chunk_by(|a, b| a == b).filter(|_| committed.is_ok()) {
+            counter!("store_writes_total", "resource_type" => same[0]).increment(same.len() as u64);
+        }
+        committed.inspect_err(|error| match error {
             CommitError::Guard(_) => counter!("store_conflicts", "resource_type" => kind).increment(1),
             CommitError::NoLeader { .. } => count_error("no_leader"),
             CommitError::Unavailable(_) => count_error("unavailable"),

@@ -7,11 +7,8 @@ use api_types::Latency;
 use model::version::VERSION;
 use raft::RaftStore;
 use serde::{Deserialize, Serialize};
-use server::http::OpenConnections;
 
-use crate::server::connection_balancer::{self, Balancer};
-
-/// How often the payload is updated and the balance of proxies is checked.
+/// How often the payload is updated.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// The payload of one control plane.
@@ -45,42 +42,15 @@ impl GossipPayload {
     }
 }
 
-/// Updates the payload, and with `spreads` moves proxies to replicas that have fewer. Never returns.
-pub(crate) async fn run(
-    replica: RaftStore,
-    instance: String,
-    proxies: Option<ControlPlane>,
-    connections: OpenConnections,
-    spreads: bool,
-) {
-    let mut ticks = tokio::time::interval(INTERVAL);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut balancer = Balancer::default();
+/// Keeps the payload up to date. Never returns.
+pub(crate) async fn run(replica: RaftStore, instance: String, proxies: Option<ControlPlane>) {
     loop {
-        ticks.tick().await;
-        let payload = GossipPayload::new(&instance, proxies.as_ref());
-        let own = payload.proxies;
-        match serde_json::to_value(&payload) {
+        match serde_json::to_value(GossipPayload::new(&instance, proxies.as_ref())) {
             Ok(payload) => replica.set_note(payload),
             Err(error) => {
                 tracing::warn!(%error, "could not encode the status that this replica shares with the other replicas")
             }
         }
-        let Some(own) = own.filter(|own| spreads && *own > connection_balancer::NEVER_FEWER) else { continue };
-        let id = replica.report().id;
-        let members = replica.member_reports().await;
-        let answers = members.iter().filter(|member| member.id != id).filter_map(|member| member.report.as_ref().ok());
-        let healthy = answers.filter(|report| report.problem.is_none());
-        let others: Vec<_> = healthy.filter_map(|report| GossipPayload::read(&report.note).proxies).collect();
-        let closed = connections.close_streaming(balancer.step(own, &others));
-        if closed > 0 {
-            tracing::info!(
-                closed,
-                own,
-                ?others,
-                "disconnected some proxies, so that they move to replicas with fewer proxies"
-            );
-            metrics::counter!("xds_streams_moved_total").increment(closed as u64);
-        }
+        tokio::time::sleep(INTERVAL).await;
     }
 }

@@ -4,14 +4,19 @@ use std::time::Duration;
 
 use anyhow::Result;
 use identity::token::KeyRing;
+use model::kinds::config::Config;
 use model::kinds::dataplane::{Presence, registering_token};
 use model::kinds::secret::ADMIN_USER_TOKEN;
-use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET};
+use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET};
 use model::{Key, Labels, Spec, Timestamp};
 use store::{ReconnectPeriod, State, Store, Txn};
 
 /// After a shorter time without writes, a start counts as an ordinary restart.
 const OUTAGE_MIN: Duration = Duration::from_mins(5);
+
+/// The Config that the leader rewrites while proxies are served, to show that the store is in use.
+const HEARTBEAT: &str = "kuma-store-heartbeat";
+const HEARTBEAT_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The transaction that starts a period.
 pub(super) fn start_period(period: ReconnectPeriod) -> Result<Txn> {
@@ -31,9 +36,23 @@ pub(crate) async fn detect_outage(store: &dyn Store, idle_timeout: Duration) -> 
     Ok(())
 }
 
-/// Whether proxies count as serving, although no replica has written the heartbeat of their streams within the timeout.
+/// Writes the heartbeat that [`detect_outage`] reads, unless an insight was written recently. Runs on the leader, and never returns.
+pub(crate) async fn write_heartbeats(store: &dyn Store) {
+    loop {
+        tokio::time::sleep(HEARTBEAT_INTERVAL).await;
+        if is_outdated(&store.snapshot(), HEARTBEAT_INTERVAL, Timestamp::now())
+            && let Ok(spec) = Spec::from_typed(Config { config: Timestamp::now().to_string() })
+            && let Err(error) = store.commit(Txn::new().put(Key::global(CONFIG, HEARTBEAT), Labels::new(), spec)).await
+        {
+            tracing::debug!(%error, "could not write the heartbeat of the store");
+        }
+    }
+}
+
+/// Whether proxies count as serving, although neither an insight nor the heartbeat was written within the timeout.
 fn is_outdated(state: &State, timeout: Duration, now: Timestamp) -> bool {
-    let heartbeat = state.list_kind(DATAPLANE_INSIGHT).map(|insight| insight.meta.modification_time).max();
+    let written = state.list_kind(DATAPLANE_INSIGHT).chain(state.get(&Key::global(CONFIG, HEARTBEAT)));
+    let heartbeat = written.map(|resource| resource.meta.modification_time).max();
     heartbeat.is_some_and(|time| Duration::try_from(now.duration_since(time)).is_ok_and(|age| age > timeout))
         && state.list_kind(DATAPLANE).any(|dataplane| Presence::from_dataplane(dataplane) == Presence::Serving)
         && ReconnectPeriod::find(state).is_none()
@@ -71,6 +90,9 @@ mod tests {
             state.apply(&txn.put_status(Key::new(DATAPLANE, "m", "web"), status), Timestamp::UNIX_EPOCH, 1).unwrap();
             let now = Timestamp::from_second(age_s).unwrap();
             assert_eq!(is_outdated(&state, OUTAGE_MIN, now), expected, "{presence} {age_s}");
+            let heartbeat = Spec::from_typed(Config::default()).unwrap();
+            state.apply(&Txn::new().put(Key::global(CONFIG, HEARTBEAT), Labels::new(), heartbeat), now, 1).unwrap();
+            assert!(!is_outdated(&state, OUTAGE_MIN, now), "{presence} {age_s}");
         }
     }
 }

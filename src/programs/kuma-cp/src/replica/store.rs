@@ -78,7 +78,6 @@ pub(crate) async fn open(
             join_token_file,
             peers,
             secret_file,
-            spread_proxies: _,
             heartbeat,
             election_timeout,
             commit_timeout,

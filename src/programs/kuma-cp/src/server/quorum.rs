@@ -32,6 +32,10 @@ pub(crate) async fn is_available(store: &dyn Store) -> bool {
 pub(crate) struct QuorumWatch(Arc<AtomicBool>);
 
 impl QuorumWatch {
+    pub(crate) fn is_lost(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+
     /// Marks responses while there is no quorum, for clients that choose a replica.
     pub(crate) fn mark_responses(&self, router: Router) -> Router {
         let is_lost = Arc::clone(&self.0);

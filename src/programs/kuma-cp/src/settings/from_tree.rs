@@ -90,7 +90,6 @@ fn store(tree: &SettingsTree, work_dir: &std::path::Path) -> Result<StoreSetting
                 join_token_file: given(keys::RAFT_JOIN_TOKEN_FILE),
                 peers: tree.get(keys::RAFT_PEERS),
                 secret_file: given(keys::RAFT_SECRET_FILE),
-                spread_proxies: tree.get(keys::RAFT_SPREAD_PROXIES),
                 heartbeat: tree.get(keys::RAFT_HEARTBEAT),
                 election_timeout: tree.get(keys::RAFT_ELECTION_TIMEOUT),
                 commit_timeout: tree.get(keys::RAFT_COMMIT_TIMEOUT),

@@ -82,8 +82,6 @@ pub(crate) enum StoreSettings {
         peers: Vec<String>,
         /// File with the shared secret of the peers.
         secret_file: Option<PathBuf>,
-        /// Whether to move proxies to replicas that have fewer, by closing their connections.
-        spread_proxies: bool,
         /// Interval of the leader's heartbeats.
         heartbeat: Duration,
         /// Minimum time without heartbeats before a follower starts an election.
@@ -106,13 +104,6 @@ pub(crate) enum StoreSettings {
         /// When a leader without connection stops to lead.
         renew_deadline: Duration,
     },
-}
-
-impl StoreSettings {
-    /// Whether to move proxies to replicas that have fewer, by closing their connections.
-    pub(crate) fn spreads_proxies(&self) -> bool {
-        matches!(self, Self::Raft { spread_proxies: true, .. })
-    }
 }
 
 /// The address of a server.

@@ -18,11 +18,12 @@ use super::owner::Tasks;
 use crate::defaults;
 use crate::kubernetes::{AdmittedWrites, Cluster, definitions, events, mesh_defaults};
 use crate::readiness::{Part, Readiness};
-use crate::replica::gossip_payload;
 use crate::replica::store::OpenStore;
+use crate::replica::{gossip_payload, restored_state};
 use crate::server::ca_announcement;
 use crate::server::context::ServerContext;
-use crate::settings::Settings;
+use crate::server::proxy_mover::ProxyMover;
+use crate::settings::{Settings, StoreSettings};
 use crate::zones::gone_instances::close_gone;
 use crate::zones::zone_connection;
 
@@ -34,6 +35,8 @@ pub(crate) struct TaskInputs {
     pub(crate) joining: Arc<join_server::JoinService>,
     /// `None` on a global control plane.
     pub(crate) proxies: Option<ControlPlane>,
+    /// `None` on a global control plane.
+    pub(crate) mover: Option<ProxyMover>,
     pub(crate) readiness: Arc<Readiness>,
     /// Set when the default resources exist.
     pub(crate) default_resources: Part,
@@ -90,6 +93,17 @@ fn start_leader_tasks(
         tasks.on_leader("issuer keys", Arc::clone(store), |store, now| async move {
             issuer_keys::run(&*store, now.term).await;
         });
+        // Three times in each `metrics.dataplane.idleTimeout`.
+        let input = (Arc::clone(status), settings.tree.dataplane_idle_timeout());
+        tasks.on_leader("lost proxies", input, |(status, timeout), now| async move {
+            status::disconnect_lost_proxies(&status, now.term, timeout).await;
+        });
+        // Every minute.
+        if !matches!(settings.store, StoreSettings::Kubernetes { .. }) {
+            tasks.on_leader("store heartbeat", Arc::clone(store), |store, _| async move {
+                restored_state::write_heartbeats(&*store).await;
+            });
+        }
     }
     // After changes, every minute, and every 2 seconds while an order waits for an instance of its gateway.
     tasks.on_leader("ACME", Arc::clone(status), |status, now| async move { acme::run(&status, now.term).await });
@@ -140,12 +154,11 @@ fn start_replica_tasks(tasks: &Tasks, open: &OpenStore, context: &ServerContext,
     }
     // Every 2 seconds.
     if let Some(replica) = open.replica() {
-        let (instance, connections) = (context.instance_id.clone(), context.proxy_connections.clone());
-        let spreads = open.settings.store.spreads_proxies();
-        tasks.always(
-            "proxy balance",
-            gossip_payload::run(replica, instance, inputs.proxies.clone(), connections, spreads),
-        );
+        tasks.always("gossip", gossip_payload::run(replica, context.instance_id.clone(), inputs.proxies.clone()));
+    }
+    // Every 2 seconds.
+    if let Some(mover) = inputs.mover.clone() {
+        tasks.always("proxy balance", mover.balance(Arc::clone(&inputs.readiness), context.quorum.clone()));
     }
     // Every 5 seconds.
     if inputs.proxies.is_some() && (open.settings.dp_server.tls.is_some() || open.settings.general_tls.is_some()) {

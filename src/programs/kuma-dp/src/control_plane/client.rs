@@ -1,5 +1,6 @@
 //! Requests to the dataplane server of the control plane.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
@@ -15,6 +16,9 @@ use crate::settings::{ControlPlane, Settings};
 /// How long a replica may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Orders the addresses for this process. Its requests and its stream go to one replica, and those of other proxies to others.
+pub(crate) static ADDRESS_ORDER: LazyLock<u64> = LazyLock::new(|| uuid::Uuid::new_v4().as_u64_pair().0);
+
 /// A client that trusts `ca_cert`, or the CAs of the system if that is empty. Its requests have no timeout of their own.
 pub(crate) fn connector(control_plane: &ControlPlane, ca_cert: &str) -> Result<Connector> {
     let trust = match ca_cert {
@@ -22,7 +26,7 @@ pub(crate) fn connector(control_plane: &ControlPlane, ca_cert: &str) -> Result<C
         "" => Trust::System,
         pem => Trust::Pem(pem.to_owned()),
     };
-    Ok(Connector::new(addresses(control_plane)?, client_config(&trust, None)?))
+    Ok(Connector::new(addresses(control_plane)?.shuffled(*ADDRESS_ORDER), client_config(&trust, None)?))
 }
 
 /// The current addresses without their paths, which Kuma ignores too.
@@ -54,8 +58,13 @@ impl ProxyClient {
         Self { control_plane: settings.control_plane.clone(), node, credentials }
     }
 
+    /// The path and query of a request about this proxy.
+    pub(crate) fn format_path(&self, path: &str, query: &[(&str, &str)]) -> Result<String> {
+        format_path(&self.node, path, query)
+    }
+
     /// The status and text of the response. Each `attempt` starts at another replica.
-    pub(super) async fn post(
+    pub(crate) async fn post(
         &self,
         path: &str,
         query: &[(&str, &str)],
@@ -75,12 +84,16 @@ pub(crate) async fn post_as_proxy(
     path: &str,
     query: &[(&str, &str)],
 ) -> Result<(StatusCode, String)> {
-    let mut url = Url::parse("query:")?;
-    url.query_pairs_mut().append_pair("node", node).extend_pairs(query);
-    let path = format!("{path}?{}", url.query().unwrap_or_default());
+    let path = format_path(node, path, query)?;
     let build = |request: RequestBuilder| request.header(AUTHORIZATION, token).timeout(TIMEOUT);
     let response = connector.send(Method::POST, &path, build).await.map_err(explain)?;
     Ok((response.status(), response.text().await?.trim().to_owned()))
+}
+
+fn format_path(node: &str, path: &str, query: &[(&str, &str)]) -> Result<String> {
+    let mut url = Url::parse("query:")?;
+    url.query_pairs_mut().append_pair("node", node).extend_pairs(query);
+    Ok(format!("{path}?{}", url.query().unwrap_or_default()))
 }
 
 #[cfg(test)]

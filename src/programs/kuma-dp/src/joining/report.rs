@@ -17,10 +17,10 @@ use super::proxy::{JoinedProxy, RedirectMode, local};
 use super::requests;
 use super::service::LocalDataplane;
 use super::state::{StateDir, read_json};
-use crate::control_plane::LASTING_CAUSE_HEADER;
 use crate::envoy::admin::{AdminAddress, AdminClient};
 use crate::health::readiness::bind_address;
 use crate::redirection::RulesStatus;
+use crate::relay::LASTING_CAUSE_HEADER;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Longer than the readiness reporter waits for Envoy. After it, the request is repeated.

@@ -83,7 +83,7 @@ impl AdsRelay {
                 backoff.reset();
             }
             (pause, wait) = (backoff.next_pause(), if was_served { CONNECTION_WAIT } else { Duration::ZERO });
-            if phase != Generation::current().phase() {
+            if self.dialer.follow_move(&status) && was_served || phase != Generation::current().phase() {
                 pause = Duration::ZERO;
             }
         }

@@ -9,10 +9,12 @@ mod ads;
 mod call_reports;
 mod codec;
 mod reloads;
+mod service_check;
 mod setup;
 mod socket;
 mod upstream;
 
 pub(crate) use address_table::AddressTableReader;
 pub(crate) use call_reports::CallReporter;
+pub(crate) use service_check::{LASTING_CAUSE_HEADER, ServiceCheck};
 pub(crate) use setup::XdsSource;

@@ -13,7 +13,7 @@ use super::ads::AdsRelay;
 use super::call_reports::CallReporter;
 use super::reloads::{CLUSTER, ListenerEdits};
 use super::socket::RelaySocket;
-use super::upstream::XdsDialer;
+use super::upstream::{XdsConnection, XdsDialer};
 use crate::bootstrap::Bootstrap;
 use crate::cache::{ConfigCache, ConfigRecorder};
 use crate::credentials::CredentialSources;
@@ -27,6 +27,8 @@ use crate::settings::Settings;
 pub(crate) struct XdsSource {
     cache: ConfigCache,
     server: LocalServer,
+    /// The current connection of the relay. It stays `None` with an ingress replica.
+    pub(super) connection: watch::Sender<Option<XdsConnection>>,
 }
 
 enum LocalServer {
@@ -47,15 +49,16 @@ impl XdsSource {
         credentials: &CredentialSources,
         work_dir: &Path,
     ) -> Result<Self> {
+        let connection = watch::Sender::new(None);
         if let Some(replica) = replica {
             LocalReplica::edit_bootstrap(&mut bootstrap.value);
             use_socket(&mut bootstrap.value, &replica.socket(), None);
-            return Ok(Self { cache, server: LocalServer::Replica(replica) });
+            return Ok(Self { cache, server: LocalServer::Replica(replica), connection });
         }
         let socket = RelaySocket::bind(work_dir)?;
         use_socket(&mut bootstrap.value, &socket.path, Some(&socket.password));
         let dialer = XdsDialer::new(settings.control_plane.clone(), credentials.clone(), bootstrap.server.clone());
-        Ok(Self { cache, server: LocalServer::Relay(socket, Box::new(dialer)) })
+        Ok(Self { cache, server: LocalServer::Relay(socket, Box::new(dialer)), connection })
     }
 
     /// Starts serving Envoy and writing the cache.
@@ -72,12 +75,13 @@ impl XdsSource {
         readiness.set_cached(None);
         match self.server {
             LocalServer::Relay(socket, dialer) => {
-                let ((sender, calls), (connection, current)) = (unbounded(), watch::channel(None));
+                let (sender, calls) = unbounded();
+                let current = self.connection.subscribe();
                 let (dialer, recorder) = (*dialer, ConfigRecorder::default());
                 let relay = AdsRelay {
                     calls,
                     dialer,
-                    connection,
+                    connection: self.connection,
                     status,
                     readiness,
                     recorder,

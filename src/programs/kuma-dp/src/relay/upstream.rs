@@ -8,8 +8,10 @@ use bytes::Bytes;
 use failover::{SendError, StreamDialer};
 use futures::stream::{BoxStream, once};
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
-use http::Uri;
+use http::header::AUTHORIZATION;
 use http::uri::PathAndQuery;
+use http::{StatusCode, Uri};
+use http_body_util::BodyExt;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use identity::client_tls::{Trust, client_config};
@@ -18,7 +20,7 @@ use tonic::metadata::MetadataValue;
 use tonic::{Status, Streaming};
 
 use super::codec::BytesCodec;
-use crate::control_plane::{XdsServer, addresses, explain};
+use crate::control_plane::{ADDRESS_ORDER, XdsServer, addresses, explain};
 use crate::credentials::CredentialSources;
 use crate::generation::Generation;
 use crate::settings::ControlPlane;
@@ -32,14 +34,18 @@ pub(super) struct XdsDialer {
     credentials: CredentialSources,
     server: XdsServer,
     streams: StreamDialer,
-    shuffle_seed: u64,
     attempt: usize,
 }
 
 impl XdsDialer {
     pub(super) fn new(control_plane: ControlPlane, credentials: CredentialSources, server: XdsServer) -> Self {
-        let (shuffle_seed, _) = uuid::Uuid::new_v4().as_u64_pair();
-        Self { control_plane, credentials, server, streams: StreamDialer::default(), shuffle_seed, attempt: 0 }
+        Self { control_plane, credentials, server, streams: StreamDialer::default(), attempt: 0 }
+    }
+
+    /// Makes the next connection go to the replica that the end of a stream names. Returns whether it names one.
+    pub(super) fn follow_move(&mut self, end: &Status) -> bool {
+        let target = end.metadata().get(failover::MOVE_TARGET_TRAILER).and_then(|value| value.to_str().ok());
+        target.inspect(|target| self.streams.prefer(target)).is_some()
     }
 
     pub(super) async fn connect(&mut self) -> Result<XdsConnection> {
@@ -51,8 +57,8 @@ impl XdsDialer {
         let own = self.credentials.ca_cert().await?;
         let mut tls = client_config(&Trust::Pem(if own.is_empty() { self.server.ca_cert.clone() } else { own }), None)?;
         tls.alpn_protocols = vec![b"h2".to_vec()];
+        let addresses = addresses.shuffled(*ADDRESS_ORDER).for_attempt(self.attempt);
         self.attempt += 1;
-        let addresses = addresses.shuffled(self.shuffle_seed).for_attempt(self.attempt);
         let connected = self.streams.connect(&addresses, Some(tls)).boxed().await;
         let stream = connected.map_err(|error| explain(SendError::Unreachable(error)))?;
         let mut builder = Builder::new(TokioExecutor::new());
@@ -75,6 +81,16 @@ pub(super) struct XdsConnection {
 }
 
 impl XdsConnection {
+    /// Sends a request with the current token and no body. Returns the status and text of the response.
+    pub(super) async fn post(mut self, path: &str) -> Result<(StatusCode, String)> {
+        let mut uri = self.origin.into_parts();
+        uri.path_and_query = Some(path.parse()?);
+        let token = self.credentials.token().await?.unwrap_or_default();
+        let request = http::Request::post(Uri::from_parts(uri)?).header(AUTHORIZATION, token).body(Body::empty())?;
+        let (head, body) = self.sender.send_request(request).await?.into_parts();
+        Ok((head.status, String::from_utf8_lossy(&body.collect().await?.to_bytes()).trim().to_owned()))
+    }
+
     /// Opens a stream with the current token. Any error that the control plane has not sent is `Unavailable`.
     pub(super) fn call(
         self,

@@ -14,6 +14,7 @@ mod scenarios;
 mod sidecar;
 mod target;
 mod usage;
+mod writes;
 mod zones;
 
 use anyhow::{Result, bail};

@@ -55,6 +55,9 @@ pub(crate) struct Plan {
     /// Duration of `rolling`, `idle` and `calls`
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..))]
     pub(crate) seconds: u16,
+    /// A scenario ends when nothing has been written for this long. Replicas delay some writes by ten seconds
+    #[arg(long, default_value_t = 11)]
+    pub(crate) quiet_seconds: u16,
     /// Pods that `rolling` replaces each second
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..))]
     pub(crate) rate: u16,

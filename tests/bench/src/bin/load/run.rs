@@ -10,6 +10,7 @@ use crate::mesh::{Mesh, Profile};
 use crate::plan::{Plan, Scenario, raise_file_limit};
 use crate::scenarios::{calls, changes, connect, replicas, rolling, rounds};
 use crate::target::Target;
+use crate::writes::until_writes_stop;
 
 /// What to run.
 #[derive(Debug, Args)]
@@ -38,6 +39,7 @@ pub(crate) async fn measure(plan: &Plan, profile: Profile) -> Result<Figures> {
         tokio::task::block_in_place(|| calls::measure_full_table(mesh, &mut figures))?;
     }
     let mut target = Target::start(plan.program.as_deref(), mesh, plan.replicas).await?;
+    target.quiet_time = std::time::Duration::from_secs(plan.quiet_seconds.into());
     let mut fleet = Fleet::default();
     let is_wanted = |scenario: &Scenario| *scenario == Scenario::Connect || plan.only.contains(scenario);
     for scenario in Scenario::value_variants().iter().copied().filter(is_wanted) {
@@ -65,6 +67,7 @@ async fn run_scenario(target: &mut Target, fleet: &mut Fleet, plan: &Plan, scena
             // Proxies that move would distort the next scenarios.
             if plan.only != [Scenario::Connect] {
                 replicas::until_balanced(target, fleet).await?;
+                until_writes_stop(target, async || Ok(())).await?;
                 target.until_idle(fleet).await?;
                 fleet.take_traffic().await?;
             }

@@ -27,6 +27,8 @@ pub(crate) struct Target {
     pub(crate) mesh: Mesh,
     /// Whether proxies send reports all the time, so that large replicas are never idle.
     pub(crate) gets_reports: bool,
+    /// How long nothing must be written until the writes of an event count as finished.
+    pub(crate) quiet_time: Duration,
     tokens_by_service: Vec<String>,
     /// Those of the running replicas.
     pids: BTreeMap<Place, u32>,
@@ -46,6 +48,7 @@ impl Target {
             program,
             mesh,
             gets_reports: false,
+            quiet_time: Duration::ZERO,
             tokens_by_service: Vec::new(),
             pids: BTreeMap::new(),
             ended: GroupUsage::default(),
@@ -68,6 +71,10 @@ impl Target {
     pub(crate) fn running(&self) -> impl Iterator<Item = (Place, &ControlPlaneProcess)> {
         let all = self.replicas.iter().map(|(place, replica)| (place, &replica.control_plane));
         all.filter(|(place, _)| self.pids.contains_key(place))
+    }
+
+    pub(crate) fn pid(&self, place: Place) -> Result<u32> {
+        self.pids.get(&place).copied().context("the replica is stopped")
     }
 
     /// The replica that gets the requests of the scenarios.

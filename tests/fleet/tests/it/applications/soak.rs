@@ -125,7 +125,11 @@ fn start_mesh(fleet: &Fleet) {
     }
     share_programs(&fleet.machine("client"));
     join(&fleet.machine("ingress"), &token(&west, "--zone-ingress --replica"), "");
-    join(&fleet.machine("client"), &token(&east, "--workload client"), "--transparent-proxy --redirect-all --binary-path /run/envoy");
+    join(
+        &fleet.machine("client"),
+        &token(&east, "--workload client"),
+        "--transparent-proxy --redirect-all --binary-path /run/envoy",
+    );
     join(&fleet.machine("edge"), &token(&east, "--gateway edge"), "");
 }
 

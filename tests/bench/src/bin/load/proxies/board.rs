@@ -74,6 +74,7 @@ impl Board {
         {
             let mut traffic = lock(&self.traffic);
             traffic.bytes_by_type[ty as usize] += bytes;
+            traffic.responses += 1;
             traffic.last_ack = Some(SystemTime::now());
         }
         self.progress().responses += 1;

@@ -83,6 +83,7 @@ pub(crate) struct Progress {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Traffic {
     pub(crate) bytes_by_type: [usize; Type::ALL.len()],
+    pub(crate) responses: usize,
     pub(crate) affected_proxies: usize,
     pub(crate) last_ack: Option<SystemTime>,
     pub(crate) last_configured: Option<SystemTime>,
@@ -108,6 +109,7 @@ impl Traffic {
     pub(crate) fn merge(self, other: Self) -> Self {
         Self {
             bytes_by_type: std::array::from_fn(|ty| self.bytes_by_type[ty] + other.bytes_by_type[ty]),
+            responses: self.responses + other.responses,
             affected_proxies: self.affected_proxies + other.affected_proxies,
             last_ack: self.last_ack.max(other.last_ack),
             last_configured: self.last_configured.max(other.last_configured),

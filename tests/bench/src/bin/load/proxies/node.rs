@@ -26,11 +26,40 @@ pub(super) fn node(mesh: Mesh, pod: usize, role: Role) -> Node {
         metadata["dataplane.resource"] = json!(mesh.dataplane(pod).to_string());
     }
     Node {
-        id: format!("{MESH}.{}.{}", pod_name(pod), mesh.namespace(pod)).trim_end_matches('.').to_owned(),
+        id: format!("{MESH}.{}", name_proxy(mesh, pod)),
         cluster: workload(mesh.service(pod)),
         metadata: Some(to_struct(&metadata)),
         ..Node::default()
     }
+}
+
+fn name_proxy(mesh: Mesh, pod: usize) -> String {
+    format!("{}.{}", pod_name(pod), mesh.namespace(pod)).trim_end_matches('.').to_owned()
+}
+
+fn name_agent(pod: usize) -> String {
+    format!("{:016x}{pod:016x}", std::process::id())
+}
+
+/// The request for the bootstrap of a proxy that registers its Dataplane.
+pub(super) fn build_bootstrap_request(mesh: Mesh, pod: usize, token: &str) -> Value {
+    json!({
+        "mesh": MESH,
+        "name": name_proxy(mesh, pod),
+        "proxyType": "dataplane",
+        "dataplaneToken": token,
+        "dataplaneResource": mesh.dataplane(pod).to_string(),
+        "version": {"kumaDp": {"version": "3.0.0"}, "envoy": {"version": sandbox::envoy::VERSION}},
+        "features": [SPLIT_LISTENERS, CALL_REPORTS],
+        "workdir": "/tmp",
+        "readinessPort": 9902,
+    })
+}
+
+/// The query with which a proxy asks about itself.
+pub(super) fn build_proxy_query(mesh: Mesh, pod: usize) -> String {
+    let agent = if mesh.profile == Profile::Bare { String::new() } else { name_agent(pod) };
+    format!("node={MESH}.{}&agent={agent}", name_proxy(mesh, pod))
 }
 
 fn bare() -> Value {
@@ -47,7 +76,7 @@ fn bare() -> Value {
 /// What the bootstrap of an injected sidecar contains. Each `kuma-dp` has its own temporary directory.
 fn injected(pod: usize) -> Value {
     let work_dir = format!("/tmp/kuma-dp-{pod:06}");
-    let agent_id = format!("{:016x}{pod:016x}", std::process::id());
+    let agent_id = name_agent(pod);
     let redirect = |port: u16| json!({"enabled": true, "port": port});
     json!({
         "workdir": work_dir,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, anyhow, bail};
 use background::Backoff;
 use bytes::Bytes;
 use call_stats::{ReportEnvelope, ReportRequest};
@@ -19,8 +19,8 @@ use super::board::Board;
 use super::calls::build_report;
 use super::goal::TrackedGoal;
 use super::messages::Role;
-use super::node::node;
-use super::stream::{Dialer, encode};
+use super::node::{build_bootstrap_request, build_proxy_query, node};
+use super::stream::{Dialer, StreamEnd, check_service, encode};
 use super::wire::{self, Decoder, Received};
 use crate::mesh::{Mesh, service_of};
 
@@ -73,25 +73,53 @@ impl Proxy {
 
     /// Connects, and reconnects whenever the stream ends.
     pub(super) async fn run(mut self, dialer: Arc<Dialer>, token: String) {
+        if self.role == Role::Registering {
+            Box::pin(self.fetch_bootstrap(&dialer, &token)).await;
+        }
+        let mut target: Option<String> = None;
         for attempt in 0.. {
             self.awaited = vec![Type::Cluster, Type::Listener];
-            let Err(error) = self.run_stream(&dialer, attempt, &token).await;
+            let Err(error) = self.run_stream(&dialer, attempt, target.as_deref(), &token).await;
             self.board.progress().served -= usize::from(self.awaited.is_empty());
             self.board.record_failed_stream(self.pod, &error);
             // These are not sent again, because the next stream begins with their versions.
             for applied in self.unanswered.drain(..) {
                 self.board.record_ack(self.pod, applied.ty, applied.bytes, &applied.matches);
             }
+            target = error.downcast_ref().and_then(StreamEnd::find_target).map(str::to_owned);
+            if target.is_none() {
+                tokio::time::sleep(self.backoff.next_pause()).await;
+            }
+        }
+    }
+
+    async fn fetch_bootstrap(&mut self, dialer: &Dialer, token: &str) {
+        let request = build_bootstrap_request(self.mesh, self.pod, token);
+        for attempt in 0.. {
+            match dialer.fetch_bootstrap(self.pod, attempt, &request).await {
+                Ok((status, _)) if status.is_success() => return,
+                Ok((status, text)) if status.is_client_error() => {
+                    self.board.fail(self.pod, &anyhow!("bootstrap: {text}"))
+                }
+                Ok((status, text)) => self.board.record_failed_stream(self.pod, &anyhow!("bootstrap: {status} {text}")),
+                Err(error) => self.board.record_failed_stream(self.pod, &error),
+            }
             tokio::time::sleep(self.backoff.next_pause()).await;
         }
     }
 
-    async fn run_stream(&mut self, dialer: &Dialer, attempt: usize, token: &str) -> Result<Infallible> {
+    async fn run_stream(
+        &mut self,
+        dialer: &Dialer,
+        attempt: usize,
+        target: Option<&str>,
+        token: &str,
+    ) -> Result<Infallible> {
         let first = || {
             let (mut node, requests) = (Some(node(self.mesh, self.pod, self.role)), self.envoy.connect().into_iter());
             encode(requests.map(|request| DeltaDiscoveryRequest { node: node.take(), ..wire::request(request) }))
         };
-        let mut stream = Box::pin(dialer.open(self.pod, attempt, token, first)).await?;
+        let mut stream = Box::pin(dialer.open(self.pod, attempt, target, token, first)).await?;
         self.backoff.reset();
         let interval_s = AtomicU32::new(1);
         let report =
@@ -103,9 +131,17 @@ impl Proxy {
                     interval_s.store(request.interval_s, Ordering::Relaxed);
                     continue;
                 }
+                let was_starting = self.is_missing.is_some();
                 let requests = self.answer(message).inspect_err(|error| self.board.fail(self.pod, error))?;
                 if !requests.is_empty() {
                     stream.send(requests)?;
+                }
+                if was_starting && self.is_missing.is_none() && self.role == Role::Registering {
+                    let client = stream.client.clone();
+                    let query = build_proxy_query(self.mesh, self.pod);
+                    let token = token.to_owned();
+                    // A failed question changes nothing for `kuma-dp` either.
+                    tokio::spawn(async move { check_service(client, &query, &token).await.ok() });
                 }
             }
         };

@@ -1,14 +1,15 @@
 //! A delta xDS stream on its own TLS connection. Unlike tonic's client, it keeps no buffer as large as its largest message.
 
 use std::convert::Infallible;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use bytes::{Buf, BufMut, Bytes};
-use failover::{AddressList, connect_stream};
-use futures::StreamExt;
+use failover::{AddressList, Connector, MOVE_TARGET_TRAILER, StreamDialer};
 use futures::channel::mpsc;
+use futures::stream::{BoxStream, StreamExt};
 use http_body_util::{BodyExt, StreamBody};
+use hyper::StatusCode;
 use hyper::body::{Frame, Incoming};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -22,6 +23,10 @@ use super::messages::Behavior;
 
 const URL: &str = "https://localhost/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources";
 
+/// The first pause of `kuma-dp` between two questions whether its instance is in service, and how long it goes on asking.
+const SERVICE_CHECK_PAUSE: Duration = Duration::from_millis(100);
+const SERVICE_CHECK_TIMEOUT: Duration = Duration::from_secs(20);
+
 const WINDOW_BYTES: u32 = 1 << 20;
 
 /// The interval and the timeout of the pings of `kuma-dp`.
@@ -32,12 +37,28 @@ pub(super) struct Dialer {
     tls: ClientConfig,
     /// Each worker has its own, because the number of local ports is limited for each destination.
     host: String,
-    addresses: watch::Sender<Option<AddressList>>,
+    ports: watch::Sender<Vec<u16>>,
     handshakes: Semaphore,
     pings: bool,
 }
 
+type RequestBody = StreamBody<BoxStream<'static, Result<Frame<Bytes>, Infallible>>>;
+
+/// The end of a stream that a replica has sent.
+#[derive(Debug, thiserror::Error)]
+#[error("the stream has ended: {0:?}")]
+pub(super) struct StreamEnd(hyper::HeaderMap);
+
+impl StreamEnd {
+    /// The replica to which the proxy is moved.
+    pub(super) fn find_target(&self) -> Option<&str> {
+        self.0.get(MOVE_TARGET_TRAILER)?.to_str().ok()
+    }
+}
+
 pub(super) struct Stream {
+    /// Sends further requests on the connection of the stream.
+    pub(super) client: http2::SendRequest<RequestBody>,
     /// Needs no bound, because the control plane waits for answers before it sends more.
     pub(super) requests: mpsc::UnboundedSender<Bytes>,
     responses: Incoming,
@@ -52,13 +73,31 @@ impl Dialer {
         // Real proxies cannot resume each other's sessions.
         tls.resumption = Resumption::disabled();
         let handshakes = Semaphore::new(handshakes.unwrap_or(Semaphore::MAX_PERMITS));
-        Ok(Self { tls, host: format!("127.0.{worker}.1"), addresses: watch::Sender::default(), handshakes, pings })
+        Ok(Self { tls, host: format!("127.0.{worker}.1"), ports: watch::Sender::default(), handshakes, pings })
     }
 
-    pub(super) fn set_ports(&self, ports: &[u16]) -> Result<()> {
-        let urls: Vec<_> = ports.iter().map(|port| format!("https://{}:{port}", self.host)).collect();
-        self.addresses.send_replace(Some(urls.join(",").parse()?));
-        Ok(())
+    pub(super) fn set_ports(&self, ports: Vec<u16>) {
+        self.ports.send_replace(ports);
+    }
+
+    /// The addresses of the replicas at `host`, in the order of a proxy.
+    fn list_addresses(&self, host: &str, pod: usize, attempt: usize) -> Result<AddressList> {
+        let urls = Vec::from_iter(self.ports.borrow().iter().map(|port| format!("https://{host}:{port}")));
+        Ok(urls.join(",").parse::<AddressList>()?.shuffled(pod as u64).for_attempt(attempt))
+    }
+
+    /// Requests a bootstrap on a connection of its own, and returns the status and text of the response.
+    pub(super) async fn fetch_bootstrap(
+        &self,
+        pod: usize,
+        attempt: usize,
+        request: &serde_json::Value,
+    ) -> Result<(StatusCode, String)> {
+        let _permit = self.handshakes.acquire().await?;
+        // A bootstrap is refused for a host that is not in the certificate.
+        let connector = Connector::new(self.list_addresses("127.0.0.1", pod, attempt)?, self.tls.clone());
+        let response = connector.send(hyper::Method::POST, "/bootstrap", |builder| builder.json(request)).await?;
+        Ok((response.status(), response.text().await?))
     }
 
     /// Connects, sends the first requests, and waits until a response begins.
@@ -66,12 +105,14 @@ impl Dialer {
         &self,
         pod: usize,
         attempt: usize,
+        target: Option<&str>,
         token: &str,
         first: impl FnOnce() -> Result<Bytes>,
     ) -> Result<Stream> {
         let _permit = self.handshakes.acquire().await?;
-        let addresses = self.addresses.borrow().clone().context("no replica is known")?;
-        let tls = connect_stream(&addresses.shuffled(pod as u64).for_attempt(attempt), Some(self.tls.clone())).await?;
+        let mut dialer = StreamDialer::default();
+        target.into_iter().for_each(|target| dialer.prefer(target));
+        let tls = dialer.connect(&self.list_addresses(&self.host, pod, attempt)?, Some(self.tls.clone())).await?;
         let (mut client, connection) = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
             .keep_alive_interval(self.pings.then_some(PING))
@@ -86,11 +127,11 @@ impl Dialer {
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .header("authorization", token)
-            .body(StreamBody::new(outgoing.map(|data| Ok::<_, Infallible>(Frame::data(data)))))?;
+            .body(StreamBody::new(outgoing.map(|data| Ok(Frame::data(data))).boxed()))?;
         tokio::spawn(connection);
         let (head, responses) = client.send_request(request).await?.into_parts();
         ensure!(head.status.is_success() && !head.headers.contains_key("grpc-status"), "stream refused: {head:?}");
-        let mut stream = Stream { requests, responses, unread: Bytes::new() };
+        let mut stream = Stream { client, requests, responses, unread: Bytes::new() };
         stream.fill().await?;
         Ok(stream)
     }
@@ -120,10 +161,26 @@ impl Stream {
     async fn fill(&mut self) -> Result<()> {
         while self.unread.is_empty() {
             let frame = self.responses.frame().await.context("the stream has ended")??;
-            self.unread = frame.into_data().map_err(|end| anyhow!("the stream has ended: {:?}", end.trailers_ref()))?;
+            self.unread = frame.into_data().map_err(|end| StreamEnd(end.into_trailers().unwrap_or_default()))?;
         }
         Ok(())
     }
+}
+
+/// Asks whether an instance is in service, as `kuma-dp` does when Envoy is ready. `query` names the proxy and its process.
+pub(super) async fn check_service(mut client: http2::SendRequest<RequestBody>, query: &str, token: &str) -> Result<()> {
+    let start = Instant::now();
+    let mut waits = false;
+    while start.elapsed() < SERVICE_CHECK_TIMEOUT {
+        let request = hyper::Request::post(format!("https://localhost/service-check?{query}&wait={waits}"));
+        let request = request.header("authorization", token).body(StreamBody::new(futures::stream::empty().boxed()))?;
+        if client.send_request(request).await?.status() != StatusCode::ACCEPTED {
+            break;
+        }
+        waits = true;
+        tokio::time::sleep(SERVICE_CHECK_PAUSE + start.elapsed() / 4).await;
+    }
+    Ok(())
 }
 
 /// Encodes requests as consecutive gRPC messages.

@@ -52,7 +52,7 @@ impl<'a> Worker<'a> {
     fn execute(&mut self, order: Order) -> LocalBoxFuture<'a, Result<Value>> {
         let (board, mut reply) = (self.board, Ok(Value::Null));
         match order {
-            Order::SetPorts(ports) => reply = self.dialer.set_ports(&ports).and(reply),
+            Order::SetPorts(ports) => self.dialer.set_ports(ports),
             Order::SetBusy(is_busy) => _ = board.is_busy.send_replace(is_busy),
             Order::Start(launches) => launches.into_iter().for_each(|launch| self.start(launch)),
             Order::Stop(pod) => _ = self.proxies.remove(&pod),

@@ -65,6 +65,11 @@ impl Probe {
         Ok(())
     }
 
+    /// The resources that the writes have stored: each a Dataplane, and its record in the history.
+    pub(super) fn count_stored(&self) -> f64 {
+        2.0 * f64::from(self.writes)
+    }
+
     /// Writes until `storm` ends.
     pub(super) async fn observe(&mut self, storm: impl Future<Output = Result<()>>) -> Result<()> {
         let ended = CancellationToken::new();

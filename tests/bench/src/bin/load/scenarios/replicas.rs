@@ -29,7 +29,7 @@ pub(crate) async fn restart_all(target: &mut Target, fleet: &Fleet) -> Result<Fi
     storm.finish_moves(target, fleet, "all reconnect").await
 }
 
-/// Proxies move slowly, so the CPU time includes much background work, and also the start of the replica.
+/// The CPU time includes the start of the replica.
 pub(crate) async fn add(target: &mut Target, fleet: &Fleet) -> Result<Figures> {
     let mut probe = Probe::default();
     probe.connect(target, None).await?;
@@ -39,6 +39,8 @@ pub(crate) async fn add(target: &mut Target, fleet: &Fleet) -> Result<Figures> {
     fleet.tell(&Order::SetPorts(target.ports())).await?;
     storm.probe.observe_services(until_balanced(target, fleet)).await?;
     let (balanced, mut figures) = (start.elapsed(), storm.finish_moves(target, fleet, "new replica").await?);
+    let arrivals = count_connections(&target.ports()).await?.last().copied().unwrap_or_default();
+    figures.add("new replica: proxies", arrivals as f64);
     figures.add("new replica: votes after, ms", ms(joined));
     figures.add("new replica: balanced after, ms", ms(balanced));
     Ok(figures)

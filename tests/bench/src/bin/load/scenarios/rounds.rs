@@ -13,6 +13,7 @@ use crate::mesh::{MESH, Mesh, address};
 use crate::plan::Plan;
 use crate::proxies::{Goal, Role, Subject};
 use crate::target::Target;
+use crate::writes::{WriteCounts, until_writes_stop};
 
 /// Beyond the rounds of [`repeat`], so that each write changes something.
 const FIRST_OVERLAP_ROUND: usize = 1000;
@@ -35,6 +36,7 @@ pub(crate) async fn repeat(
     rounds: usize,
 ) -> Result<Figures> {
     let mut figures = Figures::default();
+    let writes = WriteCounts::read(target).await?;
     for round in 0..rounds {
         let change = change(target.mesh, round);
         if plan.preview {
@@ -50,6 +52,9 @@ pub(crate) async fn repeat(
         arrival.await?;
         check_streams(target, &stopwatch.stop(target, fleet, change.name, &mut figures).await?)?;
     }
+    until_writes_stop(target, async || Ok(())).await?;
+    let written = WriteCounts::read(target).await?.count_since(&writes);
+    figures.add(&format!("{}: writes", change(target.mesh, 0).name), written / rounds as f64);
     Ok(figures)
 }
 

@@ -64,6 +64,7 @@ impl Stopwatch {
             add("the busiest replica is the leader", f64::from(target.replicas.leader().await? == busiest));
         }
         add("affected proxies", traffic.affected_proxies as f64);
+        add("responses", traffic.responses as f64);
         add("sent to each, KB", traffic.kb() / traffic.affected_proxies as f64);
         Ok(())
     }

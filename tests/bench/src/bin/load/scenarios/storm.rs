@@ -11,6 +11,7 @@ use crate::fleet::{Fleet, to_instant};
 use crate::idle::STATUS_DELAY;
 use crate::proxies::Traffic;
 use crate::target::Target;
+use crate::writes::{WriteCounts, until_writes_stop};
 
 /// The state before a storm.
 pub(super) struct Storm {
@@ -18,13 +19,22 @@ pub(super) struct Storm {
     stopwatch: Stopwatch,
     term: u64,
     served_streams: usize,
+    writes: WriteCounts,
+}
+
+/// What a storm has cost.
+struct StormCost {
+    cpu: Duration,
+    writes: f64,
+    traffic: Traffic,
 }
 
 impl Storm {
     pub(super) async fn start(target: &mut Target, fleet: &Fleet, probe: Probe) -> Result<Self> {
         target.reset_peak()?;
         let (term, served_streams) = (read_term(target).await?, fleet.progress().await?.served_streams);
-        Ok(Self { probe, stopwatch: Stopwatch::start(target, fleet).await?, term, served_streams })
+        let writes = WriteCounts::read(target).await?;
+        Ok(Self { probe, stopwatch: Stopwatch::start(target, fleet).await?, term, served_streams, writes })
     }
 
     /// Ends a storm of new proxies. Until they are configured, their instances may be out of service.
@@ -35,10 +45,11 @@ impl Storm {
         event: &str,
         figures: &mut Figures,
     ) -> Result<Traffic> {
-        let (cpu, traffic) = self.finish(target, fleet, event, figures).await?;
+        let StormCost { cpu, writes, traffic } = self.finish(target, fleet, event, figures).await?;
         let configured = to_instant(traffic.last_configured.context("no proxy was configured")?);
         figures.add(&format!("{event}: all have their services, ms"), ms(configured - self.stopwatch.start));
         figures.add(&format!("{event}: CPU for each proxy, µs"), cpu.as_micros() as f64 / target.mesh.pods as f64);
+        figures.add(&format!("{event}: writes for each proxy"), writes / target.mesh.pods as f64);
         Ok(traffic)
     }
 
@@ -46,10 +57,11 @@ impl Storm {
     pub(super) async fn finish_moves(mut self, target: &Target, fleet: &Fleet, event: &str) -> Result<Figures> {
         let mut figures = Figures::default();
         tokio::time::sleep(STATUS_DELAY).await;
-        let (cpu, traffic) = self.finish(target, fleet, event, &mut figures).await?;
+        let StormCost { cpu, writes, traffic } = self.finish(target, fleet, event, &mut figures).await?;
         let moves = (fleet.progress().await?.served_streams - self.served_streams) as f64;
         figures.add(&format!("{event}: moves"), moves);
         figures.add(&format!("{event}: CPU for each move, µs"), cpu.as_micros() as f64 / moves);
+        figures.add(&format!("{event}: writes for 100 moves"), 100.0 * writes / moves);
         figures.add(&format!("{event}: sent for each move, KB"), traffic.kb() / moves);
         figures.add_faults(&format!("{event}: endpoints removed at a caller"), traffic.removals);
         if self.probe.writes > 0 {
@@ -64,8 +76,11 @@ impl Storm {
         fleet: &Fleet,
         event: &str,
         figures: &mut Figures,
-    ) -> Result<(Duration, Traffic)> {
-        let (usage, traffic) = (target.until_idle(fleet).await?, fleet.take_traffic().await?);
+    ) -> Result<StormCost> {
+        let mut usage = target.until_idle(fleet).await?;
+        until_writes_stop(target, async || target.until_idle(fleet).await.map(|later| usage = later)).await?;
+        let traffic = fleet.take_traffic().await?;
+        let writes = (WriteCounts::read(target).await?.count_since(&self.writes) - self.probe.count_stored()).max(0.0);
         self.stopwatch.overhead = self.probe.measure_overhead(target).await?;
         self.stopwatch.add_figures(target, &usage, &traffic, event, figures).await?;
         let mut add = |name: &str, value| figures.add(&format!("{event}: {name}"), value);
@@ -79,7 +94,7 @@ impl Storm {
             add("subtracted CPU of these writes, ms", ms(self.stopwatch.overhead));
         }
         self.probe.disconnect(target).await?;
-        Ok((self.stopwatch.cpu(&usage), traffic))
+        Ok(StormCost { cpu: self.stopwatch.cpu(&usage), writes, traffic })
     }
 }
 

@@ -1,99 +1,81 @@
-//! Limits the configuration updates during a mass start, when many proxies start at the same time.
+//! Limits the configuration updates that starting instances cause.
 //!
 //! Each new instance of a service changes the endpoints of all proxies that call the service. Sending these changes one by one
-//! would cost more than sending the new proxies their initial configurations. During a mass start, such changes are therefore
-//! applied to the view only every [`COLLECT_TIME`], and sent to callers only every [`DEFER_TIME`]. Any other change is sent at
-//! once, together with the pending endpoint changes.
+//! would cost more than configuring the new proxies. A caller therefore gets an added endpoint at once only if it has got none
+//! recently, and otherwise together with the following ones. Any other change is sent at once, with the pending additions.
+//!
+//! While the replica is busy with admitting proxies, callers wait longer, and the changes are applied to the view in batches.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use model::kinds::dataplane::{Dataplane, Presence};
 use model::kinds::mesh_service::ServiceEndpoints;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH_SERVICE, WORKLOAD};
-use model::{Change, Key, Resource};
+use model::{Change, Key};
 use store::{ChangeBatch, Event};
 use xds::{MeshView, Touched};
 
 use super::view;
+use crate::propagation::ADDITION_INTERVAL;
 
-/// The maximum time for which changes are collected before they are applied to the view.
-pub(super) const COLLECT_TIME: Duration = Duration::from_millis(500);
+/// How often collected changes are applied to the view, and callers with pending additions are considered.
+pub(super) const FLUSH_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The maximum delay until a caller learns about additional instances of a service that is already available.
-pub(super) const DEFER_TIME: Duration = Duration::from_secs(10);
+/// [`ADDITION_INTERVAL`] of a busy replica.
+const BUSY_ADDITION_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A mass start begins when starting instances cause this many Dataplane changes within [`WINDOW`].
-const CHANGES_MIN: usize = 64;
-const WINDOW: Duration = Duration::from_secs(2);
-
-/// A mass start ends when the last `QUIET_ROUNDS` rounds of [`COLLECT_TIME`] have fewer than `QUIET_CHANGES` changes in total.
-/// The limit is in rounds instead of seconds, because rounds take longer on a replica that is short of CPU time.
-const QUIET_ROUNDS: usize = 4;
-const QUIET_CHANGES: usize = 16;
-
-/// Detects a mass start in one mesh, and collects the change batches that the starting proxies cause.
-#[derive(Debug, Default)]
-pub(super) struct MassStart {
-    batches: Vec<Arc<ChangeBatch>>,
-    /// The arrival time of each Dataplane change that a starting instance caused within the last [`WINDOW`].
-    arrivals: VecDeque<Instant>,
-    /// The number of changes that starting instances caused in each of the last rounds, newest first. `None` outside a mass
-    /// start.
-    rounds: Option<[usize; QUIET_ROUNDS]>,
+/// Whether this replica is admitting many proxies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReplicaLoad {
+    Normal,
+    Busy,
 }
 
-impl MassStart {
-    /// Returns the events that must be applied now, in order. The others wait for [`Self::end_round`].
-    pub(super) fn filter(&mut self, mesh: &str, events: Vec<Event>, now: Instant) -> Vec<Event> {
+impl ReplicaLoad {
+    /// The shortest time between two updates of a caller that only add endpoints.
+    pub(super) fn addition_interval(self) -> Duration {
+        match self {
+            Self::Normal => ADDITION_INTERVAL,
+            Self::Busy => BUSY_ADDITION_INTERVAL,
+        }
+    }
+
+    /// Whether callers may get a change later. When all proxies restart, even their brief absence would be too much to send.
+    fn may_defer(self, change: &Change) -> bool {
+        let is_start = change.key.kind == DATAPLANE && is_caused_by_start(change);
+        is_start && (self == Self::Busy || ends_startup(change) || change.alters_content() && passes_probe(change))
+    }
+}
+
+/// The change batches that starting proxies have caused, and that are not applied to the view yet.
+#[derive(Debug, Default)]
+pub(super) struct StartBatches(Vec<Arc<ChangeBatch>>);
+
+impl StartBatches {
+    /// Returns the events that must be applied now, in order. The others wait for [`Self::take`].
+    pub(super) fn filter(&mut self, events: Vec<Event>, load: ReplicaLoad) -> Vec<Event> {
         let mut due = Vec::new();
         for event in events {
-            if let Event::Batch(batch) = &event
-                && batch.changes.iter().all(is_caused_by_start)
-            {
-                let own = batch.changes.iter().filter(|it| it.key.kind == DATAPLANE && *it.key.mesh == *mesh);
-                self.count(own.count(), now);
-                if self.is_active() {
-                    self.batches.push(Arc::clone(batch));
-                    continue;
+            match event {
+                Event::Batch(batch) if load == ReplicaLoad::Busy && batch.changes.iter().all(is_caused_by_start) => {
+                    self.0.push(batch);
                 }
+                event => due.extend(self.take().into_iter().chain([event])),
             }
-            due.extend(self.take().into_iter().chain([event]));
         }
         due
     }
 
-    fn count(&mut self, changes: usize, now: Instant) {
-        if let Some([current, ..]) = &mut self.rounds {
-            *current += changes;
-            return;
-        }
-        self.arrivals.retain(|at| now - *at < WINDOW);
-        self.arrivals.extend(std::iter::repeat_n(now, changes));
-        if self.arrivals.len() >= CHANGES_MIN {
-            self.rounds = Some([std::mem::take(&mut self.arrivals).len(); QUIET_ROUNDS]);
-        }
-    }
-
-    pub(super) fn is_active(&self) -> bool {
-        self.rounds.is_some()
-    }
-
-    /// Ends a round, and returns the collected batches as one event. Ends the mass start if the last rounds were quiet.
-    pub(super) fn end_round(&mut self) -> Option<Event> {
-        self.rounds.take_if(|rounds| rounds.iter().sum::<usize>() < QUIET_CHANGES);
-        if let Some(rounds) = &mut self.rounds {
-            rounds.rotate_right(1);
-            rounds[0] = 0;
-        }
-        self.take()
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// Merges the collected batches into one. The result has the timestamp of the first batch and the revision of the last
     /// batch.
-    fn take(&mut self) -> Option<Event> {
-        let batches = std::mem::take(&mut self.batches);
+    pub(super) fn take(&mut self) -> Option<Event> {
+        let batches = std::mem::take(&mut self.0);
         let mut changes = BTreeMap::<&Key, Change>::new();
         for change in batches.iter().flat_map(|batch| &batch.changes) {
             changes.entry(&change.key).or_insert_with(|| change.clone()).after.clone_from(&change.after);
@@ -112,13 +94,13 @@ pub(super) struct ViewUpdate {
     pub(super) urgent: Touched,
 }
 
-/// Applies `changes` to the view. With `may_defer`, the start of additional instances of a service does not mark the service's
-/// callers as urgent. All other changes mark the affected proxies as urgent.
-pub(super) fn fold(before: &MeshView, changes: &[Change], may_defer: bool) -> ViewUpdate {
-    let is_start = |change: &Change| change.key.kind == DATAPLANE && is_caused_by_start(change);
-    if !may_defer || !changes.iter().any(is_start) {
+/// Applies `changes` to the view. The start of additional instances of a service does not mark the service's callers as urgent,
+/// unless `load` is `None`. All other changes mark the affected proxies as urgent.
+pub(super) fn fold(before: &MeshView, changes: &[Change], load: Option<ReplicaLoad>) -> ViewUpdate {
+    let is_start = |change: &Change| load.is_some_and(|load| load.may_defer(change));
+    if !changes.iter().any(is_start) {
         let (view, touched) = view::fold(before, changes);
-        return ViewUpdate { view, urgent: if may_defer { touched.clone() } else { Touched::All }, touched };
+        return ViewUpdate { view, urgent: if load.is_some() { touched.clone() } else { Touched::All }, touched };
     }
     let (starts, others): (Vec<_>, Vec<_>) = changes.iter().cloned().partition(is_start);
     let (with_starts, by_starts) = view::fold(before, &starts);
@@ -136,7 +118,8 @@ fn ends_startup(change: &Change) -> bool {
     presences == [Some(Presence::Pending), Some(Presence::Serving)] && !change.alters_content()
 }
 
-fn passes_probe(before: &Resource, after: &Resource) -> bool {
+fn passes_probe(change: &Change) -> bool {
+    let Some((before, after)) = change.before.as_ref().zip(change.after.as_ref()) else { return false };
     let specs = before.spec::<Dataplane>().zip(after.spec::<Dataplane>());
     before.meta.labels == after.meta.labels && specs.is_some_and(|(old, new)| xds::health::only_becomes_ready(old, new))
 }
@@ -147,8 +130,7 @@ fn is_caused_by_start(change: &Change) -> bool {
         kind if kind == DATAPLANE => {
             let is_offline = matches!(Presence::from_dataplane(after), Presence::Offline(_));
             let is_zone_proxy = after.spec().is_some_and(Dataplane::is_zone_proxy);
-            let is_starting =
-                change.before.as_ref().is_none_or(|before| !change.alters_content() || passes_probe(before, after));
+            let is_starting = change.before.is_none() || !change.alters_content() || passes_probe(change);
             !is_offline && !is_zone_proxy && is_starting
         }
         // On Kubernetes, a MeshService's status lists the service's Pods. A status change can then also mean that a Pod is
@@ -161,7 +143,7 @@ fn is_caused_by_start(change: &Change) -> bool {
 #[cfg(test)]
 mod tests {
     use model::kinds::dataplane::Registration;
-    use model::{Kind, Labels, Meta, Spec, Timestamp};
+    use model::{Kind, Labels, Meta, Resource, Spec, Timestamp};
     use serde_json::{Value, json};
     use store::{State, Txn};
 
@@ -176,28 +158,22 @@ mod tests {
     }
 
     #[test]
-    fn only_a_mass_start_is_collected_and_only_until_another_change() {
-        let (mut state, mut start, mut now) = (State::new(), MassStart::default(), Instant::now());
+    fn starts_are_collected_only_on_a_busy_replica_and_only_until_another_change() {
+        let mut state = State::new();
+        let mut starts = StartBatches::default();
         // Commits `txn`, and returns the revision and the number of changes of each batch that must be applied now.
-        let mut write = |txn: Txn, gap: Duration| {
-            now += gap;
+        let mut write = |txn: Txn, load| {
             let event = Event::Batch(state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap());
-            Vec::from_iter(start.filter("default", vec![event], now).into_iter().map(|event| match event {
+            Vec::from_iter(starts.filter(vec![event], load).into_iter().map(|event| match event {
                 Event::Batch(batch) => (batch.revision.0, batch.changes.len()),
                 Event::Snapshot(_) => unreachable!(),
             }))
         };
-        assert!((0..100).all(|number| write(register(number), WINDOW).len() == 1));
-        let passed: usize = (100..200).map(|number| write(register(number), Duration::ZERO).len()).sum();
-        assert_eq!(passed, CHANGES_MIN - 2);
-        assert_eq!(write(register(199), Duration::ZERO), []);
-        assert_eq!(write(Txn::new().delete(key(0)), Duration::ZERO), [(201, 100 - passed), (202, 1)]);
-        assert_eq!(write(register(0), 9 * WINDOW), [], "a slow round does not end it");
-        for _ in 0..=QUIET_ROUNDS {
-            assert!(start.is_active());
-            start.end_round();
-        }
-        assert!(!start.is_active());
+        assert_eq!(write(register(0), ReplicaLoad::Normal), [(1, 1)]);
+        assert!((1..10).all(|number| write(register(number), ReplicaLoad::Busy).is_empty()));
+        assert_eq!(write(Txn::new().delete(key(0)), ReplicaLoad::Busy), [(10, 9), (11, 1)]);
+        assert_eq!(write(register(10), ReplicaLoad::Busy), []);
+        assert_eq!(write(register(11), ReplicaLoad::Normal), [(12, 1), (13, 1)]);
     }
 
     fn build_resource(kind: Kind, name: &str, spec: Value, status: Option<Spec>) -> Arc<Resource> {
@@ -240,7 +216,10 @@ mod tests {
             let view = MeshView::build("default", instances.iter().chain(&others), &Arc::default());
             let change =
                 Change { key: after.key.clone(), before: view.resource(&after.key).cloned(), after: Some(after) };
-            let ViewUpdate { touched, urgent, .. } = fold(&view, &[change], true);
+            let is_addition = case == "a further instance has started";
+            let usual = fold(&view, std::slice::from_ref(&change), Some(ReplicaLoad::Normal));
+            assert_eq!(usual.urgent.contains("caller"), !is_addition, "{case}");
+            let ViewUpdate { touched, urgent, .. } = fold(&view, &[change], Some(ReplicaLoad::Busy));
             assert!(touched.contains("caller"), "{case}");
             assert_eq!(
                 Vec::from_iter(["caller", "db1", "db8", "db9"].into_iter().filter(|it| urgent.contains(it))),

@@ -1,5 +1,7 @@
 //! Asks the control plane whether callers get this instance. That is later than when Envoy is ready, so a rolling restart that
 //! went by Envoy alone would stop the next instance too early.
+//!
+//! The question travels on the connection of the xDS stream, and the control plane holds it until the answer is yes.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -10,16 +12,23 @@ use axum::Router;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use http::StatusCode;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::client::ProxyClient;
+use super::setup::XdsSource;
+use super::upstream::XdsConnection;
+use crate::control_plane::ProxyClient;
 use crate::envoy::admin::AdminClient;
 use crate::health::readiness::{NOT_IN_SERVICE, Readiness, ServiceWait};
 use crate::health::service_probes::ServiceProbes;
 use crate::redirection::RulesMonitor;
 
-/// The first pause between two requests. It grows with the time that has passed.
+const PATH: &str = "/service-check";
+
+/// How long the control plane holds a request with `wait=true`.
+const HOLD_TIME_MAX: Duration = Duration::from_secs(2);
+/// The first pause between two requests. It grows with the time that has passed, because release 0.2 answers at once.
 const PAUSE: Duration = Duration::from_millis(100);
 /// By how much a control plane that does not answer delays readiness.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -50,14 +59,25 @@ enum Unconfirmed {
 
 /// The question of one `kuma-dp` process.
 pub(crate) struct ServiceCheck {
-    pub(crate) client: ProxyClient,
-    /// Empty when the operator has stored the Dataplane.
-    pub(crate) agent_id: String,
-    pub(crate) probes: Arc<ServiceProbes>,
-    pub(crate) rules: Option<Arc<RulesMonitor>>,
+    client: ProxyClient,
+    connection: watch::Receiver<Option<XdsConnection>>,
+    agent_id: String,
+    probes: Arc<ServiceProbes>,
+    rules: Option<Arc<RulesMonitor>>,
 }
 
 impl ServiceCheck {
+    /// `agent_id` is empty when the operator has stored the Dataplane.
+    pub(crate) fn new(
+        client: ProxyClient,
+        xds: &XdsSource,
+        agent_id: String,
+        probes: Arc<ServiceProbes>,
+        rules: Option<Arc<RulesMonitor>>,
+    ) -> Self {
+        Self { client, connection: xds.connection.subscribe(), agent_id, probes, rules }
+    }
+
     /// Holds readiness back from now on. The result releases it when the instance is in service, and then runs until `stop`.
     pub(crate) fn gate(
         self: Arc<Self>,
@@ -80,8 +100,10 @@ impl ServiceCheck {
             sleep(PAUSE).await;
         }
         let start = Instant::now();
+        // The first answer is not held back, because it tells which probes the application may be failing.
+        let mut is_repeated = false;
         loop {
-            match self.confirm().await {
+            match self.confirm(std::mem::replace(&mut is_repeated, true)).await {
                 Ok(()) | Err(Unconfirmed::Unsupported) => return,
                 Err(Unconfirmed::Pending | Unconfirmed::NotRedirected(_)) if start.elapsed() >= WAIT_MAX => break,
                 Err(Unconfirmed::Pending | Unconfirmed::NotRedirected(_)) => sleep(PAUSE + start.elapsed() / 4).await,
@@ -93,7 +115,7 @@ impl ServiceCheck {
         }
         tracing::warn!(waited = ?WAIT_MAX, "the proxy is ready, but {NOT_IN_SERVICE}");
         readiness.set_service_wait(ServiceWait::Overdue);
-        while matches!(self.confirm().await, Err(Unconfirmed::Pending | Unconfirmed::NoAnswer(_))) {
+        while matches!(self.confirm(false).await, Err(Unconfirmed::Pending | Unconfirmed::NoAnswer(_))) {
             sleep(OVERDUE_PAUSE).await;
         }
     }
@@ -101,7 +123,7 @@ impl ServiceCheck {
     /// `GET /in-service`: 200, or else 503 with the cause; 501 if the control plane does not know the question.
     pub(crate) fn routes(self: Arc<Self>) -> Router {
         let answer = move || async move {
-            match self.confirm().await {
+            match self.confirm(false).await {
                 Ok(()) => "IN_SERVICE\n".into_response(),
                 Err(why @ Unconfirmed::Unsupported) => {
                     (StatusCode::NOT_IMPLEMENTED, format!("{why}\n")).into_response()
@@ -116,14 +138,26 @@ impl ServiceCheck {
         Router::new().route("/in-service", get(answer))
     }
 
+    /// Asks on the connection of the xDS stream. If that gives no answer, it asks any replica on a new connection.
+    async fn ask(&self, waits: bool) -> Result<(StatusCode, String)> {
+        let query = [("agent", &*self.agent_id), ("wait", if waits { "true" } else { "false" })];
+        let connection = self.connection.borrow().clone();
+        if let Some(connection) = connection
+            && let Ok((status, text)) = connection.post(&self.client.format_path(PATH, &query)?).await
+            && (status.is_success() || status == StatusCode::CONFLICT)
+        {
+            return Ok((status, text));
+        }
+        self.client.post(PATH, &query, 0).await
+    }
+
     /// The control plane learns of a fault on this machine only with the next health report, so those are checked here too.
-    async fn confirm(&self) -> Result<(), Unconfirmed> {
+    async fn confirm(&self, waits: bool) -> Result<(), Unconfirmed> {
         if let Some(why) = self.rules.as_ref().and_then(|rules| rules.explain_unready()) {
             return Err(Unconfirmed::NotRedirected(why));
         }
-        let query = [("agent", &*self.agent_id)];
-        let answer = timeout(ANSWER_TIMEOUT, self.client.post("/service-check", &query, 0)).await;
-        let answer = answer.context("the request timed out")??;
+        let limit = ANSWER_TIMEOUT + if waits { HOLD_TIME_MAX } else { Duration::ZERO };
+        let answer = timeout(limit, self.ask(waits)).await.context("the request timed out")??;
         let pending: Vec<(IpAddr, u16)> = match (answer, self.probes.find_failure()) {
             ((StatusCode::CONFLICT, reason), _) => return Err(Unconfirmed::Drained(model::printable(&reason))),
             (_, Some(why)) => return Err(Unconfirmed::ProbeFailed(why)),

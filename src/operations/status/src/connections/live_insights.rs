@@ -1,0 +1,172 @@
+//! Completes stored DataplaneInsights with the current replica, message counts and certificate of each proxy.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use actors::{LiveStream, OtherReplicas, ProxyId};
+use api_types::UnreachablePeer;
+use futures::future::{BoxFuture, join_all};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use model::kinds::dataplane_insight::DataplaneInsight;
+use model::labels::ZONE;
+use model::registry::DATAPLANE;
+use model::{Key, Resource, Spec};
+use serde::{Deserialize, Serialize};
+
+use crate::questions::peers::ReplicaReply;
+use crate::questions::question::{NoAnswer, Question};
+use crate::service::StatusService;
+
+/// Streams by the node ID of their proxy, which is `MESH.NAME`.
+type Streams = BTreeMap<String, LiveStream>;
+
+/// Asks a replica for the streams of the proxies with these node IDs. Release 0.2 answers `null`, and stores its streams itself.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ReplicaStreamsQuestion(pub(crate) BTreeSet<String>);
+
+impl Question for ReplicaStreamsQuestion {
+    type Answer = Option<Streams>;
+    const NAME: &'static str = "streams";
+    const TIMEOUT: Duration = Duration::from_secs(2);
+}
+
+/// Asks a zone for the streams of proxies, by the node IDs that their names at the global control plane give.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ZoneStreamsQuestion(BTreeSet<String>);
+
+impl Question for ZoneStreamsQuestion {
+    type Answer = FoundStreams;
+    const NAME: &'static str = "streams";
+    const TIMEOUT: Duration = Duration::from_secs(3);
+}
+
+/// The streams that were found, and who may have the others.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct FoundStreams {
+    streams: Streams,
+    unknown: Vec<UnreachablePeer>,
+}
+
+/// Insights with the current state of their streams.
+#[derive(Debug, Default)]
+pub struct LiveInsights {
+    completed: BTreeMap<Key, Arc<Resource>>,
+    /// The replicas and zones that did not answer. The insights of their proxies are as they were stored.
+    pub unknown: Vec<UnreachablePeer>,
+}
+
+impl LiveInsights {
+    /// The completed form of a stored resource, or else the resource itself.
+    pub fn complete<'a>(&'a self, stored: &'a Arc<Resource>) -> &'a Arc<Resource> {
+        self.completed.get(&stored.key).unwrap_or(stored)
+    }
+}
+
+fn to_node_id(key: &Key) -> String {
+    format!("{}.{}", key.mesh, key.name)
+}
+
+impl StatusService {
+    /// Completes the insights of connected proxies among `resources`. Other resources are ignored.
+    pub async fn collect_live_insights(&self, resources: &[&Arc<Resource>]) -> LiveInsights {
+        let mut by_zone = BTreeMap::<_, BTreeSet<_>>::new();
+        for stored in resources.iter().filter(|it| it.spec().is_some_and(DataplaneInsight::is_online)) {
+            let zone = stored.label(ZONE).filter(|_| self.zones.is_some()).map(str::to_owned);
+            by_zone.entry(zone).or_default().insert(to_node_id(&stored.key));
+        }
+        let mut live = LiveInsights::default();
+        let mut streams = Streams::new();
+        for found in join_all(by_zone.into_iter().map(|(zone, proxies)| self.find_streams_in(zone, proxies))).await {
+            streams.extend(found.streams);
+            live.unknown.extend(found.unknown);
+        }
+        for stored in resources {
+            let Some(insight) = stored.spec::<DataplaneInsight>() else { continue };
+            let Some(stream) = streams.remove(&to_node_id(&stored.key)) else { continue };
+            let mut insight = insight.clone();
+            stream.apply_to(&mut insight);
+            let Ok(spec) = Spec::from_typed(insight) else { continue };
+            live.completed.insert(stored.key.clone(), Arc::new(Resource { spec, ..Resource::clone(stored) }));
+        }
+        live
+    }
+
+    async fn find_streams_in(&self, zone: Option<String>, proxies: BTreeSet<String>) -> FoundStreams {
+        let Some(zone) = zone else { return self.find_streams(proxies).await };
+        match self.ask_zone(&zone, &ZoneStreamsQuestion(proxies)).await {
+            Ok(found) => found,
+            // Kuma stores the counts of its streams.
+            Err(NoAnswer::Unsupported(_)) => FoundStreams::default(),
+            Err(why) => FoundStreams { unknown: vec![why.for_zone(&zone)], ..FoundStreams::default() },
+        }
+    }
+
+    /// Answers [`ZoneStreamsQuestion`].
+    pub async fn report_streams_to_global(&self, ZoneStreamsQuestion(wanted): ZoneStreamsQuestion) -> FoundStreams {
+        let state = self.store.snapshot();
+        let global_ids: BTreeMap<String, String> = (state.list_kind(DATAPLANE))
+            .map(|it| (to_node_id(&it.key), format!("{}.{}", it.key.mesh, self.name_at_global(it))))
+            .filter(|(_, global_id)| wanted.contains(global_id))
+            .collect();
+        let FoundStreams { streams, unknown } = self.find_streams(global_ids.keys().cloned().collect()).await;
+        let unknown = unknown.into_iter().map(|peer| peer.in_zone(self.site.zone().unwrap_or_default())).collect();
+        let renamed = streams.into_iter().filter_map(|(id, stream)| Some((global_ids.get(&id)?.clone(), stream)));
+        FoundStreams { streams: renamed.collect(), unknown }
+    }
+
+    /// Answers [`ReplicaStreamsQuestion`].
+    pub(crate) fn find_own_streams(&self, proxies: &BTreeSet<String>) -> Streams {
+        let find = |id: &String| Some((id.clone(), self.running.as_ref()?.find_stream(&ProxyId::parse(id).ok()?)?));
+        proxies.iter().filter_map(find).collect()
+    }
+
+    /// Finds the streams of proxies at all replicas. A replica that does not answer is awaited only while a proxy is missing.
+    async fn find_streams(&self, mut missing: BTreeSet<String>) -> FoundStreams {
+        let mut found = FoundStreams { streams: self.find_own_streams(&missing), unknown: Vec::new() };
+        missing.retain(|id| !found.streams.contains_key(id));
+        if missing.is_empty() {
+            return found;
+        }
+        let mut replies = FuturesUnordered::from_iter(self.send_to_replicas(&ReplicaStreamsQuestion(missing.clone())));
+        while let Some(ReplicaReply { id, address, answer }) = replies.next().await {
+            match answer {
+                Ok(streams) => found.streams.extend(streams.into_iter().flatten().filter(|(id, _)| missing.remove(id))),
+                Err(why) => {
+                    found.unknown.push(UnreachablePeer::Replica {
+                        zone: String::new(),
+                        id,
+                        address,
+                        why: why.to_string(),
+                    });
+                }
+            }
+            if missing.is_empty() {
+                found.unknown.clear();
+                break;
+            }
+        }
+        found
+    }
+}
+
+/// Lets the actors of proxies ask the other replicas. The reference is weak, because the status service owns the actors.
+#[derive(Debug)]
+pub struct ReplicaLookup(pub std::sync::Weak<StatusService>);
+
+impl OtherReplicas for ReplicaLookup {
+    fn exist(&self) -> bool {
+        let peers = self.0.upgrade().and_then(|status| status.peers.clone());
+        peers.is_some_and(|peers| peers.members().iter().any(|member| !member.is_own))
+    }
+
+    fn find_connected(&self, proxies: Vec<ProxyId>) -> BoxFuture<'_, BTreeSet<ProxyId>> {
+        async move {
+            let Some(status) = self.0.upgrade() else { return BTreeSet::new() };
+            let found = status.find_streams(proxies.iter().map(ToString::to_string).collect()).await;
+            proxies.into_iter().filter(|id| found.streams.contains_key(&id.to_string())).collect()
+        }
+        .boxed()
+    }
+}

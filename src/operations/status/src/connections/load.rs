@@ -1,0 +1,85 @@
+//! How many proxies each replica has, and where it takes more.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::questions::question::Question;
+use crate::service::StatusService;
+
+/// Asks a replica for its load. Release 0.2 answers `null`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct LoadQuestion;
+
+impl Question for LoadQuestion {
+    type Answer = Option<ReplicaLoad>;
+    const NAME: &'static str = "load";
+    const TIMEOUT: Duration = Duration::from_secs(1);
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ReplicaLoad {
+    proxies: usize,
+    /// The socket of its server for proxies; `None` while it must not get more of them.
+    listener: Option<SocketAddr>,
+}
+
+/// Another replica that takes proxies.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MoveTarget {
+    /// `host:port` of its server for proxies.
+    pub address: String,
+    pub proxies: usize,
+}
+
+/// The load of the other replicas.
+#[derive(Debug, Default)]
+pub struct GroupLoad {
+    /// The replicas that have answered, and are neither unhealthy nor stopping.
+    pub targets: Vec<MoveTarget>,
+    /// Whether one of them runs release 0.2.
+    pub has_earlier_release: bool,
+}
+
+impl StatusService {
+    /// Answers [`LoadQuestion`].
+    pub(crate) fn read_own_load(&self) -> ReplicaLoad {
+        let proxies = self.running.as_ref().map_or(0, |running| running.proxy_count());
+        ReplicaLoad { proxies, listener: *self.proxy_listener.borrow() }
+    }
+
+    /// Asks the other replicas for their numbers of proxies.
+    pub async fn collect_load(&self) -> GroupLoad {
+        let answers = self.ask_replicas(&LoadQuestion).await.answers;
+        let has_earlier_release = answers.values().any(Option::is_none);
+        let targets = answers.into_iter().filter_map(|((_, peer), load)| {
+            let ReplicaLoad { proxies, listener } = load?;
+            Some(MoveTarget { address: find_address(&peer, listener?)?, proxies })
+        });
+        GroupLoad { targets: targets.collect(), has_earlier_release }
+    }
+}
+
+/// The address of a listener of the replica that other replicas reach at `peer`.
+fn find_address(peer: &str, listener: SocketAddr) -> Option<String> {
+    let (host, _) = peer.rsplit_once(':')?;
+    let is_on_all_interfaces = IpAddr::is_unspecified(&listener.ip());
+    Some(if is_on_all_interfaces { format!("{host}:{}", listener.port()) } else { listener.to_string() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_target_has_the_host_of_the_replica_unless_it_listens_elsewhere() {
+        for (peer, listener, expected) in [
+            ("cp2.example:5684", "0.0.0.0:5678", "cp2.example:5678"),
+            ("[fd00::2]:5683", "[::]:5678", "[fd00::2]:5678"),
+            ("10.0.0.2:5684", "10.1.0.2:5678", "10.1.0.2:5678"),
+        ] {
+            assert_eq!(find_address(peer, listener.parse().unwrap()).as_deref(), Some(expected));
+        }
+    }
+}
