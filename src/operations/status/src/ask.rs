@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use api_types::UnreachablePeer;
 use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
@@ -44,10 +43,7 @@ impl StatusService {
         for ReplicaReply { id, address, answer } in join_all(self.send_to_replicas(question)).await {
             match answer {
                 Ok(answer) => drop(gathered.answers.insert((id, address), answer)),
-                Err(why) => {
-                    let (zone, why) = (String::new(), why.to_string());
-                    gathered.unreachable.push(UnreachablePeer::Replica { zone, id, address, why });
-                }
+                Err(why) => gathered.unreachable.push(why.for_replica(id, address)),
             }
         }
         gathered

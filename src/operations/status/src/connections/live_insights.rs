@@ -133,14 +133,7 @@ impl StatusService {
         while let Some(ReplicaReply { id, address, answer }) = replies.next().await {
             match answer {
                 Ok(streams) => found.streams.extend(streams.into_iter().flatten().filter(|(id, _)| missing.remove(id))),
-                Err(why) => {
-                    found.unknown.push(UnreachablePeer::Replica {
-                        zone: String::new(),
-                        id,
-                        address,
-                        why: why.to_string(),
-                    });
-                }
+                Err(why) => found.unknown.push(why.for_replica(id, address)),
             }
             if missing.is_empty() {
                 found.unknown.clear();

@@ -1,6 +1,6 @@
 //! How many proxies each replica has, and where it takes more.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -13,13 +13,13 @@ use crate::service::StatusService;
 pub(crate) struct LoadQuestion;
 
 impl Question for LoadQuestion {
-    type Answer = Option<ReplicaLoad>;
+    type Answer = Option<LoadAnswer>;
     const NAME: &'static str = "load";
     const TIMEOUT: Duration = Duration::from_secs(1);
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct ReplicaLoad {
+pub(crate) struct LoadAnswer {
     proxies: usize,
     /// The socket of its server for proxies; `None` while it must not get more of them.
     listener: Option<SocketAddr>,
@@ -44,9 +44,9 @@ pub struct GroupLoad {
 
 impl StatusService {
     /// Answers [`LoadQuestion`].
-    pub(crate) fn read_own_load(&self) -> ReplicaLoad {
+    pub(crate) fn read_own_load(&self) -> LoadAnswer {
         let proxies = self.running.as_ref().map_or(0, |running| running.proxy_count());
-        ReplicaLoad { proxies, listener: *self.proxy_listener.borrow() }
+        LoadAnswer { proxies, listener: *self.proxy_listener.borrow() }
     }
 
     /// Asks the other replicas for their numbers of proxies.
@@ -54,7 +54,7 @@ impl StatusService {
         let answers = self.ask_replicas(&LoadQuestion).await.answers;
         let has_earlier_release = answers.values().any(Option::is_none);
         let targets = answers.into_iter().filter_map(|((_, peer), load)| {
-            let ReplicaLoad { proxies, listener } = load?;
+            let LoadAnswer { proxies, listener } = load?;
             Some(MoveTarget { address: find_address(&peer, listener?)?, proxies })
         });
         GroupLoad { targets: targets.collect(), has_earlier_release }
@@ -64,7 +64,7 @@ impl StatusService {
 /// The address of a listener of the replica that other replicas reach at `peer`.
 fn find_address(peer: &str, listener: SocketAddr) -> Option<String> {
     let (host, _) = peer.rsplit_once(':')?;
-    let is_on_all_interfaces = IpAddr::is_unspecified(&listener.ip());
+    let is_on_all_interfaces = listener.ip().is_unspecified();
     Some(if is_on_all_interfaces { format!("{host}:{}", listener.port()) } else { listener.to_string() })
 }
 

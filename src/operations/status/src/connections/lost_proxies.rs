@@ -39,6 +39,10 @@ struct Unclaimed {
 }
 
 impl Unclaimed {
+    fn new(now: Instant) -> Self {
+        Self { since: BTreeMap::new(), previous_round: now }
+    }
+
     /// Records the answers of one round, and returns the insights that have been unclaimed for `timeout`. A write restarts that
     /// time, because Kuma's replicas rewrite the insights of their proxies, and are not asked.
     fn update(&mut self, state: &State, connected: &[ProxyNames], now: Instant, timeout: Duration) -> Vec<Key> {
@@ -82,13 +86,13 @@ impl StatusService {
 
 /// Stores the disconnect of each proxy that no replica has had for `timeout`. Runs on the leader of a term, and never returns.
 pub async fn disconnect_lost_proxies(status: &StatusService, term: u64, timeout: Duration) {
-    let mut unclaimed = Unclaimed { since: BTreeMap::new(), previous_round: Instant::now() };
+    let mut unclaimed = Unclaimed::new(Instant::now());
     loop {
         sleep(timeout / 3).await;
         // The state is read first, so that the insight of a proxy that connects meanwhile fails the transaction.
         let state = status.store.snapshot();
         let Some(connected) = status.collect_connected().await else {
-            unclaimed = Unclaimed { since: BTreeMap::new(), previous_round: Instant::now() };
+            unclaimed = Unclaimed::new(Instant::now());
             continue;
         };
         for batch in unclaimed.update(&state, &connected, Instant::now(), timeout).chunks(BATCH_LEN_MAX) {
@@ -130,7 +134,7 @@ mod tests {
         };
         ["connected", "lost", "late"].into_iter().for_each(|name| put(&mut state, name, 0));
         let start = Instant::now();
-        let mut unclaimed = Unclaimed { since: BTreeMap::new(), previous_round: start };
+        let mut unclaimed = Unclaimed::new(start);
         for (second, connected, expected) in [
             (10, vec!["connected"], vec![]),
             (20, vec!["connected", "late"], vec![]),

@@ -54,6 +54,11 @@ pub enum NoAnswer {
 }
 
 impl NoAnswer {
+    /// The item with which responses list a replica of this control plane.
+    pub(crate) fn for_replica(&self, id: u64, address: String) -> UnreachablePeer {
+        UnreachablePeer::Replica { zone: String::new(), id, address, why: self.to_string() }
+    }
+
     /// The item with which responses list the zone.
     pub fn for_zone(&self, zone: &str) -> UnreachablePeer {
         let unsupported = matches!(self, Self::Unsupported(_));

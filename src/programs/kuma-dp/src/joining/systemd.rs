@@ -182,7 +182,7 @@ ReadWritePaths={directory}
 pub(super) struct WatcherUnit;
 
 impl WatcherUnit {
-    /// It does not match `kuma-dp*`, with which operators reload all proxies of a machine.
+    /// The name must not match `kuma-dp*`, with which operators reload all proxies of a machine.
     pub(super) const NAME: &str = "kuma-redirect.service";
 
     fn path() -> PathBuf {
