@@ -47,29 +47,36 @@ pub(crate) async fn present_token(join: &Join) -> Result<JoinAccepted, OpenError
     let start = Instant::now();
     let mut why = "no address of the group was given".to_owned();
     while start.elapsed() < JOIN_WAIT && !join.addresses.is_empty() {
-        let mut all_have_unknown_ca = true;
-        for address in &join.addresses {
-            match client.join(address).await {
-                Ok(accepted) => return Ok(accepted),
-                Err(error @ CallError::InvalidToken(_)) => {
-                    return Err(OpenError::Settings(format!(
-                        "{error}: the group has a different join token, copy the current one"
-                    )));
-                }
-                Err(error) => {
-                    all_have_unknown_ca &= matches!(error, CallError::UnknownCa(_));
-                    why = error.to_string();
-                }
-            }
-        }
-        // Give up only if no replica uses the token's CA: during a CA rotation, some replicas use the old CA and some
-        // the new one.
-        if all_have_unknown_ca {
-            return Err(unknown_ca_error(&why));
+        match present_once(&client, &join.addresses).await? {
+            Ok(accepted) => return Ok(accepted),
+            Err(error) => why = error,
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
     Err(OpenError::Start(format!("could not join a group: {why}")))
+}
+
+/// Presents the join token once to each address. The outer error is final, and the inner one may pass.
+async fn present_once(client: &JoinClient, addresses: &[String]) -> Result<Result<JoinAccepted, String>, OpenError> {
+    let mut why = String::new();
+    let mut all_have_unknown_ca = true;
+    for address in addresses {
+        match client.join(address).await {
+            Ok(accepted) => return Ok(Ok(accepted)),
+            Err(error @ CallError::InvalidToken(_)) => {
+                return Err(OpenError::Settings(format!(
+                    "{error}: the group has a different join token, copy the current one"
+                )));
+            }
+            Err(error) => {
+                all_have_unknown_ca &= matches!(error, CallError::UnknownCa(_));
+                why = error.to_string();
+            }
+        }
+    }
+    // Give up only if no replica uses the token's CA: during a CA rotation, some replicas use the old CA and some
+    // the new one.
+    if all_have_unknown_ca { Err(unknown_ca_error(&why)) } else { Ok(Err(why)) }
 }
 
 /// Asks the replicas in turn until the leader has added this replica as a learner. If `replaces` is set, this replica
@@ -82,16 +89,18 @@ pub(crate) async fn request_admission(
     address: &str,
     replaces: bool,
 ) -> Result<(), OpenError> {
+    let known = accepted.addresses.iter().chain(&join.addresses);
+    let others = Vec::from_iter(known.clone().filter(|other| *other != address).cloned());
     let address = address.to_owned();
     let request =
         Request::Change(if replaces { Change::Replace { id, address } } else { Change::Admit { id, address } });
     let start = Instant::now();
     let mut why = String::new();
     while start.elapsed() < JOIN_WAIT {
-        let mut all_have_unknown_ca = true;
-        for replica in accepted.addresses.iter().chain(&join.addresses) {
+        let mut has_reply = false;
+        for replica in known.clone() {
             let answer = peers.call(None, replica, &request, CALL_TIMEOUT).await;
-            all_have_unknown_ca &= matches!(answer, Err(CallError::UnknownCa(_)));
+            has_reply |= answer.is_ok();
             match answer {
                 Ok(Reply::Done) => return Ok(()),
                 Ok(Reply::NotLeader(_)) => why = format!("{replica} is not the leader"),
@@ -99,8 +108,10 @@ pub(crate) async fn request_admission(
                 Err(error) => why = error.to_string(),
             }
         }
-        if all_have_unknown_ca {
-            return Err(unknown_ca_error(&why));
+        // Replicas that no longer trust this replica's certificate just close the connection. The token then shows whether
+        // a CA rotation is the cause.
+        if !has_reply && !others.is_empty() {
+            drop(present_once(&JoinClient::with(&join.token)?, &others).await?);
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
