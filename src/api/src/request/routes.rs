@@ -13,6 +13,7 @@ use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderMap, Method, header};
 use identity::User;
+use model::{Kind, registry};
 use server::http::Connection;
 use server::limits::Client;
 
@@ -21,6 +22,7 @@ use crate::request::auth;
 use crate::request::body::BodyKind;
 use crate::request::call::{Call, PathParams, Query};
 use crate::request::needs::Needs;
+use crate::resources::list::ItemForm;
 use crate::response::errors::{Problem, Refusal};
 use crate::response::gzip;
 use crate::response::text::EVENT_STREAM;
@@ -71,6 +73,22 @@ impl Routes {
     /// Adds a `GET` that asks other replicas, zones or proxies. Only a few anonymous requests of this kind run at a time.
     pub(crate) fn get_forwarded(&mut self, path: &str, needs: Needs, handler: impl Handler) -> &mut RestOperation {
         self.push(Method::GET, path, needs, BodyKind::Fields, Reach::Forwarded, Box::new(handler))
+    }
+
+    /// Adds a `GET` of resources. It is forwarded if it has DataplaneInsights, which the replicas of their proxies complete.
+    pub(crate) fn get_resources(
+        &mut self,
+        path: &str,
+        kind: Kind,
+        form: ItemForm,
+        handler: impl Handler,
+    ) -> &mut RestOperation {
+        let with_insights = match form {
+            ItemForm::Resource => registry::DATAPLANE_INSIGHT,
+            ItemForm::Overview => registry::DATAPLANE,
+        };
+        let reach = if kind == with_insights { Reach::Forwarded } else { Reach::Local };
+        self.push(Method::GET, path, Needs::Read(kind), BodyKind::Fields, reach, Box::new(handler))
     }
 
     /// Adds a forwarded `GET` that mostly waits for a change.

@@ -24,7 +24,7 @@ const TITLE: &str = "Could not retrieve resources";
 
 /// How the items of a response are rendered.
 #[derive(Clone, Copy)]
-enum ItemForm {
+pub(crate) enum ItemForm {
     Resource,
     /// A resource with its insight.
     Overview,
@@ -53,7 +53,7 @@ pub(super) fn render_overview(
 /// Adds a header `Warning` for each replica or zone that did not report on its proxies. Kuma's formats have no field for them.
 pub(super) fn with_warnings(mut response: Response, live: &LiveInsights) -> Response {
     for peer in &live.unknown {
-        let text = format!("connections and counts of proxies may be outdated: {}", describe_unreachable(peer));
+        let text = format!("connections and counts of proxies may be outdated: {:.300}", describe_unreachable(peer));
         let text = text.replace(|it: char| !matches!(it, ' '..='~') || matches!(it, '"' | '\\'), "'");
         if let Ok(value) = HeaderValue::try_from(format!("299 - \"{text}\"")) {
             response.headers_mut().append(header::WARNING, value);

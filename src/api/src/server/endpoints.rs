@@ -22,6 +22,7 @@ use crate::request::body::BodyKind;
 use crate::request::call::Call;
 use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
+use crate::resources::list::ItemForm;
 use crate::resources::writable::{elsewhere, is_read_only};
 use crate::resources::{by_kri, delete, list, put, read};
 use crate::response::errors::Problem;
@@ -234,7 +235,7 @@ fn kind_routes(routes: &mut Routes, kind: Kind, path: &str, settings: &Settings)
         routes.get(&collection, Needs::Read(kind), insights::mesh_insights)
     } else {
         routes
-            .get(&collection, Needs::Read(kind), move |call| watch::list_or_watch(call, kind))
+            .get_resources(&collection, kind, ItemForm::Resource, move |call| watch::list_or_watch(call, kind))
             .query::<bool>("watch", "Streams the current resources and then their changes, as server-sent events.")
             .query::<u64>(
                 "from",
@@ -251,7 +252,7 @@ fn kind_routes(routes: &mut Routes, kind: Kind, path: &str, settings: &Settings)
     let read = if is_computed {
         routes.get(&item, Needs::Read(kind), insights::mesh_insight)
     } else {
-        routes.get(&item, Needs::Read(kind), move |call| read::read(call, kind)).with_revision()
+        routes.get_resources(&item, kind, ItemForm::Resource, move |call| read::read(call, kind)).with_revision()
     };
     read.summary("Get a resource")
         .query::<String>("format", FORMAT)
@@ -261,13 +262,17 @@ fn kind_routes(routes: &mut Routes, kind: Kind, path: &str, settings: &Settings)
     write_routes(routes, kind, &item, settings);
     if !kind.overview.is_empty() {
         filtered(
-            routes.get(&format!("{collection}/_overview"), Needs::Read(kind), move |call| list::overviews(call, kind)),
+            routes.get_resources(&format!("{collection}/_overview"), kind, ItemForm::Overview, move |call| {
+                list::overviews(call, kind)
+            }),
             kind,
         )
         .summary("List resources with their insights")
         .responds(Payload::OverviewPage(kind));
         routes
-            .get(&format!("{item}/_overview"), Needs::Read(kind), move |call| read::overview(call, kind))
+            .get_resources(&format!("{item}/_overview"), kind, ItemForm::Overview, move |call| {
+                read::overview(call, kind)
+            })
             .summary("Get a resource with its insight")
             .consistent()
             .responds(Payload::Overview(kind));
