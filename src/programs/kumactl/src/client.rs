@@ -6,6 +6,7 @@ mod json;
 mod settings;
 mod token_source;
 mod tunnel;
+mod warnings;
 
 use std::fmt;
 use std::sync::Arc;
@@ -162,7 +163,9 @@ impl Client {
         {
             head = head.header("Authorization", authorization);
         }
-        Box::pin(self.transmit(head, path, body, timeout)).await
+        let response = Box::pin(self.transmit(head, path, body, timeout)).await?;
+        warnings::print_new(response.headers());
+        Ok(response)
     }
 
     /// The headers in `head` replace those of the configuration.
