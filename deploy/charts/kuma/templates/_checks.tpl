@@ -36,6 +36,9 @@
 {{- fail "postgres.tls.caSecretName: this postgres.tls.mode needs a Secret with the CA of the server in ca.crt" }}
 {{- end }}
 {{- else if include "kuma.usesRaft" . }}
+{{- if $cp.autoscaling.enabled }}
+{{- fail "controlPlane.autoscaling.enabled: the voters of a Raft group are not scaled automatically, set controlPlane.replicas instead" }}
+{{- end }}
 {{- if not $tls.secretName }}
 {{- fail "controlPlane.tls.general.secretName: replicas of a Raft group need one certificate, name a Secret with tls.crt and tls.key" }}
 {{- end }}

@@ -158,6 +158,7 @@ fn values_that_cannot_work_are_refused() {
         "--kds-global-address x:1 --zone a",
         "--kds-global-address grpcs://x:1",
         "--tls-general-secret a",
+        "--set controlPlane.environment=universal,controlPlane.autoscaling.enabled=true --mode global",
         "--set meshes[0].ingress.enabled=true",
         "--set a",
         "--env-var A",

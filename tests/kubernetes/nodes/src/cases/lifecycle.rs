@@ -1,5 +1,6 @@
 //! An installation from its first Pod to an upgrade, under traffic.
 
+pub(super) mod autoscaler;
 mod changes;
 mod helm;
 mod job;

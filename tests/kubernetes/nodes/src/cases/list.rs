@@ -37,6 +37,7 @@ pub(crate) const CASES: &[Case] = &[
     Case::new("gateway-api-conformance-gateway", Meshed(|ns| Box::pin(super::gateway_api::conformance::gateway(ns)))),
     Case::new("kubeconfig", Meshed(|ns| Box::pin(super::kubeconfig::rights(ns)))),
     Case::new("answers", OwnCluster(|cluster| Box::pin(super::answers::all(cluster)))),
+    Case::new("autoscaler", OwnCluster(|cluster| Box::pin(super::lifecycle::autoscaler::scale_out_and_in(cluster)))),
     Case::new("cni", OwnCluster(|cluster| Box::pin(super::cni::all(cluster)))),
     Case::new("lifecycle", OwnCluster(|cluster| Box::pin(super::lifecycle::all(cluster)))),
     Case::new("manual", OwnCluster(|cluster| Box::pin(super::manual::get_started(cluster)))),
