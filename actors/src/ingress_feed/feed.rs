@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use model::FaultReason;
 use store::Atomicity;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tonic::Status;
 use xds::view::as_replicated;
 use xds::{MeshView, ProxyConfig, ProxyInputs};
@@ -29,8 +31,8 @@ pub(crate) struct ReplicaFeed {
     /// Index of the last entry.
     index: u64,
     first_revision: u64,
-    /// Revisions of the last entries, newest first.
-    revisions: VecDeque<u64>,
+    /// Revisions of the last entries, and when they were offered; newest first.
+    revisions: VecDeque<(u64, Instant)>,
     report: ProgressReport,
     /// The rejections in the last report. `None` once the dataplane actor has taken them.
     pub(crate) rejections: Option<Arc<[RejectedResource]>>,
@@ -67,7 +69,7 @@ impl ReplicaFeed {
             self.first_revision = revision;
         }
         self.index += 1;
-        self.revisions.push_front(revision);
+        self.revisions.push_front((revision, Instant::now()));
         self.revisions.truncate(REVISIONS_KEPT);
         let entry = LogEntry {
             index: self.index,
@@ -88,7 +90,7 @@ impl ReplicaFeed {
     }
 
     pub(crate) fn offered_revision(&self) -> Option<u64> {
-        self.revisions.front().copied()
+        self.revisions.front().map(|(revision, _)| *revision)
     }
 
     /// Reads a report.
@@ -113,18 +115,32 @@ impl ReplicaFeed {
         self.report.is_listening
     }
 
-    /// A problem of the replica that the operator must know about.
-    pub(crate) fn problem(&self) -> Option<&'static str> {
+    /// When the oldest entry was offered that Envoy has not answered; `None` if the replica is up to date.
+    pub(crate) fn behind_since(&self) -> Option<Instant> {
+        let unanswered = usize::try_from(self.index - self.report.answered).unwrap_or(usize::MAX);
+        self.revisions.iter().take(unanswered).next_back().map(|(_, offered_at)| *offered_at)
+    }
+
+    /// A problem of the replica that the operator must know about. Another release is expected to generate another
+    /// configuration, so that an upgrade causes only a warning.
+    pub(crate) fn problem(&self, has_same_release: bool) -> Option<(FaultReason, &'static str)> {
         const UNSAVED: &str = "its replica cannot write to the work directory of kuma-dp, and would restart with an outdated \
                                configuration: see the log of kuma-dp";
         const DIFFERS: &str = "its replica generates another configuration than the control plane: install the same release of \
-                               kuma-cp on the ingress, or run it without --replica";
-        self.report.is_unsaved.then_some(UNSAVED).or(self.report.differs.then_some(DIFFERS))
+                               kuma-cp and kuma-dp on the ingress, or join it with --no-replica";
+        const OTHER_RELEASE: &str = "its replica has another release than the control plane, and generates the configuration of \
+                                     that release: install the release of the zone on the ingress";
+        match self.report {
+            ProgressReport { is_unsaved: true, .. } => Some((FaultReason::ReplicaDegraded, UNSAVED)),
+            ProgressReport { differs: true, .. } if has_same_release => Some((FaultReason::ReplicaDegraded, DIFFERS)),
+            ProgressReport { differs: true, .. } => Some((FaultReason::IngressReleaseDiffers, OTHER_RELEASE)),
+            ProgressReport { .. } => None,
+        }
     }
 
     fn revision_of(&self, index: u64) -> u64 {
         let age = usize::try_from(self.index.saturating_sub(index)).unwrap_or(usize::MAX);
-        if index == 0 { 0 } else { self.revisions.get(age).copied().unwrap_or(self.first_revision) }
+        if index == 0 { 0 } else { self.revisions.get(age).map_or(self.first_revision, |(revision, _)| *revision) }
     }
 }
 

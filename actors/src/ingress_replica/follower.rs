@@ -54,7 +54,9 @@ pub enum IngressReplicaError {
     #[error(transparent)]
     Runtime(#[from] RuntimeError),
     /// The replica has no data, and the control plane will not send any.
-    #[error("the control plane does not serve this replica ({0}): start kuma-dp without --replica")]
+    #[error(
+        "the control plane does not serve this replica ({0}): join with --no-replica, or run kuma-dp without --replica"
+    )]
     Unsupported(String),
 }
 

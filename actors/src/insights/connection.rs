@@ -41,6 +41,9 @@ pub struct LiveStream {
     pub subscription: DiscoverySubscription,
     /// `None` if this stream has not been sent a certificate.
     pub mtls: Option<DataplaneMtls>,
+    /// For an ingress replica, the age of the oldest change that it has not applied, in milliseconds. Otherwise zero.
+    #[serde(default)]
+    pub lag_ms: u64,
 }
 
 impl LiveStream {
@@ -65,6 +68,8 @@ pub(crate) struct StreamInsight {
     pub(super) opened_at: Instant,
     pub(super) log: ExchangeLog,
     pub(super) mtls: Option<DataplaneMtls>,
+    /// When an ingress replica was offered the oldest change that it has not applied.
+    pub(super) behind_since: Option<Instant>,
     pub(super) generation: u32,
     pub(super) disconnect_time: Option<Timestamp>,
     /// The id of the proxy's `kuma-dp` process; may be empty.
@@ -98,6 +103,7 @@ impl StreamInsight {
             opened_at: Instant::now(),
             log: ExchangeLog::default(),
             mtls: None,
+            behind_since: None,
             generation: 0,
             disconnect_time: None,
             agent_id: admitted.metadata.agent_id().into(),
@@ -123,7 +129,9 @@ impl StreamInsight {
     }
 
     pub(super) fn to_live(&self) -> LiveStream {
-        LiveStream { subscription: self.to_subscription(), mtls: self.mtls.clone() }
+        let lag = self.behind_since.map(|since| since.elapsed()).unwrap_or_default();
+        let lag_ms = u64::try_from(lag.as_millis()).unwrap_or(u64::MAX);
+        LiveStream { subscription: self.to_subscription(), mtls: self.mtls.clone(), lag_ms }
     }
 
     fn to_subscription(&self) -> DiscoverySubscription {
@@ -216,6 +224,7 @@ pub(super) mod tests {
             opened_at: Instant::now(),
             log: ExchangeLog::default(),
             mtls: None,
+            behind_since: None,
             generation: 0,
             disconnect_time: None,
             agent_id: Arc::default(),

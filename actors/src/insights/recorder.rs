@@ -56,6 +56,14 @@ impl InsightRecorder {
         });
     }
 
+    /// Records since when an ingress replica is behind. It is never stored.
+    pub(crate) fn record_lag(&self, stream: u64, behind_since: Option<tokio::time::Instant>) {
+        self.note(stream, |connection| {
+            connection.behind_since = behind_since;
+            false
+        });
+    }
+
     /// Records the certificate of the proxy.
     pub(crate) fn record_certificate(&self, stream: u64, mtls: Option<DataplaneMtls>) {
         self.note(stream, |connection| {

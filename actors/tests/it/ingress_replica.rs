@@ -54,6 +54,10 @@ fn has_answered(control_plane: &ControlPlane) -> bool {
     standing.folded && standing.acked == 1
 }
 
+fn find_lag_ms(control_plane: &ControlPlane) -> Option<u64> {
+    control_plane.find_stream(&actors::ProxyId::parse("default.edge").unwrap()).map(|stream| stream.lag_ms)
+}
+
 fn is_degraded(control_plane: &ControlPlane) -> bool {
     control_plane.proxies().iter().flat_map(|it| &*it.unapplied).any(|it| it.reason == FaultReason::ReplicaDegraded)
 }
@@ -72,6 +76,7 @@ async fn what_envoy_has_acknowledged_is_served_again_without_the_group() {
     world.until(has_answered).await;
     envoy.until(|clusters| clusters.len() == 1 && clusters.keys().all(|name| name.contains("_new_"))).await;
     assert!(!is_degraded(&world.control_plane));
+    assert_eq!(find_lag_ms(&world.control_plane), Some(0));
     let clusters = envoy.clusters();
     drop(envoy);
     world.until(|control_plane| control_plane.proxies().is_empty()).await;
@@ -97,6 +102,7 @@ async fn the_group_learns_of_silence_rejections_and_a_failing_disk() {
     let (mut envoy, _task) = start(&dir.path().join("missing/log"), Some(world.channel().await)).await;
     world.until(is_degraded).await;
     assert_eq!(world.control_plane.propagation(revision).pending.len(), 1);
+    assert!(find_lag_ms(&world.control_plane) > Some(0), "Envoy has not answered");
     refuse(&mut envoy, "added", 1).await;
     world.until(is_traced_to_the_patch).await;
     assert_eq!(world.control_plane.propagation(revision).rejected.len(), 1);

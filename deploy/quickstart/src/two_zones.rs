@@ -7,9 +7,6 @@ use crate::demo::{Demo, Steps};
 use crate::explore::RunningMesh;
 use crate::two_zones_steps;
 
-/// How long certificates live: short enough to see one that is renewed.
-const CERTIFICATE_LIFETIME: &str = "40s";
-
 /// The running control planes and proxies.
 pub(crate) struct Federation {
     pub(crate) global: ControlPlaneProcess,
@@ -22,7 +19,7 @@ impl Demo for Federation {
         steps.say("starting the global control plane");
         let global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
         let say = |text: &str| steps.say(text);
-        let zones = TwoZones::start(sandbox, &global, global.zone_port(), CERTIFICATE_LIFETIME, say).await?;
+        let zones = TwoZones::start(sandbox, &global, global.zone_port(), "24h", say).await?;
         let bank = TwoZones::start_bank(&global).await?;
         Ok(Self { global, zones, _bank: bank })
     }
@@ -31,6 +28,7 @@ impl Demo for Federation {
         two_zones_steps::policy_reaches_both(self, steps).await?;
         two_zones_steps::request_crosses(self, steps).await?;
         two_zones_steps::service_fails_over(self, sandbox, steps).await?;
+        two_zones_steps::ingress_restarts_from_its_replica(self, sandbox, steps).await?;
         two_zones_steps::zones_live_without_global(self, sandbox, steps).await?;
         two_zones_steps::global_returns(self, steps).await
     }

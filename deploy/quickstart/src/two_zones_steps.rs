@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use sandbox::resources::identity;
 use sandbox::{Calls, Proxy, Sandbox, TwoZones};
 use serde_json::{Value, json};
 use test_support::poll;
@@ -83,8 +84,50 @@ pub(crate) async fn service_fails_over(shown: &mut Federation, sandbox: &Sandbox
     Ok(())
 }
 
+/// The control plane of west dies, and its ingress restarts from the replica on its machine.
+pub(crate) async fn ingress_restarts_from_its_replica(
+    shown: &mut Federation,
+    sandbox: &Sandbox,
+    steps: &Steps,
+) -> Result<()> {
+    let (west, east_client) = (&mut shown.zones.west, &shown.zones.clients[0]);
+    let is_current = |raft: &Value| raft["ingressReplicas"][0]["lagMs"] == 0;
+    west.control_plane.until("/raft", CHANGE_LIMIT, is_current).await?;
+    steps.say("the ingress of west has a replica of the store, without a vote and without the secrets of the zone");
+    west.control_plane.process().kill().await?;
+    steps.say("the control plane of west is killed; restarting the ingress of west");
+    west.ingress.process().stop().await?;
+    let started = Instant::now();
+    west.ingress.run_joined(sandbox).await?;
+    let mut calls = calls(east_client, TwoZones::ORDERS)?;
+    calls.until(CHANGE_LIMIT, |made| made.iter().any(|call| call.answer.is_ok())).await?;
+    steps.say(format!("it starts from its replica: east reaches orders again after {}", ms(started.elapsed())));
+    west.control_plane.start_again().await?;
+    west.control_plane.until("/raft", CHANGE_LIMIT, is_current).await?;
+    steps.say("the control plane of west is back, and the replica follows it without lag");
+    Ok(())
+}
+
+/// Shortens the lifetime of certificates enough to see one that is renewed.
+async fn shorten_certificates(shown: &Federation) -> Result<()> {
+    let [east, west] = &shown.zones.clients;
+    let before = [east.certificate().await?, west.certificate().await?];
+    shown.global.apply(&identity("40s")).await?;
+    for (client, before) in shown.zones.clients.iter().zip(before) {
+        wait_for_new_certificate(client, &before).await?;
+    }
+    Ok(())
+}
+
+async fn wait_for_new_certificate(client: &Proxy, previous_serial: &str) -> Result<()> {
+    let what = format!("a new certificate of {}", client.name());
+    poll(&what, CHANGE_LIMIT, async || client.certificate().await, |serial| serial != previous_serial).await?;
+    Ok(())
+}
+
 /// The global control plane dies. Both zones go on, take new proxies and renew certificates.
 pub(crate) async fn zones_live_without_global(shown: &mut Federation, sandbox: &Sandbox, steps: &Steps) -> Result<()> {
+    shorten_certificates(shown).await?;
     shown.global.process().kill().await?;
     steps.say("the global control plane is killed");
     let zones = &shown.zones;
@@ -100,8 +143,7 @@ pub(crate) async fn zones_live_without_global(shown: &mut Federation, sandbox: &
     }
     steps.say("waiting until certificates are renewed, which are valid for 40 seconds here");
     for (client, before) in zones.clients.iter().zip(before) {
-        let what = format!("a new certificate of {}", client.name());
-        poll(&what, CHANGE_LIMIT, async || client.certificate().await, |serial| *serial != before).await?;
+        wait_for_new_certificate(client, &before).await?;
         steps.say(format!("the certificate of {} was renewed", client.name()));
     }
     let made = [from_east.finish(), from_west.finish()].concat();

@@ -102,7 +102,7 @@ struct Agent {
 }
 
 /// The ports on which a proxy listens.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Ports {
     inbound: u16,
     outbounds: Vec<u16>,

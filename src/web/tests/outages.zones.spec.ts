@@ -23,6 +23,13 @@ test("the global control plane shows the credentials and the trust of all zones"
   await expect(page.getByText("Not found")).toBeHidden();
 });
 
+test("a zone shows the replica of its ingress beside its voters", async ({ page, mesh, expectAccessible }) => {
+  const west = mesh.controlPlanes.find(({ name }) => name === "west");
+  await page.goto(`${west?.api}/gui/control-plane`);
+  await expect(page.getByRole("row", { name: "west-ingress" })).toContainText(/Up to date.*None/);
+  await expectAccessible();
+});
+
 test("a zone falls behind, is cut off, and returns", async ({ page, mesh, api, expectAccessible, picture }) => {
   await page.goto("zones");
   await expect(page.getByText("All zones are connected and up to date")).toBeVisible();

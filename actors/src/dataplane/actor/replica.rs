@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use actix::prelude::*;
+use model::FaultReason;
 use tokio::sync::watch;
 use xds::ProxyConfig;
 
@@ -64,6 +65,7 @@ impl DataplaneActor {
         let answered = self.exchange.session.answered();
         let rejections = self.rejections.nacks.take_if_changed();
         if let Delivery::ToReplica(feed) = &mut self.delivery {
+            self.shared.insights.record_lag(self.slot.stream, feed.behind_since());
             return (feed.answered(), feed.rejections.take());
         }
         if let Delivery::FromReplica(progress) = &self.delivery {
@@ -78,20 +80,22 @@ impl DataplaneActor {
 
     /// Records a progress report from the ingress replica.
     pub(super) fn receive_report(&mut self, json: &[u8], ctx: &mut Context<Self>) {
+        let previous_problem = self.replica_problem();
         let Delivery::ToReplica(feed) = &mut self.delivery else { return };
-        let previous_problem = feed.problem();
         match feed.receive(json) {
             Ok(report) => self.exchange.log.take_counts(&report.log, model::Timestamp::now()),
             Err(status) => return self.end(status, ctx),
         }
-        if feed.problem() != previous_problem {
+        if self.replica_problem() != previous_problem {
             self.generate();
         }
         self.send_responses(ctx);
     }
 
     /// Describes the problem with this proxy's ingress replica, if there is a problem.
-    pub(super) fn replica_problem(&self) -> Option<&'static str> {
-        if let Delivery::ToReplica(feed) = &self.delivery { feed.problem() } else { None }
+    pub(super) fn replica_problem(&self) -> Option<(FaultReason, &'static str)> {
+        let Delivery::ToReplica(feed) = &self.delivery else { return None };
+        let version = self.generator.inputs.metadata.version.as_ref();
+        feed.problem(version.is_none_or(|version| version.kuma_dp.version == model::version::VERSION))
     }
 }

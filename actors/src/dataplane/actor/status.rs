@@ -74,7 +74,7 @@ impl DataplaneActor {
         if let Some(new) = memory.as_ref().filter(|new| !self.status.has_unapplied(new)) {
             tracing::warn!(proxy = %self.slot.id, "{}", new.message);
         }
-        let replica = self.replica_problem().map(|why| Fault::new(&key, FaultReason::ReplicaDegraded, why));
+        let replica = self.replica_problem().map(|(reason, message)| Fault::new(&key, reason, message));
         self.status.update_unapplied(&self.slot, unapplied.iter().chain(&replica).chain(&certificate).chain(&memory));
     }
 }

@@ -73,4 +73,15 @@ impl Proxy {
         proxy.process.wait_until("joining", READY_LIMIT, async || reports() > reports_before).await?;
         Ok(proxy)
     }
+
+    /// Starts a joined proxy that has stopped, as its systemd unit would, and waits until it is ready.
+    ///
+    /// # Errors
+    /// When it does not become ready; with the end of its log.
+    pub async fn run_joined(&mut self, sandbox: &Sandbox) -> Result<()> {
+        let state_dir = sandbox.dir().join(&self.name);
+        let arguments = ["run".to_owned(), format!("--state-dir={}", state_dir.display())];
+        *self = Self::spawn(sandbox, &self.name, &arguments, Vec::new(), self.ports.clone(), &state_dir.join("work"))?;
+        self.ready().await
+    }
 }

@@ -17,7 +17,10 @@ use crate::response::json;
 use crate::tokens::{check_zone_token, ensure_own_key, names_stored_key_holder, state_with_key};
 
 pub(crate) async fn generate(call: Call) -> Answer {
-    let request: JoinTokenRequest = call.json_body()?;
+    let mut request: JoinTokenRequest = call.json_body()?;
+    if let JoinGrant::ZoneIngress { replica, .. } = &mut request.grant {
+        *replica |= call.api.status.group.is_some();
+    }
     let grant = &request.grant;
     match grant.zone() {
         Some(zone) => check_zone_token(&call, zone)?,

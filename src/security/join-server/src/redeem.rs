@@ -60,7 +60,8 @@ pub(crate) fn redeem(
     // A member that joins again for the same purpose keeps its id, and so its connection.
     let kept = own.filter(|own| own.grant.has_same_purpose(grant));
     // A machine that is reinstalled during maintenance stays drained.
-    let predecessor = other.filter(|other| other.grant == *grant);
+    let predecessor =
+        other.filter(|other| other.grant.has_same_purpose(grant) && other.grant.labels() == grant.labels());
     let drained = predecessor.and_then(|predecessor| records::find_drained(state, predecessor));
     if grant.zone().is_some() {
         if other.is_some_and(|other| other.expires > now) {

@@ -73,7 +73,14 @@ async fn the_quickstart_shows_two_zones_to_its_end() -> Result<()> {
     let output = tokio::time::timeout(QUICKSTART_LIMIT, quickstart.output()).await.context("it does not end")??;
     let shown = String::from_utf8_lossy(&output.stdout);
     ensure!(output.status.success(), "{shown}{}", String::from_utf8_lossy(&output.stderr));
-    for step in ["holds in both", "orders in west saw", "none failed", "zone west: online", "every trace is removed"] {
+    for step in [
+        "holds in both",
+        "orders in west saw",
+        "starts from its replica",
+        "none failed",
+        "zone west: online",
+        "every trace is removed",
+    ] {
         ensure!(shown.contains(step), "{step:?} is missing:\n{shown}");
     }
     Ok(())

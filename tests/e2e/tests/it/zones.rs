@@ -64,6 +64,9 @@ async fn requests_cross_zones_and_follow_localities_and_addresses() -> Result<()
     let mut zones = TwoZones::start(sandbox, &global, global.zone_port(), "24h", |_| ()).await?;
     global.apply(&allow_both()).await?;
     another_zone_is_called(&zones).await?;
+    // The lag is never stored, so the global control plane must ask the zones for it.
+    let are_current = |raft: &Value| [0, 1].iter().all(|at| raft["ingressReplicas"][at]["lagMs"] == 0);
+    global.until("/raft", SOON, are_current).await?;
     an_external_service_is_called_through_the_egress(&zones, &global).await?;
     no_proxy_notices_a_restart_of_the_global_control_plane(&zones, &mut global).await?;
     localities_are_followed(&mut zones, &global, sandbox).await?;

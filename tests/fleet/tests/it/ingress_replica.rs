@@ -8,7 +8,8 @@ use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use serde_json::json;
 
 fn follows(zone: &FleetMachine) -> bool {
-    zone.run("kumactl status").stdout.lines().any(|line| line.starts_with("edge") && line.contains("follows"))
+    let is_current = |line: &str| line.starts_with("edge") && line.contains(" none ") && line.contains("follows");
+    zone.run("kumactl status").stdout.lines().any(is_current)
 }
 
 /// Starts the zones, `orders` in `west`, and its caller in `east`. Returns `west` and the caller.
@@ -65,7 +66,7 @@ fn an_ingress_restarts_while_all_voters_are_down() {
 fn a_joined_ingress_carries_calls_while_it_is_cut_off_from_its_zone() {
     let Some(fleet) = Fleet::new() else { return };
     let ((west, caller), edge) = (two_zones(&fleet, 1), fleet.machine("edge"));
-    let printed = west.sh("kumactl generate join-token --zone-ingress --replica");
+    let printed = west.sh("kumactl generate join-token --zone-ingress");
     let token = printed.split_whitespace().find(|word| word.starts_with("kumajoin")).unwrap();
     edge.start("dp", &format!("kuma-dp join {token} --name edge --foreground"));
     let traffic = caller.traffic(CallKind::Get, 20001);

@@ -28,7 +28,7 @@ fn members_outlive_the_only_replica_that_they_joined() {
     east.start("cp", &format!("{} {}", listen("east"), global.sh("kumactl generate join-token --zone east")));
     east.wait_for_control_plane();
     vm.serve("127.0.0.1:8081");
-    join(&ingress, &token(&east, "--zone-ingress --replica"), "");
+    join(&ingress, &token(&east, "--zone-ingress"), "");
     join(&caller, &token(&east, "--workload client"), "--outbound 20001=orders:8080");
     join(&vm, &token(&east, "--workload orders"), "--service-port 8081 --protocol http");
     caller.sh("ln -s lib/kuma-dp/work work");

@@ -41,7 +41,7 @@ fn a_restore_fails_no_call_to_instances_services_and_zones_that_are_newer_than_t
     join_server(&fleet, &west, "old", "orders");
     west.sh(BACK_UP);
 
-    join(&fleet.machine("ingress"), &token(&west, "--zone-ingress"), "");
+    join(&fleet.machine("ingress"), &token(&west, "--zone-ingress"), "--no-replica");
     join_server(&fleet, &west, "new", "orders");
     join_server(&fleet, &west, "payments", "payments");
     fleet.machine("old").sh("kuma-dp leave");

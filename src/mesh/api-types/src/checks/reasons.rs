@@ -269,6 +269,10 @@ reasons! {
     CertificateNotShared:
         "a replica serves a certificate from before its group had a CA, so clients may not fail over",
         "run `kumactl rotate control-plane-ca`";
+    IngressReleaseDiffers:
+        "the replica of an ingress has another release than its zone, so new kinds of settings have no effect there",
+        "install the release of the zone on the ingress, and reload its proxy",
+        "operate/upgrade.md";
     HighMemoryUse:
         "a proxy may run out of memory",
         "limit its reachable services with a MeshScope, or give it more memory",

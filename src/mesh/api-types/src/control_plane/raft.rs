@@ -20,6 +20,7 @@ pub struct RaftStatus {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct IngressReplicaStatus {
     pub mesh: String,
     pub name: String,
@@ -27,6 +28,10 @@ pub struct IngressReplicaStatus {
     /// The control plane instance that it gets changes from; `None` while it is disconnected.
     #[serde(deserialize_with = "Option::deserialize")]
     pub follows: Option<String>,
+    /// The age of the oldest change that its Envoy has not applied, in milliseconds; zero if it is up to date. Absent while it
+    /// is disconnected, or if its control plane instance does not answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lag_ms: Option<u64>,
 }
 
 /// Answer to `GET /raft`.

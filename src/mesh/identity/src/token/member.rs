@@ -42,8 +42,13 @@ pub enum JoinGrant {
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         labels: BTreeMap<String, Option<String>>,
     },
-    /// A zone ingress. With `replica`, it runs a replica of its control plane.
-    ZoneIngress { mesh: String, replica: bool },
+    /// A zone ingress.
+    ZoneIngress {
+        mesh: String,
+        /// Whether it runs an ingress replica, unless it joins with `--no-replica`. A zone with Raft sets this in every token.
+        #[serde(default)]
+        replica: bool,
+    },
     /// A zone egress.
     ZoneEgress { mesh: String },
     /// An instance of a MeshGateway. Its workload has the same name.
@@ -79,10 +84,10 @@ impl JoinGrant {
         if let Self::Workload { labels, .. } = self { labels } else { &NONE }
     }
 
-    /// Whether two grants differ at most in their labels.
+    /// Whether two grants differ at most in their labels, or in the replica of an ingress.
     pub fn has_same_purpose(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Workload { .. }, Self::Workload { .. }) => {
+            (Self::Workload { .. }, Self::Workload { .. }) | (Self::ZoneIngress { .. }, Self::ZoneIngress { .. }) => {
                 self.mesh() == other.mesh() && self.workload() == other.workload()
             }
             _ => self == other,

@@ -153,6 +153,8 @@ reasons! {
     NotHttp,
     /// Warning: a proxy may need more memory than it has.
     HighMemoryUse,
+    /// Warning: the replica of a zone ingress has another release than its zone, and generates another configuration.
+    IngressReleaseDiffers,
     /// Warning: a token or certificate expires soon.
     CredentialExpiring,
     /// Warning: a client is refused that cannot prove that it is a proxy or zone of this control plane.
@@ -206,6 +208,7 @@ impl FaultReason {
                 | Self::StatusNotWritten
                 | Self::ZoneUnreachable
                 | Self::HighMemoryUse
+                | Self::IngressReleaseDiffers
                 | Self::RolloutInProgress
                 | Self::RolloutPaused
         )

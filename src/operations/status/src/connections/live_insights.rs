@@ -19,6 +19,9 @@ use crate::questions::peers::ReplicaReply;
 use crate::questions::question::{NoAnswer, Question};
 use crate::service::StatusService;
 
+/// Each replica that did not answer becomes a response header, so a zone can name only this many.
+const UNKNOWN_PER_ZONE_MAX: usize = 5;
+
 /// Streams by the node ID of their proxy, which is `MESH.NAME`.
 type Streams = BTreeMap<String, LiveStream>;
 
@@ -49,10 +52,21 @@ pub struct FoundStreams {
     unknown: Vec<UnreachablePeer>,
 }
 
+impl FoundStreams {
+    /// Removes what the answer of a zone says about other zones and their proxies.
+    fn confine(mut self, zone: &str, asked: &BTreeSet<String>) -> Self {
+        self.streams.retain(|id, _| asked.contains(id));
+        let unknown = self.unknown.into_iter().take(UNKNOWN_PER_ZONE_MAX).map(|peer| peer.in_zone(zone)).collect();
+        Self { streams: self.streams, unknown }
+    }
+}
+
 /// Insights with the current state of their streams.
 #[derive(Debug, Default)]
 pub struct LiveInsights {
     completed: BTreeMap<Key, Arc<Resource>>,
+    /// [`LiveStream::lag_ms`] for each completed insight.
+    pub(crate) lags_ms: BTreeMap<Key, u64>,
     /// The replicas and zones that did not answer. The insights of their proxies are as they were stored.
     pub unknown: Vec<UnreachablePeer>,
 }
@@ -85,6 +99,7 @@ impl StatusService {
         for stored in resources {
             let Some(insight) = stored.spec::<DataplaneInsight>() else { continue };
             let Some(stream) = streams.remove(&to_node_id(&stored.key)) else { continue };
+            live.lags_ms.insert(stored.key.clone(), stream.lag_ms);
             let mut insight = insight.clone();
             stream.apply_to(&mut insight);
             let Ok(spec) = Spec::from_typed(insight) else { continue };
@@ -95,8 +110,9 @@ impl StatusService {
 
     async fn find_streams_in(&self, zone: Option<String>, proxies: BTreeSet<String>) -> FoundStreams {
         let Some(zone) = zone else { return self.find_streams(proxies).await };
-        match self.ask_zone(&zone, &ZoneStreamsQuestion(proxies)).await {
-            Ok(found) => found,
+        let question = ZoneStreamsQuestion(proxies);
+        match self.ask_zone(&zone, &question).await {
+            Ok(found) => found.confine(&zone, &question.0),
             // Kuma stores the counts of its streams.
             Err(NoAnswer::Unsupported(_)) => FoundStreams::default(),
             Err(why) => FoundStreams { unknown: vec![why.for_zone(&zone)], ..FoundStreams::default() },
@@ -111,7 +127,6 @@ impl StatusService {
             .filter(|(_, global_id)| wanted.contains(global_id))
             .collect();
         let FoundStreams { streams, unknown } = self.find_streams(global_ids.keys().cloned().collect()).await;
-        let unknown = unknown.into_iter().map(|peer| peer.in_zone(self.site.zone().unwrap_or_default())).collect();
         let renamed = streams.into_iter().filter_map(|(id, stream)| Some((global_ids.get(&id)?.clone(), stream)));
         FoundStreams { streams: renamed.collect(), unknown }
     }
@@ -161,5 +176,21 @@ impl OtherReplicas for ReplicaLookup {
             proxies.into_iter().filter(|id| found.streams.contains_key(&id.to_string())).collect()
         }
         .boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_zone_reports_only_on_itself() {
+        let stream = LiveStream { subscription: Default::default(), mtls: None, lag_ms: 0 };
+        let streams = ["default.own", "default.other"].map(|id| (id.to_owned(), stream.clone())).into();
+        let blamed = UnreachablePeer::Zone { zone: "east".to_owned(), why: String::new(), unsupported: false };
+        let found = FoundStreams { streams, unknown: vec![blamed; 100] };
+        let confined = found.confine("west", &["default.own".to_owned()].into());
+        assert_eq!(Vec::from_iter(confined.streams.keys()), ["default.own"]);
+        assert_eq!(Vec::from_iter(confined.unknown.iter().map(UnreachablePeer::zone)), ["west"; UNKNOWN_PER_ZONE_MAX]);
     }
 }

@@ -27,6 +27,7 @@ impl StatusService {
                 name: insight.key.name.to_string(),
                 address: dataplane.address().to_owned(),
                 follows: stream.filter(|it| it.is_online()).map(|it| it.control_plane_instance_id.clone()),
+                lag_ms: live.lags_ms.get(&insight.key).copied(),
             }
         });
         found.collect()

@@ -44,7 +44,7 @@ fn add_proxies(scrape: &mut MetricScrape, state: &State, status: &StatusService)
             online += 1;
             let id = ProxyId { mesh: mesh.clone(), name: name.clone() };
             let stream = status.running.as_ref().and_then(|running| running.find_stream(&id));
-            let Some(LiveStream { subscription, mtls }) = stream else { continue };
+            let Some(LiveStream { subscription, mtls, .. }) = stream else { continue };
             let agent = subscription.version.and_then(|version| version.kuma_dp);
             *versions.entry(agent.map(|agent| agent.version).unwrap_or_default()).or_insert(0.0) += 1.0;
             expiries.extend(mtls.as_ref().and_then(|mtls| mtls.certificate_expiration_time));

@@ -43,7 +43,7 @@ fn socket_name() -> String {
 /// The path of `kuma-cp`.
 pub(crate) fn find_program() -> Result<PathBuf> {
     binary::find_sibling("kuma-cp")
-        .context("--replica needs the program kuma-cp: install it in the directory of kuma-dp, or in PATH")
+        .context("an ingress replica needs the program kuma-cp: install it in the directory of kuma-dp or in PATH")
 }
 
 impl LocalReplica {

@@ -216,7 +216,8 @@ async fn check_programs(proxy: &JoinedProxy, user: Option<&User>) -> Result<()> 
     }
     let mut programs = vec![(std::env::current_exe()?, "version"), (proxy.envoy.clone(), "--version")];
     if proxy.has_replica() {
-        programs.push((replica::find_program()?, "version"));
+        let program = replica::find_program().map_err(|error| anyhow::anyhow!("{error}, or join with --no-replica"))?;
+        programs.push((program, "version"));
     }
     let Some(user) = user else { return Ok(()) };
     for (program, argument) in programs {

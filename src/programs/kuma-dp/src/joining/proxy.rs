@@ -76,7 +76,8 @@ impl JoinedProxy {
     }
 
     pub(super) fn has_replica(&self) -> bool {
-        self.flags.replica || matches!(self.grant, JoinGrant::ZoneIngress { replica: true, .. })
+        let is_default = matches!(self.grant, JoinGrant::ZoneIngress { replica: true, .. });
+        self.flags.replica || is_default && !self.flags.no_replica
     }
 
     /// Whether only the declared ports, and calls to the mesh, are redirected.
@@ -129,6 +130,7 @@ impl JoinedProxy {
             ("--transparent-proxy", flags.transparent_proxy, is_workload, "a workload"),
             ("--advertised-address", flags.advertised_address.is_some(), self.is_ingress(), "a zone ingress"),
             ("--replica", flags.replica, self.is_ingress(), "a zone ingress"),
+            ("--no-replica", flags.no_replica, self.is_ingress(), "a zone ingress"),
         ] {
             ensure!(
                 is_allowed || !is_given,

@@ -61,8 +61,10 @@ pub(super) async fn when_ready(state: &StateDir, plan: &JoinPlan, timeout: Durat
     let has_inbounds = !dataplane.spec.inbounds().is_empty();
     let remark = if proxy.address.is_loopback() { " (other machines cannot reach it)" } else { "" };
     line("Address", &format!("{}{remark}", proxy.address));
-    let by_replica = "the replica on this machine; `kumactl inspect dataplanes` shows whether that is online";
-    line("Control plane", if proxy.has_replica() { by_replica } else { "connected" });
+    line(
+        "Control plane",
+        if proxy.has_replica() { "connected, through the replica on this machine" } else { "connected" },
+    );
     let mut limits = envoy.limits;
     if let Some((host, port)) = proxy.advertised() {
         line(
@@ -207,7 +209,7 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy, dataplane: &LocalDatapla
     let answer = answer.context("kuma-dp has not started, or is waiting for the control plane")?;
     let (status, body) = (answer.status(), answer.text().await?);
     let outage = body.lines().nth(1).map(printable);
-    ensure!(status.is_success() && (outage.is_none() || proxy.has_replica()), outage.unwrap_or(printable(&body)));
+    ensure!(status.is_success() && outage.is_none(), outage.unwrap_or(printable(&body)));
 
     let admin = AdminClient::new(&admin.context("Envoy has no admin interface")?, REQUEST_TIMEOUT)?;
     ensure!(admin.get("/ready").await?.status().is_success(), "Envoy waits for its configuration");

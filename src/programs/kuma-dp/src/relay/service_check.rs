@@ -138,7 +138,7 @@ impl ServiceCheck {
         Router::new().route("/in-service", get(answer))
     }
 
-    /// Asks on the connection of the xDS stream. If that gives no answer, it asks any replica on a new connection.
+    /// Asks on the connection of the xDS stream. If that is closed or returns an error, it asks any replica on a new connection.
     async fn ask(&self, waits: bool) -> Result<(StatusCode, String)> {
         let query = [("agent", &*self.agent_id), ("wait", if waits { "true" } else { "false" })];
         let connection = self.connection.borrow().clone();

@@ -112,9 +112,12 @@ pub(crate) struct ProxyFlags {
     /// Let the application see the addresses of its callers instead of 127.0.0.6. Gives the proxy `CAP_NET_RAW`
     #[arg(long, requires = "transparent_proxy")]
     pub(crate) preserve_source_address: bool,
-    /// Serve this zone ingress from an ingress replica on this machine
+    /// Serve this zone ingress from an ingress replica on this machine. This is the default in a zone with Raft
     #[arg(long)]
     pub(crate) replica: bool,
+    /// Serve this zone ingress directly from the control plane, without an ingress replica
+    #[arg(long, conflicts_with = "replica")]
+    pub(crate) no_replica: bool,
 }
 
 /// Which proxy of the machine is meant.

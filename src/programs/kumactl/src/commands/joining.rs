@@ -44,8 +44,11 @@ pub(crate) async fn generate(flags: JoinTokenFlags, client: &Client) -> Result<(
     let JoinToken { grant, expires, addresses, .. } = &token;
     let times = if uses == 1 { "once".to_owned() } else { format!("{uses} times") };
     eprintln!("Join token {} for {grant} can be used {times} until {expires}.", token.id());
-    let is_workload = matches!(grant, JoinGrant::Workload { .. });
-    let hint = if is_workload { " Add --service-port PORT if the workload is called." } else { "" };
+    let hint = match grant {
+        JoinGrant::Workload { .. } => " Add --service-port PORT if the workload is called.",
+        JoinGrant::ZoneIngress { replica: true, .. } => " It runs an ingress replica, unless you add --no-replica.",
+        _ => "",
+    };
     eprintln!("Run this command on the new machine, which must reach {}.{hint}", addresses.join(" or "));
     println!("{} join {token}", grant.program());
     Ok(())

@@ -15,6 +15,7 @@
   import { session } from "../../session/session.svelte";
   import { capitalize } from "../../text/format";
   import Prose from "../../text/Prose.svelte";
+  import IngressReplicas from "./IngressReplicas.svelte";
   import RaftVitals from "./RaftVitals.svelte";
   import Settings from "./Settings.svelte";
 
@@ -65,7 +66,10 @@
           {/snippet}
         </Table>
       </Card>
-      {#if items.some(({ id }) => typeof id === "number") && session.access.manageReplicas}<RaftVitals />{/if}
+      {#if items.some(({ id }) => typeof id === "number") && session.access.manageReplicas}
+        <IngressReplicas />
+        <RaftVitals />
+      {/if}
       <Card title="About">
         <dl class="facts">
           <dt>Mode</dt>

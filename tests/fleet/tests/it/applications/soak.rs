@@ -124,7 +124,7 @@ fn start_mesh(fleet: &Fleet) {
         fleet.server_with("west", name, &list_inbounds());
     }
     share_programs(&fleet.machine("client"));
-    join(&fleet.machine("ingress"), &token(&west, "--zone-ingress --replica"), "");
+    join(&fleet.machine("ingress"), &token(&west, "--zone-ingress"), "");
     join(
         &fleet.machine("client"),
         &token(&east, "--workload client"),

@@ -178,7 +178,7 @@ impl<'a> UpgradedMesh<'a> {
         }
         for name in GLOBAL.into_iter().chain(ZONES) {
             let check = || self.fleet.machine(name).run("kumactl check");
-            // The manual names this error, which lasts until the ingress has the release of its zone.
+            // Between releases, both builds have the same version number. An older ingress replica is then an error.
             let has_passed = |output: &CommandOutput| {
                 let errors = Vec::from_iter(output.stdout.lines().filter(|line| line.starts_with("error")));
                 output.code == 0 || matches!(errors[..], [only] if only.contains("ReplicaDegraded"))

@@ -76,6 +76,7 @@ fn contradictions_are_refused() {
         ("web", "--service-port 22 --transparent-proxy", "belongs to SSH"),
         ("web", "--service-port 15001 --transparent-proxy", "port 15001 would be used twice"),
         ("web", "--replica", "token for a zone ingress"),
+        ("web", "--no-replica", "token for a zone ingress"),
         ("web", "--name Web_1", "--name"),
         ("web", "--label app=payments", "generate one with `--label app`"),
         ("web", "--label team=bank", "allows only the value \"shop\""),

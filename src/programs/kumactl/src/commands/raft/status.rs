@@ -85,11 +85,23 @@ pub(super) fn ingress_table(replicas: &[IngressReplicaStatus], format: Format) -
     if replicas.is_empty() {
         return String::new();
     }
-    let headers = [("INGRESS REPLICA", Always), ("MESH", Optional(2)), ("ADDRESS", Optional(1)), ("STATE", Always)];
+    let headers = [
+        ("INGRESS REPLICA", Always),
+        ("MESH", Optional(2)),
+        ("ADDRESS", Optional(1)),
+        ("LAG", Always),
+        ("STATE", Always),
+    ];
     let rows = replicas.iter().map(|it| {
         let state =
             it.follows.as_ref().map_or_else(|| "disconnected".to_owned(), |instance| format!("follows {instance}"));
-        row![it.name, it.mesh, it.address, state]
+        let lag = match it.lag_ms {
+            None => "unknown".to_owned(),
+            Some(0) => "none".to_owned(),
+            Some(millis @ 1..1000) => format!("{millis}ms"),
+            Some(millis) => format!("{}s", millis / 1000),
+        };
+        row![it.name, it.mesh, it.address, lag, state]
     });
     format!("\n{}", table(format, &headers, rows))
 }
@@ -201,7 +213,10 @@ mod tests {
         let group = GroupStatus { id: 2, leader: Some(1), term: 3, revision: 9, ..GroupStatus::default() };
         let [mesh, name, address] = ["default", "zone-ingress-eu-central-1", "203.0.113.17:10001"].map(str::to_owned);
         let follows = Some("kuma-control-plane-7d9f8b6c5d-x2k9p-4f2a".to_owned());
-        let raft = RaftStatus { group, ingress_replicas: vec![IngressReplicaStatus { mesh, name, address, follows }] };
+        let ingress = IngressReplicaStatus { mesh, name, address, follows, lag_ms: Some(0) };
+        let behind = IngressReplicaStatus { lag_ms: Some(12_400), ..ingress.clone() };
+        let disconnected = IngressReplicaStatus { follows: None, lag_ms: None, ..ingress.clone() };
+        let raft = RaftStatus { group, ingress_replicas: vec![ingress, behind, disconnected] };
         check_tables("status", |format| {
             let in_zone = summary_table(&raft, &vitals(false), None);
             let on_global = summary_table(&raft, &vitals(true), Some(&zones::tests::two_zones()));
