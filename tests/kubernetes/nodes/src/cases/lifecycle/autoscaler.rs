@@ -34,9 +34,9 @@ pub(crate) async fn scale_out_and_in(cluster: &Cluster) -> Result<()> {
 
     let started = Instant::now();
     let replicas = scale(cluster, 3).await?;
-    let moves: u64 = replicas.iter().map(|replica| replica.moved_away).sum();
-    let arrivals: u64 = replicas.iter().filter(|replica| replica.moved_away == 0).map(|replica| replica.proxies).sum();
-    ensure!(moves == arrivals, "some proxies have missed their targets: {replicas:?}");
+    // A proxy that missed its target would connect through the Service, and often return to the first replica.
+    let first = replicas.iter().max_by_key(|replica| replica.moved_away).context("no replica runs")?;
+    ensure!(first.proxies + first.moved_away == PROXIES, "some proxies have come back: {replicas:?}");
     cluster.say(format!("three replicas after {:.0?}: {replicas:?}", started.elapsed()));
 
     scale(cluster, 1).await?;
