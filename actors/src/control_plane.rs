@@ -175,6 +175,12 @@ impl ControlPlane {
         self.shared.insights.list_connected()
     }
 
+    /// The proxies whose streams have just ended here, and that may be connecting to another replica. A proxy is listed for about
+    /// a second, or for up to 30 seconds while many reconnect.
+    pub fn list_reconnecting(&self) -> Vec<ProxyId> {
+        self.shared.insights.list_reconnecting()
+    }
+
     /// The stream of a proxy, if it is connected to this process.
     pub fn find_stream(&self, id: &ProxyId) -> Option<LiveStream> {
         self.shared.insights.find_stream(id)

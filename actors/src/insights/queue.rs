@@ -59,6 +59,12 @@ impl Queue {
         self.open.values().filter_map(|number| Some(&self.streams.get(number)?.connection))
     }
 
+    /// The proxies whose streams have ended, and that are not known to be gone or connected again.
+    pub(super) fn list_reconnecting(&self) -> impl Iterator<Item = &ProxyId> {
+        let ended = self.streams.values().filter(|it| it.ended.is_some() && it.connection.disconnect_time.is_none());
+        ended.map(|queued| &queued.connection.id)
+    }
+
     /// Adds a new stream.
     pub(super) fn put(&mut self, connection: StreamInsight) {
         let number = connection.stream;

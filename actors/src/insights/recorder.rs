@@ -99,6 +99,11 @@ impl InsightRecorder {
         self.queue().list_open().map(|stream| stream.id.clone()).collect()
     }
 
+    /// The proxies whose streams have just ended.
+    pub(crate) fn list_reconnecting(&self) -> Vec<ProxyId> {
+        self.queue().list_reconnecting().cloned().collect()
+    }
+
     /// Records whether a replica runs release 0.2. That release closes insights that get no heartbeats.
     pub(crate) fn set_earlier_release(&self, is_present: bool) {
         if !self.has_earlier_release.swap(is_present, Ordering::Relaxed) && is_present {

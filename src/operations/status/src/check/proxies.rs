@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use analysis::observed::has_audit_rules;
 use api_types::checks::{CheckCode, codes};
-use api_types::{CheckItem, Impact, PendingProxyStatus};
+use api_types::{CheckItem, Impact, PendingProxyStatus, UnreachablePeer};
 use model::kinds::dataplane::{Dataplane, InboundState, InstanceDrain, Presence, RedirectState};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_identity;
@@ -125,6 +125,14 @@ fn drained_instance(dataplane: &Resource) -> Option<CheckItem> {
 pub(super) fn excuse_drained(impact: &mut Impact, state: &State) {
     impact.offline.retain(|proxy| {
         state.spec(&model::Key::new(DATAPLANE, &proxy.mesh, &proxy.name)).and_then(Dataplane::drain).is_none()
+    });
+}
+
+/// Removes the offline proxies that may be connected to a replica that did not answer. That replica has its own finding.
+pub(super) fn excuse_unknown(impact: &mut Impact, unknown: &[UnreachablePeer], state: &State) {
+    impact.offline.retain(|proxy| {
+        let has_silent_replica = unknown.iter().any(|peer| peer.zone() == proxy.zone);
+        !(has_silent_replica && state.is_proxy_online(&model::Key::new(DATAPLANE, &proxy.mesh, &proxy.name)))
     });
 }
 

@@ -48,6 +48,7 @@ impl StatusService {
             report.add(item.reason.into(), item.into());
         }
         proxies::excuse_drained(&mut total.impact, &self.store.snapshot());
+        proxies::excuse_unknown(&mut total.impact, &total.unknown, &self.store.snapshot());
         proxies::check_connections(&mut report, &total.impact, &total.propagation.pending);
         proxies::check_stored(&mut report, &self.store.snapshot(), meshes);
         for code in settings.into_iter().flat_map(api_types::checks::unsafe_settings) {

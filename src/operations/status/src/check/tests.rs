@@ -1,6 +1,6 @@
 //! Which answers of replicas and zones give which codes.
 
-use api_types::{DiskSpace, Impact, ReplicaHealth, UnappliedStatus};
+use api_types::{DiskSpace, Impact, ProxyName, ReplicaHealth, UnappliedStatus, UnreachablePeer};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH};
 use model::{Key, Labels, Spec, Timestamp};
@@ -9,7 +9,7 @@ use store::{State, Txn};
 
 use super::control_planes::{check_answers, check_replicas};
 use super::item::Report;
-use super::proxies::{check_connections, check_stored};
+use super::proxies::{check_connections, check_stored, excuse_unknown};
 
 /// The code of each item.
 fn codes(check: impl FnOnce(&mut Report)) -> String {
@@ -151,4 +151,19 @@ fn a_short_list_has_the_newest_causes_each_with_its_first_proxy() {
     super::item::shorten(&mut items, 2);
     let shown: Vec<_> = items.iter().map(|item| json!([json!(item)["dataplane"], json!(item)["similar"]])).collect();
     assert_eq!(json!(shown), json!([["d", null], ["c", 1]]));
+}
+
+#[test]
+fn a_proxy_that_may_be_at_a_silent_replica_is_not_called_offline() {
+    let mut state = State::new();
+    let insight = DATAPLANE_INSIGHT.codec.admit(json!({"subscriptions": [{"connectTime": "2020-01-01T00:00:00Z"}]}));
+    let txn = Txn::new().put(Key::new(DATAPLANE_INSIGHT, "m", "connected"), Labels::new(), insight.unwrap());
+    state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
+    for (silent_zone, expected) in [("", &["down"][..]), ("east", &["connected", "down"])] {
+        let offline = ["connected", "down"].map(|name| ProxyName::new("m", name)).into();
+        let mut impact = Impact { offline, ..Impact::default() };
+        let (zone, address, why) = (silent_zone.to_owned(), String::new(), String::new());
+        excuse_unknown(&mut impact, &[UnreachablePeer::Replica { zone, id: 2, address, why }], &state);
+        assert_eq!(Vec::from_iter(impact.offline.iter().map(|it| &it.name)), expected);
+    }
 }

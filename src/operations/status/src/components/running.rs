@@ -34,6 +34,9 @@ pub trait RunningControlPlane: Send + Sync + 'static {
     /// The proxies that have an open stream.
     fn list_streams(&self) -> Vec<ProxyId>;
 
+    /// The proxies whose streams have just ended, and that may be connecting to another replica.
+    fn list_reconnecting(&self) -> Vec<ProxyId>;
+
     /// The stream of a proxy, if it is connected.
     fn find_stream(&self, id: &ProxyId) -> Option<LiveStream>;
 
@@ -74,6 +77,10 @@ impl RunningControlPlane for actors::ControlPlane {
 
     fn list_streams(&self) -> Vec<ProxyId> {
         actors::ControlPlane::list_streams(self)
+    }
+
+    fn list_reconnecting(&self) -> Vec<ProxyId> {
+        actors::ControlPlane::list_reconnecting(self)
     }
 
     fn find_stream(&self, id: &ProxyId) -> Option<LiveStream> {

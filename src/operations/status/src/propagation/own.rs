@@ -123,6 +123,9 @@ impl Question for ReplicaPropagationQuestion {
 pub(crate) struct PropagationReport {
     pub(crate) propagation: PropagationStatus,
     pub(crate) impact: Impact,
+    /// The proxies that have just left this replica.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) reconnecting: BTreeSet<ProxyName>,
 }
 
 impl ReplicaPropagationQuestion {
@@ -155,21 +158,21 @@ impl ReplicaPropagationQuestion {
             proxies.iter().flatten().map(|it| ProxyName::new(&it.id.mesh, &it.id.name)).collect()
         };
         let (mut propagation, connected) = read_while_connected(list_connected, || running.propagation(revision));
+        let reconnecting = running.list_reconnecting().iter().map(|id| ProxyName::new(&id.mesh, &id.name)).collect();
         propagation.folded &= caught_up.is_ok() && !awaits_status;
         if !self.with_impact {
             propagation.acknowledged_by.clear();
         }
-        if let Some(filter) = &self.filter {
+        let impact = if let Some(filter) = &self.filter {
             propagation.pending.retain(|proxy| filter.has_proxy(&proxy.mesh, &proxy.name));
             propagation.rejected.retain(|proxy| filter.has_proxy(&proxy.mesh, &proxy.name));
-            return PropagationReport {
-                propagation,
-                impact: impact::measure_proxies(status, running, filter, &connected),
-            };
-        }
-        let impact =
-            if self.with_impact { impact::measure(status, running, &keys, &connected) } else { Impact::default() };
-        PropagationReport { propagation, impact }
+            impact::measure_proxies(status, running, filter, &connected)
+        } else if self.with_impact {
+            impact::measure(status, running, &keys, &connected)
+        } else {
+            Impact::default()
+        };
+        PropagationReport { propagation, impact, reconnecting }
     }
 
     /// Waits until this replica has the write, and returns its revision here.

@@ -1,6 +1,8 @@
 //! Adds up the reports of replicas, and those of zones.
 
-use api_types::{PropagationStatus, PropagationTotal, RefusalOfZone};
+use std::collections::BTreeSet;
+
+use api_types::{PendingProxyStatus, PropagationStatus, PropagationTotal, ProxyName, RefusalOfZone};
 use store::Revision;
 
 use super::impact;
@@ -15,6 +17,7 @@ pub(super) fn sum_replicas(
     own: PropagationReport,
     others: Gathered<PropagationReport, ReplicaAddress>,
 ) -> PropagationTotal {
+    let mut reconnecting = own.reconnecting;
     let mut total = PropagationTotal {
         propagation: own.propagation,
         impact: own.impact,
@@ -25,8 +28,25 @@ pub(super) fn sum_replicas(
     for report in others.answers.into_values() {
         add(&mut total.propagation, report.propagation);
         impact::add_replica(&mut total.impact, report.impact);
+        reconnecting.extend(report.reconnecting);
+    }
+    if total.replicas > 1 {
+        count_as_pending(&mut total, reconnecting);
     }
     conclude(total)
+}
+
+/// Counts the proxies that are between two replicas as pending. As offline proxies, a client that waits would skip them.
+fn count_as_pending(total: &mut PropagationTotal, reconnecting: BTreeSet<ProxyName>) {
+    for proxy in reconnecting {
+        if total.impact.offline.remove(&proxy) {
+            total.impact.disconnected_pods.remove(&proxy);
+            total.impact.online += 1;
+            total.propagation.concerned += 1;
+            let ProxyName { zone, mesh, name } = proxy;
+            total.propagation.pending.push(PendingProxyStatus { zone, mesh, name, for_ms: 0 });
+        }
+    }
 }
 
 /// Adds up the reports of zones. A zone for which the revision has nothing has answered `None`.
@@ -77,7 +97,7 @@ fn set_zone(mut status: PropagationStatus, zone: &str) -> PropagationStatus {
 
 #[cfg(test)]
 mod tests {
-    use api_types::{Impact, PendingProxyStatus, UnreachablePeer};
+    use api_types::{Impact, UnreachablePeer};
 
     use super::*;
     use crate::NoAnswer;
@@ -88,6 +108,7 @@ mod tests {
         let pending = vec![pending; concerned - acknowledged];
         PropagationReport {
             impact: Impact::default(),
+            reconnecting: BTreeSet::new(),
             propagation: PropagationStatus {
                 folded: true,
                 concerned,
@@ -134,6 +155,18 @@ mod tests {
         let mut behind = report(0, 0);
         behind.propagation.folded = false;
         assert!(!total(report(2, 2), vec![Ok(behind)]).complete);
+    }
+
+    #[test]
+    fn a_proxy_between_two_replicas_is_pending_and_not_offline() {
+        let list = |names: &[&str]| names.iter().map(|name| ProxyName::new("m", name)).collect();
+        let (mut source, mut target) = (report(0, 0), report(1, 1));
+        source.impact.offline = list(&["arrived", "moving", "down"]);
+        source.reconnecting = list(&["arrived", "moving", "unaffected"]);
+        target.impact.offline = list(&["moving", "down"]);
+        let all = total(target, vec![Ok(source)]);
+        assert_eq!(Vec::from_iter(all.propagation.pending.iter().map(|it| &it.name)), ["moving"]);
+        assert_eq!((all.complete, all.impact.offline), (false, list(&["down"])));
     }
 
     #[test]
