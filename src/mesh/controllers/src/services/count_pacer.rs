@@ -11,14 +11,18 @@ use model::{Key, Timestamp};
 use crate::pass::Pass;
 use crate::stale_insights::after;
 
-/// The longest delay of a number.
+/// A window lasts at least this long.
 const WINDOW: Duration = Duration::from_secs(10);
+/// A window with delayed numbers goes on until none has changed for `QUIET_TIME`, and at most for `WINDOW_MAX`.
+const QUIET_TIME: Duration = Duration::from_secs(3);
+const WINDOW_MAX: Duration = Duration::from_secs(30);
 /// So many writes of a window are not delayed, so that the numbers are exact while few proxies change.
 const PROMPT_WRITES_MAX: usize = 64;
 
 /// The writes of numbers in the current window.
 #[derive(Clone, Debug, Default)]
 pub struct CountPacer {
+    window_start: Timestamp,
     window_end: Option<Timestamp>,
     written: usize,
     /// The resources to count again in the next window.
@@ -31,6 +35,7 @@ impl CountPacer {
     /// Starts a new window if the current one is over, and adds the delayed resources to the work set.
     pub(crate) fn begin_pass(&mut self, pass: &mut Pass) {
         if self.window_end.is_none_or(|end| end <= pass.now()) {
+            self.window_start = pass.now();
             self.window_end = Some(after(pass.now(), WINDOW));
             self.written = 0;
             self.due = std::mem::take(&mut self.delayed);
@@ -48,6 +53,8 @@ impl CountPacer {
         }
         // A due resource is counted again too, because its write may fail.
         self.delayed.insert(key.clone());
+        let quiet_at = after(pass.now(), QUIET_TIME).min(after(self.window_start, WINDOW_MAX));
+        self.window_end = self.window_end.max(Some(quiet_at));
         self.request_next_window(pass);
         is_due
     }
@@ -80,6 +87,9 @@ mod tests {
             (9, 0, false, 0, Some(at(10))),
             (10, 1, true, 1, Some(at(20))),
             (20, 0, true, 0, None),
+            (29, 100, false, PROMPT_WRITES_MAX, Some(at(32))),
+            (31, 1, false, 0, Some(at(34))),
+            (34, 1, true, 1, Some(at(44))),
         ] {
             let index = Index::from_state(&State::new(), &ControllerSettings::default(), &mut WorkSet::default());
             let mut pass = Pass::new(Arc::new(State::new()), index, WorkSet::default(), at(second));

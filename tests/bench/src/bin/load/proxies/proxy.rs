@@ -98,7 +98,7 @@ impl Proxy {
         for attempt in 0.. {
             match dialer.fetch_bootstrap(self.pod, attempt, &request).await {
                 Ok((status, _)) if status.is_success() => return,
-                Ok((status, text)) if status.is_client_error() => {
+                Ok((status, text)) if status.is_client_error() && status != hyper::StatusCode::TOO_MANY_REQUESTS => {
                     self.board.fail(self.pod, &anyhow!("bootstrap: {text}"))
                 }
                 Ok((status, text)) => self.board.record_failed_stream(self.pod, &anyhow!("bootstrap: {status} {text}")),
