@@ -90,7 +90,7 @@ pub(crate) async fn ingress_restarts_from_its_replica(
     sandbox: &Sandbox,
     steps: &Steps,
 ) -> Result<()> {
-    let (west, east_client) = (&mut shown.zones.west, &shown.zones.clients[0]);
+    let west = &mut shown.zones.west;
     let is_current = |raft: &Value| raft["ingressReplicas"][0]["lagMs"] == 0;
     west.control_plane.until("/raft", CHANGE_LIMIT, is_current).await?;
     steps.say("the ingress of west has a replica of the store, without a vote and without the secrets of the zone");
@@ -99,7 +99,7 @@ pub(crate) async fn ingress_restarts_from_its_replica(
     west.ingress.process().stop().await?;
     let started = Instant::now();
     west.ingress.run_joined(sandbox).await?;
-    let mut calls = calls(east_client, TwoZones::ORDERS)?;
+    let mut calls = calls(&shown.zones.clients[0], TwoZones::ORDERS)?;
     calls.until(CHANGE_LIMIT, |made| made.iter().any(|call| call.answer.is_ok())).await?;
     steps.say(format!("it starts from its replica: east reaches orders again after {}", ms(started.elapsed())));
     west.control_plane.start_again().await?;

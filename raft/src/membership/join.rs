@@ -48,21 +48,28 @@ pub(crate) async fn present_token(join: &Join) -> Result<JoinAccepted, OpenError
     let mut why = "no address of the group was given".to_owned();
     while start.elapsed() < JOIN_WAIT && !join.addresses.is_empty() {
         match present_once(&client, &join.addresses).await? {
-            Ok(accepted) => return Ok(accepted),
-            Err(error) => why = error,
+            TokenOutcome::Accepted(accepted) => return Ok(accepted),
+            TokenOutcome::Retry(error) => why = error,
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
     Err(OpenError::Start(format!("could not join a group: {why}")))
 }
 
-/// Presents the join token once to each address. The outer error is final, and the inner one may pass.
-async fn present_once(client: &JoinClient, addresses: &[String]) -> Result<Result<JoinAccepted, String>, OpenError> {
+/// The result of presenting a join token that may be valid.
+enum TokenOutcome {
+    Accepted(JoinAccepted),
+    /// No replica has accepted it yet. This is the last error.
+    Retry(String),
+}
+
+/// Presents the join token once to each address. An error means that the token will never be accepted.
+async fn present_once(client: &JoinClient, addresses: &[String]) -> Result<TokenOutcome, OpenError> {
     let mut why = String::new();
     let mut all_have_unknown_ca = true;
     for address in addresses {
         match client.join(address).await {
-            Ok(accepted) => return Ok(Ok(accepted)),
+            Ok(accepted) => return Ok(TokenOutcome::Accepted(accepted)),
             Err(error @ CallError::InvalidToken(_)) => {
                 return Err(OpenError::Settings(format!(
                     "{error}: the group has a different join token, copy the current one"
@@ -76,7 +83,7 @@ async fn present_once(client: &JoinClient, addresses: &[String]) -> Result<Resul
     }
     // Give up only if no replica uses the token's CA: during a CA rotation, some replicas use the old CA and some
     // the new one.
-    if all_have_unknown_ca { Err(unknown_ca_error(&why)) } else { Ok(Err(why)) }
+    if all_have_unknown_ca { Err(unknown_ca_error(&why)) } else { Ok(TokenOutcome::Retry(why)) }
 }
 
 /// Asks the replicas in turn until the leader has added this replica as a learner. If `replaces` is set, this replica

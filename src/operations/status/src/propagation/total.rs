@@ -160,7 +160,8 @@ mod tests {
     #[test]
     fn a_proxy_between_two_replicas_is_pending_and_not_offline() {
         let list = |names: &[&str]| names.iter().map(|name| ProxyName::new("m", name)).collect();
-        let (mut source, mut target) = (report(0, 0), report(1, 1));
+        let mut source = report(0, 0);
+        let mut target = report(1, 1);
         source.impact.offline = list(&["arrived", "moving", "down"]);
         source.reconnecting = list(&["arrived", "moving", "unaffected"]);
         target.impact.offline = list(&["moving", "down"]);
