@@ -1,11 +1,14 @@
 //! HTTP requests. A replica is chosen with a harmless request, so that a write is sent only once.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use reqwest::header::HeaderMap;
 use reqwest::redirect::Policy;
 use reqwest::{Method, RequestBuilder, Response};
 use rustls::ClientConfig;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 use crate::addresses::{AddressList, Target};
 use crate::error::{ConnectFailure, SendError, Unreachable};
@@ -14,6 +17,9 @@ use crate::race::{CONNECT_TIMEOUT, KEEPALIVE_INTERVAL, KEEPALIVE_PROBES, Reached
 /// A replica that cannot reach a quorum of its group sets this header in its responses.
 pub const NO_QUORUM_HEADER: &str = "kuma-no-quorum";
 
+/// How long a slow replica may take to accept the TCP connection which shows that it runs.
+const TCP_CHECK_TIMEOUT: Duration = Duration::from_millis(250);
+
 /// An HTTP client that stays with one replica until it fails. Clones share that choice.
 #[derive(Clone, Debug)]
 pub struct Connector {
@@ -21,6 +27,7 @@ pub struct Connector {
     tls: Arc<ClientConfig>,
     headers: HeaderMap,
     follows_redirects: bool,
+    waits_for_busy_replica: bool,
     chosen: Arc<Mutex<Option<Replica>>>,
 }
 
@@ -40,6 +47,7 @@ impl Connector {
             tls: Arc::new(tls),
             headers: HeaderMap::new(),
             follows_redirects: true,
+            waits_for_busy_replica: false,
             chosen: Arc::default(),
         }
     }
@@ -54,6 +62,13 @@ impl Connector {
     #[must_use]
     pub fn without_redirects(self) -> Self {
         Self { follows_redirects: false, chosen: Arc::default(), ..self }
+    }
+
+    /// Waits some seconds for a slow replica that accepts TCP connections, before the next one is tried. When many proxies
+    /// start at once, all replicas are slow, and further attempts would only add handshakes.
+    #[must_use]
+    pub fn wait_for_busy_replica(self) -> Self {
+        Self { waits_for_busy_replica: true, ..self }
     }
 
     /// See [`AddressList::for_attempt`].
@@ -104,7 +119,12 @@ impl Connector {
         let probe = |target| async move {
             self.probe(target, has_alternative).await.map_err(|error| ConnectFailure::from_error(&error))
         };
-        let replica = race(targets, failures, probe, || false).await?;
+        // reqwest does not tell whether a request has its TCP connection, so another one is opened, without a handshake.
+        let is_connected = |socket| async move {
+            self.waits_for_busy_replica
+                && matches!(timeout(TCP_CHECK_TIMEOUT, TcpStream::connect(socket)).await, Ok(Ok(_)))
+        };
+        let replica = race(targets, failures, probe, is_connected).await?;
         *self.chosen() = Some(replica.clone());
         Ok(replica)
     }
@@ -168,13 +188,33 @@ mod tests {
         url
     }
 
-    /// The URL that has answered.
-    async fn send(method: Method, urls: &[&str]) -> Result<String, SendError> {
+    fn connector(urls: &[&str]) -> Connector {
         let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
         let tls = tls.with_safe_default_protocol_versions().unwrap();
         let tls = tls.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth();
-        let connector = Connector::new(urls.join(",").parse().unwrap(), tls);
-        Ok(connector.send(method, "/a?b", |request| request).await?.url().to_string())
+        Connector::new(urls.join(",").parse().unwrap(), tls)
+    }
+
+    /// The URL that has answered.
+    async fn send(method: Method, urls: &[&str]) -> Result<String, SendError> {
+        Ok(connector(urls).send(method, "/a?b", |request| request).await?.url().to_string())
+    }
+
+    #[tokio::test]
+    async fn a_proxy_waits_for_a_busy_replica() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let busy = format!("http://{}", listener.local_addr().unwrap());
+        let connector = connector(&[&busy, &serve(9, "ok").await]).wait_for_busy_replica();
+        let answer_late = async {
+            let (mut probe, _) = listener.accept().await.unwrap();
+            // The second connection comes when another client would turn to the next replica.
+            listener.accept().await.unwrap();
+            probe.write_all(b"HTTP/1.1 204 \r\n\r\n").await.unwrap();
+            probe
+        };
+        let (chosen, _probe) =
+            timeout(CONNECT_TIMEOUT, async { tokio::join!(connector.choose(), answer_late) }).await.unwrap();
+        assert_eq!(chosen.unwrap().target.socket, listener.local_addr().unwrap());
     }
 
     #[tokio::test]

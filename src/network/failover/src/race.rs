@@ -1,5 +1,6 @@
 //! Tries addresses in overlapping attempts, as in RFC 8305.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -29,24 +30,28 @@ pub(crate) enum Reached<T> {
 }
 
 /// The first healthy result of `connect`, which must have no side effects. Errors are added to `failures`. `is_connected`
-/// tells whether an attempt has a TCP connection, and waits for the TLS handshake.
-pub(crate) async fn race<T, F: Future<Output = Result<Reached<T>, ConnectFailure>>>(
+/// tells whether the address of a slow attempt has accepted a TCP connection.
+pub(crate) async fn race<T, F: Future<Output = Result<Reached<T>, ConnectFailure>>, C: Future<Output = bool>>(
     targets: Vec<Target>,
     mut failures: Unreachable,
     connect: impl Fn(Target) -> F,
-    is_connected: impl Fn() -> bool,
+    is_connected: impl Fn(SocketAddr) -> C,
 ) -> Result<T, Unreachable> {
     let (mut waiting, mut running) = (targets.into_iter(), FuturesUnordered::new());
     let (mut degraded, mut deadline) = (None, Instant::now());
     loop {
-        if let Some(target) = waiting.next() {
+        let next = waiting.next();
+        let newest = next.as_ref().map(|target| target.socket);
+        if let Some(target) = next {
             let attempt = timeout(CONNECT_TIMEOUT, connect(target.clone()));
             running.push(async move { (target, attempt.await.unwrap_or(Err(ConnectFailure::Timeout))) });
             deadline = Instant::now() + DEGRADED_DELAY;
         }
         let delay = async {
             sleep(ATTEMPT_DELAY).await;
-            if is_connected() {
+            if let Some(socket) = newest
+                && is_connected(socket).await
+            {
                 sleep(HANDSHAKE_DELAY).await;
             }
         };
@@ -87,8 +92,9 @@ mod tests {
                     _ => std::future::pending().await,
                 }
             };
+            let is_connected = |socket: SocketAddr| std::future::ready(replicas[usize::from(socket.port())] == "busy");
             let (targets, start) = ((0..).take(replicas.len()).map(target).collect(), Instant::now());
-            let winner = race(targets, Unreachable::default(), connect, || replicas[0] == "busy").await.ok();
+            let winner = race(targets, Unreachable::default(), connect, is_connected).await.ok();
             assert_eq!((winner, start.elapsed().as_millis()), (expected, after_ms), "{replicas:?}");
         }
     }

@@ -87,7 +87,7 @@ impl StreamDialer {
             let opened = open(target, tls.as_ref(), handshakes).await;
             opened.map(Reached::Healthy).map_err(|error| ConnectFailure::from_error(&error))
         };
-        let is_connected = || handshakes.load(Ordering::Relaxed) > 0;
+        let is_connected = |_| std::future::ready(handshakes.load(Ordering::Relaxed) > 0);
         Ok(race(self.list_targets().await, failures, connect, is_connected).await?.0)
     }
 }

@@ -172,7 +172,8 @@ async fn retry<T>(control_plane: &ControlPlane, attempt: impl AsyncFn(usize) -> 
 }
 
 async fn attempt(control_plane: &ControlPlane, request: &Request, number: usize) -> Result<Bootstrap, Failure> {
-    let connector = connector(control_plane, &request.ca_cert).map_err(Failure::Final)?.for_attempt(number);
+    let connector =
+        connector(control_plane, &request.ca_cert).map_err(Failure::Final)?.for_attempt(number).wait_for_busy_replica();
     let passing = |e: reqwest::Error| Failure::Passing(anyhow!(e));
     let build = |post: RequestBuilder| post.header("accept", "application/json").json(request).timeout(ATTEMPT_TIMEOUT);
     let response =

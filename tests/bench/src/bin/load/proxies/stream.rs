@@ -27,6 +27,10 @@ const URL: &str = "https://localhost/envoy.service.discovery.v3.AggregatedDiscov
 const SERVICE_CHECK_PAUSE: Duration = Duration::from_millis(100);
 const SERVICE_CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The bootstraps that a worker awaits at a time. Unlike machines, all its proxies have the same address, for which a replica
+/// queues only 1,024 requests.
+const BOOTSTRAPS_MAX: usize = 500;
+
 const WINDOW_BYTES: u32 = 1 << 20;
 
 /// The interval and the timeout of the pings of `kuma-dp`.
@@ -39,6 +43,7 @@ pub(super) struct Dialer {
     host: String,
     ports: watch::Sender<Vec<u16>>,
     handshakes: Semaphore,
+    bootstraps: Semaphore,
     pings: bool,
 }
 
@@ -73,7 +78,15 @@ impl Dialer {
         // Real proxies cannot resume each other's sessions.
         tls.resumption = Resumption::disabled();
         let handshakes = Semaphore::new(handshakes.unwrap_or(Semaphore::MAX_PERMITS));
-        Ok(Self { tls, host: format!("127.0.{worker}.1"), ports: watch::Sender::default(), handshakes, pings })
+        let bootstraps = Semaphore::new(BOOTSTRAPS_MAX);
+        Ok(Self {
+            tls,
+            host: format!("127.0.{worker}.1"),
+            ports: watch::Sender::default(),
+            handshakes,
+            bootstraps,
+            pings,
+        })
     }
 
     pub(super) fn set_ports(&self, ports: Vec<u16>) {
@@ -93,9 +106,10 @@ impl Dialer {
         attempt: usize,
         request: &serde_json::Value,
     ) -> Result<(StatusCode, String)> {
-        let _permit = self.handshakes.acquire().await?;
+        let _permits = (self.bootstraps.acquire().await?, self.handshakes.acquire().await?);
         // A bootstrap is refused for a host that is not in the certificate.
-        let connector = Connector::new(self.list_addresses("127.0.0.1", pod, attempt)?, self.tls.clone());
+        let connector =
+            Connector::new(self.list_addresses("127.0.0.1", pod, attempt)?, self.tls.clone()).wait_for_busy_replica();
         let response = connector.send(hyper::Method::POST, "/bootstrap", |builder| builder.json(request)).await?;
         Ok((response.status(), response.text().await?))
     }
