@@ -47,6 +47,10 @@ pub enum FailureCause {
     AuthorizationUnavailable = 17,
     /// The same with `failOpen`: the call passed unchecked. Only the server reports this.
     AuthorizationSkipped = 18,
+    /// The DNS query for the destination failed.
+    NameNotResolved = 19,
+    /// The application answered with the status 4xx, or with a client error of gRPC. Only samples have this cause.
+    ClientError = 20,
 }
 
 impl FailureCause {
@@ -72,6 +76,8 @@ impl FailureCause {
             Self::ProxyOverloaded => "proxy overloaded",
             Self::AuthorizationUnavailable => "authorization unavailable",
             Self::AuthorizationSkipped => "authorization skipped",
+            Self::NameNotResolved => "name not resolved",
+            Self::ClientError => "client error",
         }
     }
 

@@ -12,26 +12,31 @@
 //! | module | what it contains |
 //! |---|---|
 //! | `agent` | the format of Envoy's lines, the cause of a failure, and the sums that `kuma-dp` reports |
-//! | `cause`, `tally`, `packed` | why a call failed, the counts of many calls, and their compact form |
+//! | `cause`, `status`, `tally`, `packed` | why a call failed, the status of its response, the counts of many calls, and their compact form |
 //! | `caller_history` | the callers that each port has had in the last weeks, as reported by the server side |
 //! | `report` | the messages between `kuma-dp` and a replica |
 //! | `series`, `timeline` | the key by which calls are counted separately, and the counts of one key over time |
 //! | `table` | the last hour in the memory of a replica, and the questions that it answers |
-//! | `symptoms` | whether calls fail, hang or are slow, and since when |
+//! | `measure`, `symptoms` | what can be wrong with a call; whether calls fail, hang, are slow or have stopped, and since when |
 
 mod agent;
 mod caller_history;
 mod cause;
+mod measure;
 mod packed;
 mod report;
 mod series;
+mod status;
 mod symptoms;
 mod table;
 mod tally;
 mod timeline;
 
+pub use agent::UptimeSeconds;
 pub use agent::callers::CallerLog;
 pub use agent::collector::CallCollector;
+pub use agent::connections::ConnectionSample;
+pub use agent::hosts::{LookupResult, is_host_name};
 pub use agent::line::{
     CallLine, CallerField, FAIL_OPEN_HEADER, GATEWAY_PORT_PREFIX, LOG_KEY_VARIABLE, LOG_PATH, LogFormat, OTHER_PORTS,
     PENDING_INTERVAL_S, PROXY_FAILURE_HEADER,
@@ -40,11 +45,14 @@ pub use caller_history::{
     ANONYMOUS_CALLERS_MAX, CALLER_RETENTION_S, CallerHistory, PortCallers, PortSection, WorkloadPort, has_identity,
 };
 pub use cause::FailureCause;
+pub use measure::{Measure, MeasuredCalls};
 pub use report::{
     CallReport, CallSide, FailureSample, REPORT_INTERVAL_MAX_S, ReportEnvelope, ReportRequest, ReportedCaller,
     TargetCalls,
 };
-pub use series::{CallingWorkload, PASSTHROUGH, RecordedFailure, ReportedPort, SeriesSubject};
+pub use series::{CallingWorkload, OTHER_ROUTES, PASSTHROUGH, RecordedFailure, ReportedPort, SeriesSubject};
+pub use status::{ResponseStatus, StatusClass};
+pub use symptoms::stops::{STOP_REPORTED_S, can_stop_calls};
 pub use symptoms::{CURRENT_S, Episode, Symptom, TrafficThresholds};
 pub use table::port::{CallRole, ReportingProxy, StoredPort};
 pub use table::query::{LostProxy, MeshCoverage, PortSnapshot, SeriesFilter, TrafficQuery, TrafficSnapshot};

@@ -10,9 +10,13 @@ use prost::encoding::{decode_varint, encode_varint};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::cause::FailureCause;
+use crate::status::ResponseStatus;
 use crate::tally::CallTally;
 
 /// The bytes below it are the indexes of `CallTally::counters`.
+const STATUS: u8 = 31;
+/// The varint after [`STATUS`] has the status in so many low bits, and the count above them.
+pub(crate) const STATUS_BITS: u32 = 10;
 const FIRST_CAUSE: u8 = 32;
 const FIRST_LATENCY_CLASS: u8 = 128;
 
@@ -20,8 +24,10 @@ impl CallTally {
     pub(crate) fn pack(&self) -> Vec<u8> {
         let failures = self.failures.iter().map(|it| (FIRST_CAUSE + it.cause as u8, it.count));
         let latencies = self.latency_classes().map(|(class, count)| (FIRST_LATENCY_CLASS + class as u8, count));
+        let statuses = self.statuses.iter().map(|(status, count)| (STATUS, count << STATUS_BITS | status.code()));
+        let items = (0..).zip(self.counters()).chain(statuses).chain(failures).chain(latencies);
         let mut packed = Vec::with_capacity(64);
-        for (code, count) in (0..).zip(self.counters()).chain(failures).chain(latencies).filter(|(_, it)| *it > 0) {
+        for (code, count) in items.filter(|(_, count)| *count > 0) {
             packed.push(code);
             encode_varint(count, &mut packed);
         }
@@ -43,6 +49,10 @@ impl CallTally {
                 self.add_to_class(class.into(), count);
             } else if let Some(cause) = code.checked_sub(FIRST_CAUSE) {
                 self.add_failures(FailureCause::try_from(i32::from(cause)).unwrap_or_default(), count);
+            } else if code == STATUS {
+                if let Some(status) = ResponseStatus::from_code(count % (1 << STATUS_BITS)) {
+                    self.add_statuses(status, count >> STATUS_BITS);
+                }
             } else {
                 self.add_to_counter(code.into(), count);
             }
@@ -96,7 +106,7 @@ mod tests {
         #[test]
         fn any_bytes_give_a_small_tally_that_survives_packing(forged in prop::collection::vec(any::<u8>(), 0..3000)) {
             let tally = CallTally::unpack(&forged);
-            prop_assert!(tally.pack().len() < 1200);
+            prop_assert!(tally.pack().len() < 2100);
             prop_assert_eq!(CallTally::unpack(&tally.pack()), tally);
         }
     }
@@ -110,5 +120,10 @@ mod tests {
         tally.add_failures(FailureCause::Timeout, 9);
         tally.add_latencies(3, 10);
         assert_eq!(tally.pack(), [0, 172, 2, 1, 2, 2, 3, 3, 4, 4, 5, 5, 6, 6, 7, 7, 8, 44, 9, 131, 10]);
+
+        let mut tally = CallTally { cancelled: 1, stalled: 2, open_connections: 3, ..CallTally::default() };
+        (tally.active_connections, tally.client_bytes, tally.server_bytes) = (4, 5, 6);
+        tally.add_statuses(ResponseStatus::new(404, 0).unwrap(), 1);
+        assert_eq!(tally.pack(), [8, 1, 9, 2, 10, 3, 11, 4, 12, 5, 13, 6, 31, 148, 11]);
     }
 }

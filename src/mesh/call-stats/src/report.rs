@@ -97,7 +97,8 @@ pub enum CallSide {
 pub struct TargetCalls {
     #[prost(enumeration = "CallSide", tag = "1")]
     pub side: i32,
-    /// The identifier of the called port; for an inbound, its port number.
+    /// The identifier of the called port. For an inbound it is the port number, and for the passthrough the name or IP address
+    /// of the host, or empty for all further hosts.
     #[prost(string, tag = "2")]
     pub port: String,
     /// The identifier of the port that a route chose instead; otherwise empty.
@@ -113,6 +114,9 @@ pub struct TargetCalls {
     /// An item for each of a few calls that failed. A busy replica decodes few of them.
     #[prost(bytes = "vec", tag = "8")]
     samples: Vec<u8>,
+    /// Two items for each route: its method and path pattern, and a packed tally. Only servers and gateways report routes.
+    #[prost(bytes = "vec", tag = "9")]
+    routes: Vec<u8>,
 }
 
 impl TargetCalls {
@@ -140,10 +144,30 @@ impl TargetCalls {
         CallTally::unpack(&self.total)
     }
 
+    /// Adds the requests of one route, such as `GET /orders/*`. They are a part of the total.
+    pub fn add_route(&mut self, route: &str, tally: &CallTally) {
+        push_item(&mut self.routes, route.as_bytes());
+        push_item(&mut self.routes, &tally.pack());
+    }
+
+    /// Skips the routes that are not safe to print.
+    pub(crate) fn read_routes(&self) -> impl Iterator<Item = (&str, CallTally)> {
+        let mut rest = &self.routes[..];
+        let items = std::iter::from_fn(move || Some((take_item(&mut rest)?, take_item(&mut rest)?)));
+        items.filter_map(|(route, tally)| {
+            let route = str::from_utf8(route).ok().filter(|it| it.len() <= TEXT_LEN_MAX && it.chars().all(is_printable))?;
+            Some((route, CallTally::unpack(tally)))
+        })
+    }
+
     pub(crate) fn read_samples(&self) -> impl Iterator<Item = FailureSample> {
         let mut rest = &self.samples[..];
         std::iter::from_fn(move || FailureSample::decode(take_item(&mut rest)?).ok())
     }
+}
+
+fn is_printable(letter: char) -> bool {
+    letter.is_ascii_graphic() || letter == ' '
 }
 
 /// Adds up the `endpoints` of several reports.
@@ -199,8 +223,7 @@ impl FailureSample {
     #[must_use]
     pub fn sanitize(&self) -> Self {
         let [address, method, path, detail] = [&self.address, &self.method, &self.path, &self.detail].map(|text| {
-            let is_plain = |letter: &char| letter.is_ascii_graphic() || *letter == ' ';
-            text.chars().take(TEXT_LEN_MAX).map(|letter| Some(letter).filter(is_plain).unwrap_or('_')).collect()
+            text.chars().take(TEXT_LEN_MAX).map(|letter| if is_printable(letter) { letter } else { '_' }).collect()
         });
         Self { cause: self.cause().into(), address, method, path, status: self.status, detail }
     }

@@ -10,13 +10,15 @@ use crate::timeline::UnixSeconds;
 
 /// Stands for the service in calls to addresses that are no service.
 pub const PASSTHROUGH: &str = "passthrough";
+/// Stands for the routes of a port that have no series of their own.
+pub const OTHER_ROUTES: &str = "other";
 
 /// A port of a service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ReportedPort {
     /// The identifier of the service, or [`PASSTHROUGH`].
     pub service: String,
-    /// Its name or number.
+    /// Its name or number. For the passthrough it is the name or IP address of a host, or empty for all further hosts.
     pub section: Arc<str>,
     pub mesh: Arc<str>,
 }
@@ -48,6 +50,8 @@ pub enum SeriesSubject {
     Endpoint(SocketAddr),
     /// Those that one Dataplane received.
     Instance(Arc<str>),
+    /// The requests with one method and path pattern, as their servers saw them; or [`OTHER_ROUTES`].
+    Route(Arc<str>),
 }
 
 impl SeriesSubject {

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::agent::line::PENDING_INTERVAL_S;
 use crate::cause::FailureCause;
-use crate::series::SeriesSubject;
+use crate::measure::{Measure, MeasuredCalls};
+use crate::series::{OTHER_ROUTES, SeriesSubject};
 use crate::tally::CallTally;
 use crate::timeline::{TimeBucket, Timeline, UnixSeconds, window_start};
 
@@ -27,6 +28,8 @@ const MAJORITY_SHARE: f64 = 0.5;
 const AUTHORIZER_SHARE: f64 = 0.0001;
 /// The responses from which the usual latency is taken.
 const USUAL_RESPONSES_MIN: f64 = 20.0;
+/// Streams that are always idle become the majority at night. A symptom needs this many times as many as before.
+const STALLED_FACTOR: f64 = 3.0;
 
 /// When calls count as failing or slow.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -56,13 +59,19 @@ pub enum Symptom {
     Failing(FailureCause),
     /// They wait for a response.
     Waiting,
+    /// Most clients leave before the response, unlike before.
+    Cancelled,
+    /// Most responses or TCP connections get no further bytes from the server, unlike before.
+    Stalled,
+    /// Most requests get a client error from the application, unlike before.
+    ClientErrors,
     /// Attempts to connect fail, which retries may hide.
     Unreachable,
     Slow,
     /// Most TCP connections end without a byte from the server, unlike before.
     Unanswered,
-    /// Most requests get a client error from the application, unlike before.
-    ClientErrors,
+    /// A workload made calls steadily until a change, and none since.
+    Stopped,
 }
 
 /// A symptom that goes on.
@@ -74,18 +83,26 @@ pub struct Episode {
     pub recent: CallTally,
     /// The calls of the last hour before it.
     pub before: CallTally,
+    /// The length of that time.
+    pub before_s: u32,
     /// For [`Symptom::Slow`], the usual 90th percentile.
     pub usual_ms: Option<f64>,
 }
 
-/// The calls with a symptom, and all calls.
-#[derive(Clone, Copy, Default)]
-struct Counts {
-    bad: f64,
-    all: f64,
+impl Episode {
+    /// A short timeline that stands for the calls before the episode and for its start. With it, the episode is recognized when
+    /// those calls are no longer in the table.
+    pub fn to_baseline(&self) -> Timeline {
+        let before = TimeBucket {
+            start: self.since.saturating_sub(self.before_s.max(1)),
+            first_failure_s: None,
+            tally: self.before.clone(),
+        };
+        Timeline(vec![before, TimeBucket { start: self.since, first_failure_s: None, tally: self.recent.clone() }])
+    }
 }
 
-impl Counts {
+impl MeasuredCalls {
     /// The sums of the newest bucket, of the newest two, and so on.
     fn accumulate(buckets: &[TimeBucket], count: impl Fn(&CallTally) -> Self) -> impl Iterator<Item = Self> {
         buckets.iter().rev().scan(Self::default(), move |sum, bucket| {
@@ -99,31 +116,30 @@ impl Counts {
     fn deviation(self, share: f64) -> f64 {
         (self.bad - self.all * share) / (self.all * share * (1.0 - share)).sqrt().max(f64::EPSILON)
     }
+
+    fn is_rare(self) -> bool {
+        self.bad < self.all * RARE_SHARE
+    }
 }
 
 impl TrafficThresholds {
     /// The symptoms of the series of one port, each with the index of its series.
     pub fn find_symptoms(&self, series: &[(&SeriesSubject, &Timeline)], now: UnixSeconds) -> Vec<(usize, Episode)> {
         let instances = series.iter().filter(|(subject, _)| matches!(subject, SeriesSubject::Instance(_)));
-        let typical =
-            self.find_typical(instances.map(|(_, timeline)| timeline.sum_since(window_start(now, CURRENT_S))));
+        let current = Vec::from_iter(instances.map(|(_, timeline)| timeline.sum_since(window_start(now, CURRENT_S))));
+        let typical = self.find_typical(current.iter().cloned());
+        let accepting = self.find_accepting(&current);
         let mut found = Vec::new();
         for (index, (subject, timeline)) in series.iter().enumerate() {
             let judge = Judge { thresholds: self, timeline, now };
-            let like_others = typical.as_ref().filter(|_| matches!(subject, SeriesSubject::Instance(_)));
-            let slow =
-                like_others.and_then(|usual| judge.find_slow(usual)).or_else(|| judge.find_slow(&judge.sum_oldest()?));
-            let episodes = [
-                judge.find_failing(false),
-                judge.find_failing(true),
-                judge.find_waiting(),
-                judge.find_unreachable(),
-                slow,
-                judge.find_jump(Symptom::Unanswered, |tally| tally.unanswered),
-                judge.find_jump(Symptom::ClientErrors, |tally| tally.client_errors),
-                self.find_failing_authorizer(subject, timeline, now),
-            ];
-            found.extend(episodes.into_iter().flatten().map(|episode| (index, episode)));
+            let episodes = match subject {
+                SeriesSubject::Route(route) if **route == *OTHER_ROUTES => continue,
+                SeriesSubject::Route(_) => judge.judge_route(),
+                SeriesSubject::Instance(_) => judge.judge_series(typical.as_ref(), accepting.as_ref()),
+                _ => judge.judge_series(None, None),
+            };
+            let of_authorizer = self.find_failing_authorizer(subject, timeline, now);
+            found.extend(episodes.into_iter().chain(of_authorizer).map(|episode| (index, episode)));
         }
         found
     }
@@ -137,7 +153,7 @@ impl TrafficThresholds {
     ) -> Option<Episode> {
         let judge = (*subject == SeriesSubject::Received).then_some(Judge { thresholds: self, timeline, now })?;
         let count =
-            |tally: &CallTally| Counts { bad: tally.failed(FailureCause::is_of_authorizer), all: tally.calls() };
+            |tally: &CallTally| MeasuredCalls { bad: tally.failed(FailureCause::is_of_authorizer), all: tally.calls() };
         let start = judge.find_evidence(AUTHORIZER_SHARE, count)?;
         let cause = timeline.sum_since(start).main_cause(FailureCause::is_of_authorizer)?;
         let mut episode = judge.describe(Symptom::Failing(cause), start, count)?;
@@ -151,8 +167,9 @@ impl TrafficThresholds {
         exceeds(sum.failed(|_| true) + sum.failed_connects as f64, sum.calls() * self.failure_share())
             || exceeds(sum.failed(FailureCause::is_of_authorizer), 0.0)
             || exceeds(sum.waiting as f64, 0.0)
+            || exceeds(sum.stalled as f64, sum.activity())
             || exceeds(sum.responses_after(self.slow_min_ms), sum.responses() * SLOW_SHARE)
-            || exceeds(sum.unanswered.max(sum.client_errors) as f64, sum.calls() * MAJORITY_SHARE)
+            || exceeds(sum.unanswered.max(sum.client_errors).max(sum.cancelled) as f64, sum.calls() * MAJORITY_SHARE)
     }
 
     /// From which latency a response is slow, given the usual 90th percentile.
@@ -174,6 +191,14 @@ impl TrafficThresholds {
         busy.sort_by_cached_key(|tally| tally.latency_ms(0.5).map(|millis| millis as u64));
         Some(busy.swap_remove(busy.len().checked_sub(1)? / 2))
     }
+
+    /// An instance whose requests rarely get a client error.
+    fn find_accepting(&self, instances: &[CallTally]) -> Option<CallTally> {
+        let is_accepting = |it: &&CallTally| it.calls() >= USUAL_RESPONSES_MIN && Measure::ClientError.count(it).is_rare();
+        // Such an instance may report to another replica.
+        let assumed = (self.replicas > 1).then(|| CallTally { requests: 1, ..CallTally::default() });
+        instances.iter().find(is_accepting).cloned().or(assumed)
+    }
 }
 
 struct Judge<'a> {
@@ -183,54 +208,78 @@ struct Judge<'a> {
 }
 
 impl Judge<'_> {
-    fn find_failing(&self, of_denials: bool) -> Option<Episode> {
-        let count = |tally: &CallTally, is_meant: &dyn Fn(FailureCause) -> bool| Counts {
-            bad: tally.failed(is_meant),
-            all: tally.calls() + tally.streaming as f64,
-        };
-        let is_meant = |cause: FailureCause| cause.is_denial() == of_denials;
-        let start = self.find_evidence(self.thresholds.failure_share(), |tally| count(tally, &is_meant))?;
-        let cause = self.timeline.sum_since(start).main_cause(is_meant)?;
+    /// An instance is also compared with a `typical` one for its latency, and with an `accepting` one for its client errors.
+    fn judge_series(&self, typical: Option<&CallTally>, accepting: Option<&CallTally>) -> Vec<Episode> {
+        let share = self.thresholds.failure_share();
+        let episodes = [
+            self.find_failing(false, share),
+            self.find_failing(true, share),
+            self.find_waiting(),
+            self.find_jump(Symptom::Cancelled, Measure::Cancelled),
+            self.find_stalled(),
+            self.find_client_errors(accepting),
+            self.find(Symptom::Unreachable, Measure::Unreachable, share),
+            typical.and_then(|usual| self.find_slow(usual)).or_else(|| self.find_slow(&self.sum_oldest()?)),
+            self.find_jump(Symptom::Unanswered, Measure::Unanswered),
+        ];
+        episodes.into_iter().flatten().collect()
+    }
+
+    /// The background errors of a port may all belong to one route, so a route counts only if most of its requests fail.
+    fn judge_route(&self) -> Vec<Episode> {
+        Vec::from_iter(self.find_failing(false, MAJORITY_SHARE).or_else(|| self.find_client_errors(None)))
+    }
+
+    fn find(&self, symptom: Symptom, measure: Measure, share: f64) -> Option<Episode> {
+        let count = |tally: &CallTally| measure.count(tally);
+        self.describe(symptom, self.find_evidence(share, count)?, count)
+    }
+
+    fn find_failing(&self, of_denials: bool, share: f64) -> Option<Episode> {
+        let count_all = |tally: &CallTally| Measure::FailedByDenial(of_denials).count(tally);
+        let start = self.find_evidence(share, count_all)?;
+        let cause = self.timeline.sum_since(start).main_cause(|cause| cause.is_denial() == of_denials)?;
         // One cause may have followed another.
-        let of_cause = self.describe(Symptom::Failing(cause), start, |tally| count(tally, &|it| it == cause));
-        of_cause.or_else(|| self.describe(Symptom::Failing(cause), start, |tally| count(tally, &is_meant)))
+        let of_cause = self.describe(Symptom::Failing(cause), start, |tally| Measure::FailedWith(cause).count(tally));
+        of_cause.or_else(|| self.describe(Symptom::Failing(cause), start, count_all))
     }
 
     fn find_waiting(&self) -> Option<Episode> {
-        let count = |tally: &CallTally| {
-            let bad = tally.waiting as f64;
-            Counts { bad, all: bad + tally.responses() + tally.streaming as f64 }
-        };
-        let mut episode =
-            self.describe(Symptom::Waiting, self.find_evidence(self.thresholds.failure_share(), count)?, count)?;
+        let mut episode = self.find(Symptom::Waiting, Measure::Waiting, self.thresholds.failure_share())?;
         episode.since = episode.since.saturating_sub(PENDING_INTERVAL_S);
         // Long polls wait too, but get their response in the end.
         let late = self.timeline.sum_since(window_start(self.now, LOOK_BACK_S));
         (late.responses_after(f64::from(PENDING_INTERVAL_S) * 1e3) * 100.0 < late.waiting as f64).then_some(episode)
     }
 
-    fn find_unreachable(&self) -> Option<Episode> {
-        let count = |tally: &CallTally| {
-            let bad = tally.failed_connects as f64;
-            Counts { bad, all: bad + tally.calls() }
-        };
-        self.describe(Symptom::Unreachable, self.find_evidence(self.thresholds.failure_share(), count)?, count)
+    fn find_stalled(&self) -> Option<Episode> {
+        let mut episode = self.find_jump(Symptom::Stalled, Measure::Stalled)?;
+        let recent_s = self.now.saturating_sub(episode.since).clamp(PENDING_INTERVAL_S, CURRENT_S);
+        let recent_rate = episode.recent.stalled as f64 / f64::from(recent_s);
+        let earlier_rate = episode.before.stalled as f64 / f64::from(episode.before_s.max(1));
+        episode.since = episode.since.saturating_sub(PENDING_INTERVAL_S);
+        (recent_rate > STALLED_FACTOR * earlier_rate).then_some(episode)
+    }
+
+    /// A new instance has no past, so the calls of an `accepting` one take its place.
+    fn find_client_errors(&self, accepting: Option<&CallTally>) -> Option<Episode> {
+        let mut episode = self.find(Symptom::ClientErrors, Measure::ClientError, MAJORITY_SHARE)?;
+        if let Some(other) = accepting.filter(|_| episode.before.calls() < USUAL_RESPONSES_MIN) {
+            episode.before = other.clone();
+            episode.before_s = CURRENT_S;
+        }
+        Measure::ClientError.count(&episode.before).is_rare().then_some(episode)
     }
 
     fn find_slow(&self, usual: &CallTally) -> Option<Episode> {
         let high = usual.latency_ms(0.9)?;
-        let limit = self.thresholds.slow_limit_ms(high);
-        let count = |tally: &CallTally| Counts { bad: tally.responses_after(limit), all: tally.responses() };
-        let episode = self.describe(Symptom::Slow, self.find_evidence(SLOW_SHARE, count)?, count)?;
+        let episode = self.find(Symptom::Slow, Measure::Slow(self.thresholds.slow_limit_ms(high)), SLOW_SHARE)?;
         Some(Episode { usual_ms: Some(high), ..episode })
     }
 
     /// Finds calls that are normal for some applications, if they were rare and are now the majority.
-    fn find_jump(&self, symptom: Symptom, read: fn(&CallTally) -> u64) -> Option<Episode> {
-        let count = |tally: &CallTally| Counts { bad: read(tally) as f64, all: tally.calls() };
-        let episode = self.describe(symptom, self.find_evidence(MAJORITY_SHARE, count)?, count)?;
-        let before = count(&episode.before);
-        (before.bad < before.all * RARE_SHARE).then_some(episode)
+    fn find_jump(&self, symptom: Symptom, measure: Measure) -> Option<Episode> {
+        self.find(symptom, measure, MAJORITY_SHARE).filter(|episode| measure.count(&episode.before).is_rare())
     }
 
     fn sum_oldest(&self) -> Option<CallTally> {
@@ -243,10 +292,10 @@ impl Judge<'_> {
     }
 
     /// The start of the shortest time up to now in which the bad calls exceed `share`; `None` if they have stopped since.
-    fn find_evidence(&self, share: f64, count: impl Fn(&CallTally) -> Counts) -> Option<UnixSeconds> {
+    fn find_evidence(&self, share: f64, count: impl Fn(&CallTally) -> MeasuredCalls) -> Option<UnixSeconds> {
         self.timeline.since(window_start(self.now, CURRENT_S)).iter().find(|bucket| count(&bucket.tally).bad > 0.0)?;
         let buckets = self.timeline.since(window_start(self.now, LOOK_BACK_S));
-        let (sums, parts) = (Vec::from_iter(Counts::accumulate(buckets, count)), f64::from(self.thresholds.replicas));
+        let (sums, parts) = (Vec::from_iter(MeasuredCalls::accumulate(buckets, count)), f64::from(self.thresholds.replicas));
         let index = sums.iter().position(|sum| {
             sum.bad * parts >= f64::from(self.thresholds.calls_min) && sum.deviation(share) * parts.sqrt() > DEVIATIONS
         })?;
@@ -262,12 +311,12 @@ impl Judge<'_> {
         &self,
         symptom: Symptom,
         evidence_start: UnixSeconds,
-        count: impl Fn(&CallTally) -> Counts,
+        count: impl Fn(&CallTally) -> MeasuredCalls,
     ) -> Option<Episode> {
-        let evidence = Counts::accumulate(self.timeline.since(evidence_start), &count).last()?;
+        let evidence = MeasuredCalls::accumulate(self.timeline.since(evidence_start), &count).last()?;
         let half = evidence.bad / evidence.all / 2.0;
         let (mut first, mut best) = (None, 0.0);
-        for (sum, bucket) in Counts::accumulate(&self.timeline.0, &count).zip(self.timeline.0.iter().rev()) {
+        for (sum, bucket) in MeasuredCalls::accumulate(&self.timeline.0, &count).zip(self.timeline.0.iter().rev()) {
             let excess = sum.bad - sum.all * half;
             if excess > best {
                 (first, best) = (Some(bucket), excess);
@@ -287,10 +336,12 @@ impl Judge<'_> {
             since,
             recent: self.timeline.sum_since(start.max(window_start(self.now, CURRENT_S).min(evidence_start))),
             before: self.timeline.sum_before(first.start),
+            before_s: self.timeline.0.first().map_or(0, |oldest| first.start - oldest.start),
             usual_ms: None,
         })
     }
 }
 
+pub(crate) mod stops;
 #[cfg(test)]
 mod tests;

@@ -1,11 +1,15 @@
 //! The counts of many calls.
 
 use crate::cause::FailureCause;
+use crate::status::{ResponseStatus, StatusClass};
 
 /// The last latency class begins at about half an hour.
 const LATENCY_CLASSES: u32 = 80;
 /// Room for responses whose latencies differ by a factor of 60.
 const USUAL_CLASSES: usize = 24;
+/// The packed form has so many bits for the count of a status.
+const STATUS_COUNT_MAX: u64 = u64::MAX >> crate::packed::STATUS_BITS;
+const COUNTERS: usize = 14;
 
 /// What happened to some calls. It may come from a proxy, so no method relies on consistent values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,6 +30,21 @@ pub struct CallTally {
     pub streaming: u64,
     /// TCP connections that ended without a byte from the server. Only the server knows whether it refused them.
     pub unanswered: u64,
+    /// Requests whose client left before the response was due. They are no failures.
+    pub cancelled: u64,
+    /// Responses that have begun, and TCP connections with a request, whose server sent nothing for a whole
+    /// [`crate::PENDING_INTERVAL_S`]. Each counts once in that interval.
+    pub stalled: u64,
+    /// Open TCP connections. Each counts once in [`crate::PENDING_INTERVAL_S`].
+    pub open_connections: u64,
+    /// Those of them on which the server sent bytes in that interval.
+    pub active_connections: u64,
+    /// The bytes that the clients of TCP connections sent.
+    pub client_bytes: u64,
+    /// The bytes that their servers sent.
+    pub server_bytes: u64,
+    /// The responses of the application that were no success, by status.
+    pub statuses: Vec<(ResponseStatus, u64)>,
     /// The class of the first item of `latencies`.
     pub first_latency_class: u32,
     /// Responses by the time until their first byte, in four classes for each power of two milliseconds.
@@ -48,34 +67,51 @@ impl CallTally {
     }
 
     /// Their order is part of the packed form.
-    pub(crate) fn counters(&self) -> [u64; 8] {
-        let Self { requests, connections, client_errors, retries, .. } = *self;
+    pub(crate) fn counters(&self) -> [u64; COUNTERS] {
         [
-            requests,
-            connections,
-            client_errors,
-            retries,
+            self.requests,
+            self.connections,
+            self.client_errors,
+            self.retries,
             self.failed_connects,
             self.waiting,
             self.streaming,
             self.unanswered,
+            self.cancelled,
+            self.stalled,
+            self.open_connections,
+            self.active_connections,
+            self.client_bytes,
+            self.server_bytes,
         ]
     }
 
     #[inline]
     pub(crate) fn add_to_counter(&mut self, index: usize, count: u64) {
-        let Self {
-            requests, connections, client_errors, retries, failed_connects, waiting, streaming, unanswered, ..
-        } = self;
-        let mut all = [requests, connections, client_errors, retries, failed_connects, waiting, streaming, unanswered];
-        if let Some(own) = all.get_mut(index) {
-            **own = own.saturating_add(count);
-        }
+        let counter = match index {
+            0 => &mut self.requests,
+            1 => &mut self.connections,
+            2 => &mut self.client_errors,
+            3 => &mut self.retries,
+            4 => &mut self.failed_connects,
+            5 => &mut self.waiting,
+            6 => &mut self.streaming,
+            7 => &mut self.unanswered,
+            8 => &mut self.cancelled,
+            9 => &mut self.stalled,
+            10 => &mut self.open_connections,
+            11 => &mut self.active_connections,
+            12 => &mut self.client_bytes,
+            13 => &mut self.server_bytes,
+            _ => return,
+        };
+        *counter = counter.saturating_add(count);
     }
 
     pub fn add(&mut self, other: &Self) {
         other.counters().into_iter().enumerate().for_each(|(index, count)| self.add_to_counter(index, count));
         other.failures.iter().for_each(|failure| self.add_failures(failure.cause, failure.count));
+        other.statuses.iter().for_each(|(status, count)| self.add_statuses(*status, *count));
         other.latency_classes().for_each(|(class, count)| self.add_to_class(class, count));
     }
 
@@ -88,6 +124,10 @@ impl CallTally {
         for &FailureCount { cause, count } in &whole.failures {
             self.add_failures(cause, count.saturating_sub(part.failed(|other| other == cause) as u64));
         }
+        for &(status, count) in &whole.statuses {
+            let removed = part.statuses.iter().find(|(other, _)| *other == status).map_or(0, |(_, count)| *count);
+            self.add_statuses(status, count.saturating_sub(removed));
+        }
         for (class, count) in whole.latency_classes() {
             let removed = part.latency_classes().find(|(other, _)| *other == class).unwrap_or_default().1;
             self.add_to_class(class, count.saturating_sub(removed));
@@ -99,6 +139,15 @@ impl CallTally {
         match self.failures.iter_mut().find(|failure| failure.cause == cause) {
             Some(failure) => failure.count = failure.count.saturating_add(count),
             None if count > 0 => self.failures.push(FailureCount { cause, count }),
+            None => {}
+        }
+    }
+
+    /// Records so many responses of the application with a status.
+    pub fn add_statuses(&mut self, status: ResponseStatus, count: u64) {
+        match self.statuses.iter_mut().find(|(known, _)| *known == status) {
+            Some((_, sum)) => *sum = sum.saturating_add(count).min(STATUS_COUNT_MAX),
+            None if count > 0 => self.statuses.push((status, count.min(STATUS_COUNT_MAX))),
             None => {}
         }
     }
@@ -151,6 +200,17 @@ impl CallTally {
     /// The most frequent of these causes.
     pub fn main_cause(&self, is_meant: impl Fn(FailureCause) -> bool) -> Option<FailureCause> {
         self.failures.iter().filter(|it| is_meant(it.cause)).max_by_key(|it| it.count).map(|it| it.cause)
+    }
+
+    /// The most frequent status of a class.
+    pub fn main_status(&self, class: StatusClass) -> Option<ResponseStatus> {
+        let of_class = self.statuses.iter().filter(|(status, _)| status.class() == class);
+        of_class.max_by_key(|(_, count)| *count).map(|(status, _)| *status)
+    }
+
+    /// Calls, and the intervals in which responses and TCP connections made progress.
+    pub fn activity(&self) -> f64 {
+        self.calls() + self.active_connections as f64 + self.streaming.saturating_sub(self.stalled) as f64
     }
 
     /// The responses of servers that took at least about this long.

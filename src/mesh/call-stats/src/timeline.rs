@@ -84,6 +84,13 @@ impl Timeline {
         Self(all)
     }
 
+    /// This timeline, preceded by the buckets of `past` that are older than all of its own.
+    #[must_use]
+    pub fn with_past(&self, past: &Self) -> Self {
+        let oldest = self.0.first().map_or(UnixSeconds::MAX, |bucket| bucket.start);
+        Self(past.0.iter().take_while(|bucket| bucket.start < oldest).chain(&self.0).cloned().collect())
+    }
+
     /// The buckets that start at this time or later.
     pub fn since(&self, start: UnixSeconds) -> &[TimeBucket] {
         &self.0[self.0.partition_point(|bucket| bucket.start < start)..]

@@ -3,12 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use super::UptimeSeconds;
 use super::line::{CallLine, Event};
 use crate::caller_history::has_identity;
 use crate::report::{CallSide, ReportedCaller};
-
-/// A point in time, in seconds since `kuma-dp` started to collect calls.
-type UptimeSeconds = u32;
 
 /// A known caller is reported at most this often.
 const REFRESH_S: u32 = 60;

@@ -3,6 +3,8 @@
 //! The control plane configures the format and `kuma-dp` reads it, so another order needs a new feature flag. Each operator
 //! costs a request about 0.3 % of its CPU time, so a format leaves those empty that it does not need.
 
+use std::net::SocketAddr;
+
 use crate::report::{CallSide, TEXT_LEN_MAX};
 
 /// `kuma-dp` gives Envoy the writing end of a pipe as its standard input. So all proxies share the same configuration, and each
@@ -22,6 +24,8 @@ pub const PENDING_INTERVAL_S: u32 = 10;
 pub const PROXY_FAILURE_HEADER: &str = "x-kuma-failure";
 /// Envoy sets it on a request that it allows because the authorization service has failed.
 pub const FAIL_OPEN_HEADER: &str = "x-envoy-auth-failure-mode-allowed";
+/// Begins the field with a [`Progress`]. Older releases of `kuma-dp` skip that field, and older control planes omit it.
+const PROGRESS_MARK: char = '+';
 
 /// What a logger records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +88,15 @@ impl LogFormat {
             Self::Refused => "TcpConnectionEnd\t\tDPE".to_owned(),
             Self::Handshake => "TcpConnectionEnd\t\t\t%DOWNSTREAM_TRANSPORT_FAILURE_REASON%".to_owned(),
         };
+        let progress = match (self, side) {
+            (Self::Request | Self::FailOpenRequest, _) => "%BYTES_SENT% %DURATION%",
+            (Self::Connection, CallSide::Inbound) => "%BYTES_SENT% - %BYTES_RECEIVED% %UPSTREAM_LOCAL_ADDRESS%",
+            // Its connections carry TLS, whose own messages would look like requests.
+            (Self::Connection, CallSide::Egress) => "",
+            (Self::Connection, _) => "%BYTES_SENT% - %BYTES_RECEIVED% %DOWNSTREAM_DIRECT_REMOTE_ADDRESS%",
+            _ => "",
+        };
+        let rest = if progress.is_empty() { rest } else { format!("{rest}\t{PROGRESS_MARK}{progress}") };
         let caller = match caller {
             Some(CallerField::SpiffeId) => "\t%DOWNSTREAM_PEER_URI_SAN%",
             Some(CallerField::Address) => "\t%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%",
@@ -106,6 +119,18 @@ pub(super) enum Event {
     ConnectionEnded,
 }
 
+/// How far a call has come.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Progress {
+    pub(super) server_bytes: u64,
+    /// The time since a request began.
+    pub(super) duration_ms: Option<u64>,
+    /// Only for TCP.
+    pub(super) client_bytes: u64,
+    /// For TCP, the client's address in the connection between Envoy and the application.
+    pub(super) client: Option<SocketAddr>,
+}
+
 /// A parsed line. A missing text is empty.
 #[derive(Debug)]
 pub struct CallLine<'a> {
@@ -126,6 +151,8 @@ pub struct CallLine<'a> {
     pub(super) method: &'a str,
     pub(super) mark: &'a str,
     pub(super) path: &'a str,
+    /// The text of a [`Progress`], which few lines need.
+    pub(super) progress: &'a str,
     /// The last field, in which a server names the caller. A gateway logs [`FAIL_OPEN_HEADER`] there.
     pub(super) caller: &'a str,
 }
@@ -140,8 +167,19 @@ impl<'a> CallLine<'a> {
         }
     }
 
+    pub(super) fn read_progress(&self) -> Progress {
+        let mut words = self.progress.split(' ');
+        let mut next = || words.next().unwrap_or_default();
+        Progress {
+            server_bytes: next().parse().unwrap_or_default(),
+            duration_ms: next().parse().ok(),
+            client_bytes: next().parse().unwrap_or_default(),
+            client: next().parse().ok(),
+        }
+    }
+
     /// The address that the application has called, if the passthrough could not connect to it.
-    pub fn find_unreachable_address(&self) -> Option<std::net::SocketAddr> {
+    pub fn find_unreachable_address(&self) -> Option<SocketAddr> {
         let has_failed =
             self.side == CallSide::Passthrough && self.event == Event::ConnectionEnded && !self.is_connected;
         self.hosts.parse().ok().filter(|_| has_failed)
@@ -175,6 +213,7 @@ impl<'a> CallLine<'a> {
             method: next(),
             mark: next(),
             path: next(),
+            progress: text.rsplit('\t').take(2).find_map(|it| it.strip_prefix(PROGRESS_MARK)).unwrap_or_default(),
             caller: text.rsplit('\t').next().unwrap_or_default(),
         })
     }

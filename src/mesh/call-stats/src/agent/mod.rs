@@ -2,7 +2,14 @@
 
 pub(crate) mod callers;
 pub(crate) mod collector;
+pub(crate) mod connections;
+pub(crate) mod hosts;
 pub(crate) mod line;
 mod outcome;
+mod responses;
+mod routes;
 #[cfg(test)]
 mod tests;
+
+/// A point in time, in seconds since `kuma-dp` started to collect calls.
+pub type UptimeSeconds = u32;

@@ -5,9 +5,8 @@
 use super::line::CallLine;
 use crate::cause::FailureCause::{self, *};
 use crate::report::CallSide;
+use crate::status::{ResponseStatus, StatusClass};
 
-/// The gRPC codes that OpenTelemetry counts as errors of a server.
-const GRPC_SERVER_ERRORS: [u64; 6] = [2, 4, 12, 13, 14, 15];
 const GRPC_PERMISSION_DENIED: u64 = 7;
 const TOKEN_REFUSED: &str = "jwt_authn_access_denied";
 
@@ -15,17 +14,32 @@ const TOKEN_REFUSED: &str = "jwt_authn_access_denied";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Success,
+    /// The client left before the response was due.
+    Cancelled,
     ClientError,
     Failure(FailureCause),
 }
 
+/// Whether the client has ended a request.
+pub(super) fn has_client_left(line: &CallLine<'_>) -> bool {
+    line.flags.split(',').any(|flag| matches!(flag, "DC" | "DR"))
+        || line.details.starts_with("downstream_")
+        || line.details.ends_with("remote_reset")
+}
+
+/// Envoy makes up a code for a stream that the client has cancelled, which does not count.
+fn read_grpc_status(line: &CallLine<'_>) -> u64 {
+    line.grpc_status.filter(|code| *code != 0 && !has_client_left(line)).unwrap_or_default()
+}
+
+/// The status of a response; `None` for a success.
+pub(super) fn read_status(line: &CallLine<'_>) -> Option<ResponseStatus> {
+    ResponseStatus::new(line.result.unwrap_or_default(), read_grpc_status(line))
+}
+
 pub(super) fn classify_request(line: &CallLine<'_>) -> Outcome {
     let status = line.result.unwrap_or_default();
-    let is_cancelled = line.flags.split(',').any(|flag| matches!(flag, "DC" | "DR"))
-        || line.details.starts_with("downstream_")
-        || line.details.ends_with("remote_reset");
-    // Envoy makes up a code for a stream that the client has cancelled.
-    let grpc_status = line.grpc_status.filter(|_| !is_cancelled).unwrap_or_default();
+    let grpc_status = read_grpc_status(line);
     let is_inbound = line.side == CallSide::Inbound;
     let is_error = status >= 400 || grpc_status != 0;
     let is_forbidden = status == 403 || grpc_status == GRPC_PERMISSION_DENIED;
@@ -45,7 +59,7 @@ pub(super) fn classify_request(line: &CallLine<'_>) -> Outcome {
         None if line.details == "direct_response" && line.side == CallSide::Passthrough => Blocked,
         None if line.details == "direct_response" => NoRoute,
         None if line.latency_ms.is_none() => ProxyError,
-        None if status >= 500 || GRPC_SERVER_ERRORS.contains(&grpc_status) => ApplicationError,
+        None if read_status(line).is_some_and(|it| it.class() == StatusClass::ServerError) => ApplicationError,
         None => return Outcome::ClientError,
     })
 }
@@ -114,7 +128,8 @@ fn classify_flags(flags: &str, details: &str, side: CallSide) -> Option<FailureC
 pub(super) fn describe(line: &CallLine<'_>) -> String {
     let details = line.mark.split_once(' ').map_or(line.details, |(_, details)| details);
     if details == "via_upstream" {
-        return line.grpc_status.map(|code| format!("gRPC status {code}")).unwrap_or_default();
+        let status = line.grpc_status.and_then(|code| ResponseStatus::new(0, code));
+        return status.map(|name| format!("gRPC status {name}")).unwrap_or_default();
     }
     let markers = ["OPENSSL_internal:", "connect_error:_", "started{"];
     let reason = markers.iter().find_map(|marker| details.split_once(marker)).map_or(details, |(_, rest)| rest);

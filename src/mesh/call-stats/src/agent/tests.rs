@@ -4,15 +4,21 @@ use proptest::prelude::*;
 
 use crate::FailureCause::*;
 use crate::report::sum_endpoints;
-use crate::{CallCollector, CallLine, CallTally, TargetCalls};
+use crate::{CallCollector, CallLine, CallTally, ConnectionSample, LookupResult, TargetCalls};
+
+fn add_line(collector: &mut CallCollector, now: u32, text: &str) {
+    CallLine::parse(&text.replace(';', "\t")).iter().for_each(|line| collector.add_line(now, line));
+}
+
+fn take_total(collector: &mut CallCollector) -> (CallTally, Vec<TargetCalls>) {
+    let targets = collector.take_calls(0);
+    (CallTally::sum(&Vec::from_iter(targets.iter().map(TargetCalls::read_total))), targets)
+}
 
 fn collect(lines: &[String]) -> (CallTally, Vec<TargetCalls>) {
     let mut collector = CallCollector::default();
-    for text in lines {
-        CallLine::parse(&text.replace(';', "\t")).iter().for_each(|line| collector.add_line(line));
-    }
-    let targets = collector.finish();
-    (CallTally::sum(&Vec::from_iter(targets.iter().map(TargetCalls::read_total))), targets)
+    lines.iter().for_each(|text| add_line(&mut collector, 0, text));
+    take_total(&mut collector)
 }
 
 #[test]
@@ -130,4 +136,94 @@ fn an_unchecked_request_is_a_failure_of_the_gateway_and_a_call_of_the_backend() 
     let counts =
         targets.iter().map(|it| (&*it.backend, it.read_total().requests, it.read_total().main_cause(|_| true)));
     assert_eq!(Vec::from_iter(counts), [("", 0, Some(AuthorizationSkipped)), ("orders", 1, None)]);
+}
+
+#[test]
+fn a_client_that_leaves_early_has_cancelled_and_an_incident_does_not_become_usual() {
+    let answered = |millis| format!("0 a a;10.0.0.1:80;DownstreamEnd;7;-;via_upstream;200;-;{millis};1;GET;;/;+0 {millis}");
+    let left = |millis| format!("0 a a;10.0.0.1:80;DownstreamEnd;7;DC;downstream_remote_disconnect;0;-;-;1;GET;;/;+0 {millis}");
+    for (what, lines, cancelled, failed) in [
+        ("early", [vec![answered(300); 5], vec![left(100)]].concat(), 1, 0.0),
+        ("late", [vec![answered(30); 5], vec![left(100)]].concat(), 0, 1.0),
+        ("without responses", vec![left(100); 2], 0, 2.0),
+        ("slower", [vec![answered(30); 5], vec![left(100)], vec![answered(90); 99], vec![left(100)]].concat(), 0, 2.0),
+    ] {
+        let (tally, _) = collect(&lines);
+        assert_eq!((tally.cancelled, tally.failed(|_| true)), (cancelled, failed), "{what}");
+    }
+}
+
+#[test]
+fn a_response_stalls_if_it_gets_no_further_bytes() {
+    for (status, bytes, stalled) in [(200, [5, 5, 5], 4), (200, [5, 6, 7], 0), (101, [5, 5, 5], 0)] {
+        let line = |(round, bytes)| {
+            format!("1 80 ;;DownstreamPeriodic;7;-;-;{status};-;3;;GET;;/;+{bytes} {round}0000;spiffe://a/web")
+        };
+        let two_responses = (1..).zip(bytes).map(line).flat_map(|line| [line.clone(), line]);
+        assert_eq!(collect(&Vec::from_iter(two_responses)).0.stalled, stalled, "{status} {bytes:?}");
+    }
+}
+
+#[test]
+fn a_connection_stalls_only_if_its_client_waits_for_an_answer() {
+    // The bytes of the client and the server, and for how many milliseconds each has been silent.
+    for (what, samples, stalled) in [
+        ("idle", [(5, 9, 30, 20), (9, 19, 30, 20), (9, 19, 10_030, 10_020), (9, 19, 20_030, 20_020)], 0),
+        ("hanging", [(5, 9, 30, 20), (9, 9, 8000, 10_020), (9, 9, 18_000, 20_020), (9, 9, 28_000, 30_020)], 2),
+        ("acknowledging", [(5, 9, 20, 30), (9, 19, 20, 30), (9, 19, 10_020, 10_030), (9, 19, 20_020, 20_030)], 0),
+        ("only writing", [(5, 0, 20, 9000), (9, 0, 20, 19_000), (9, 0, 10_020, 29_000), (9, 0, 20_020, 39_000)], 0),
+    ] {
+        let mut collector = CallCollector::default();
+        add_line(&mut collector, 0, "0 a a;10.0.0.1:80;TcpUpstreamConnected;7;-;-;0;+0 - 0 127.0.0.1:4000");
+        for (client_bytes, server_bytes, client_silence_ms, server_silence_ms) in samples {
+            let sample = ConnectionSample { client_bytes, server_bytes, client_silence_ms, server_silence_ms };
+            collector.sample_connections(|client| (client.port() == 4000).then_some(sample));
+        }
+        add_line(&mut collector, 0, "0 a a;10.0.0.1:80;TcpConnectionEnd;7;-;-;70;+70 - 50 127.0.0.1:4000");
+        let (tally, _) = take_total(&mut collector);
+        assert_eq!((tally.open_connections, tally.client_bytes, tally.server_bytes), (4, 50, 70), "{what}");
+        assert_eq!((tally.stalled, collector.has_open_connections()), (stalled, false), "{what}");
+    }
+}
+
+fn list_routes(requests: impl IntoIterator<Item = (String, u32)>) -> Vec<String> {
+    let line = |(path, status)| format!("1 80 ;;DownstreamEnd;7;-;via_upstream;{status};-;3;;GET;;{path};+0 3;10.0.0.2");
+    let (_, targets) = collect(&Vec::from_iter(requests.into_iter().map(line)));
+    targets[0].read_routes().map(|(route, tally)| format!("{route} {}", tally.requests)).collect()
+}
+
+#[test]
+fn routes_have_no_identifiers_and_no_paths_of_scanners() {
+    for (path, status, route) in [
+        ("/", 200, "GET / 1"),
+        ("/v1beta1/orders/42/items?page=2", 500, "GET /v1beta1/orders/*/items 1"),
+        ("/users/ann@example.org", 200, "GET /users/* 1"),
+        ("/files/f47ac10b-58cc", 200, "GET /files/* 1"),
+        ("/a/b/c/d/e", 200, "GET /a/b/c/d/** 1"),
+        ("/wp-admin", 404, "other 1"),
+    ] {
+        assert_eq!(list_routes([(path.to_owned(), status)]), [route]);
+    }
+}
+
+#[test]
+fn many_names_below_one_path_leave_room_for_other_routes() {
+    let users = ('a'..='z').map(|name| format!("/users/{name}/cart"));
+    let routes = list_routes(users.chain(["/pay".to_owned()]).map(|path| (path, 200)));
+    assert_eq!((routes.len(), &routes[..2]), (18, &["GET /pay 1", "GET /users/*/cart 10"].map(str::to_owned)[..]));
+}
+
+#[test]
+fn outside_calls_count_by_host_and_so_does_a_name_that_is_gone() {
+    let mut collector = CallCollector::default();
+    collector.add_lookup(0, "bank.example.search.domain", &LookupResult::NotFound);
+    collector.add_lookup(0, "bank.example", &LookupResult::Found(vec![[192, 0, 2, 1].into()]));
+    for host in 1..=100 {
+        add_line(&mut collector, 0, &format!("3  ;192.0.2.{host}:443;TcpUpstreamConnected;7"));
+    }
+    collector.add_lookup(0, "bank.example", &LookupResult::NotFound);
+    let (total, targets) = take_total(&mut collector);
+    let find = |host: &str| targets.iter().find(|it| it.port == host).unwrap().read_total();
+    assert_eq!((targets.len(), find("").connections, find("192.0.2.2").connections), (33, 68, 1));
+    assert_eq!((total.failed(|_| true), find("bank.example").main_cause(|_| true)), (1.0, Some(NameNotResolved)));
 }

@@ -32,6 +32,8 @@ fn a_symptom_begins_and_ends_with_its_calls() {
     let (good, bad, idle) = (|s| (s, calls(25, 0, 5)), |s| (s, calls(25, 25, 5)), |s| (s, CallTally::default()));
     let (failing, waiting) = (Symptom::Failing(FailureCause::Timeout), |tally| CallTally { waiting: 5, ..tally });
     let rarely = Vec::from_iter((0..5).flat_map(|_| [(5, calls(1, 1, 5)), idle(40)]));
+    let stalled = |requests| CallTally { stalled: 4, streaming: 4, ..calls(requests, 0, 5) };
+    let cancelled = |cancelled| CallTally { cancelled, ..calls(25, 0, 5) };
     for (what, phases, expected) in [
         ("healthy", vec![good(300)], None),
         ("an outage", vec![good(300), bad(10)], Some((failing, 10))),
@@ -49,6 +51,10 @@ fn a_symptom_begins_and_ends_with_its_calls() {
         ("slower, but fast", vec![good(60), (20, calls(25, 0, 60))], None),
         ("hanging", vec![good(60), idle(10), (5, waiting(CallTally::default()))], Some((Symptom::Waiting, 15))),
         ("long polls", vec![(300, waiting(calls(1, 0, 55_000)))], None),
+        ("stalled", vec![good(60), (20, stalled(0))], Some((Symptom::Stalled, 30))),
+        ("idle streams at night", vec![(300, stalled(100)), (60, stalled(0))], None),
+        ("some users cancel", vec![good(60), (60, cancelled(5))], None),
+        ("most clients leave", vec![good(60), (20, cancelled(20))], Some((Symptom::Cancelled, 20))),
     ] {
         assert_eq!(judge(&build(&phases)), Vec::from_iter(expected), "{what}");
     }
@@ -65,4 +71,28 @@ fn one_percent_of_errors_is_no_symptom_in_thousands_of_series() {
         let phases = [(); 12].map(|()| (5, calls(per_bucket, (0..per_bucket).filter(&mut fails).count() as u64, 5)));
         assert_eq!(judge(&build(&phases)), [], "{phases:?}");
     }
+}
+
+#[test]
+fn calls_have_stopped_only_if_they_were_steady_until_a_change() {
+    let steady = |seconds| (seconds, calls(5, 0, 5));
+    let idle = |seconds| (seconds, CallTally::default());
+    for (what, phases, change_age_s, has_stopped) in [
+        ("stopped", vec![steady(120), idle(40)], 45, true),
+        ("a short pause", vec![steady(120), idle(15)], 20, false),
+        ("an earlier change", vec![steady(120), idle(40)], 100, false),
+        ("a batch", vec![steady(30), idle(40)], 45, false),
+        ("a job that pauses", vec![steady(90), idle(30), steady(20), idle(40)], 45, false),
+    ] {
+        assert_eq!(build(&phases).find_stop(&[NOW - change_age_s], NOW).is_some(), has_stopped, "{what}");
+    }
+}
+
+#[test]
+fn a_baseline_keeps_an_episode_whose_past_is_lost() {
+    let whole = build(&[(120, calls(25, 0, 5)), (100, calls(25, 0, 400))]);
+    let (_, episode) = TrafficThresholds::default().find_symptoms(&[(&SeriesSubject::Sent, &whole)], NOW).remove(0);
+    let after_restart = Timeline(whole.since(NOW - 20).to_vec());
+    assert_eq!(judge(&after_restart), []);
+    assert_eq!(judge(&after_restart.with_past(&episode.to_baseline())), [(Symptom::Slow, 100)]);
 }

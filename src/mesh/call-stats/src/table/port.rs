@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use super::storage::{TrafficTable, lock};
 use crate::packed::{push_item, take_item};
 use crate::report::{CallSide, TargetCalls, sum_endpoints};
-use crate::series::{CallingWorkload, RecordedFailure, ReportedPort, SeriesSubject};
+use crate::series::{CallingWorkload, OTHER_ROUTES, RecordedFailure, ReportedPort, SeriesSubject};
 use crate::tally::CallTally;
 use crate::timeline::{RETENTION_S, STEPS_S, StoredTimeline, UnixSeconds, window_start};
 
@@ -19,6 +19,8 @@ const FAILING_CALLER_S: u32 = 60;
 const SAMPLED_SHARE: f64 = 0.05;
 /// A larger batch is added before its second is over.
 const BATCH_BYTES: usize = 6 << 10;
+/// Further routes of a port count as [`OTHER_ROUTES`].
+const ROUTES_MAX: usize = 100;
 
 /// The sender of a report, from its Dataplane.
 #[derive(Clone, Debug)]
@@ -53,6 +55,8 @@ pub(super) struct PortSeries {
     /// series are looked up once for all of them.
     batch: Vec<u8>,
     batch_time: UnixSeconds,
+    /// The number of series of routes.
+    routes: usize,
 }
 
 impl TrafficTable {
@@ -73,6 +77,9 @@ impl TrafficTable {
                 let (proxy, sample) = (Arc::clone(&proxy.name), sample.sanitize());
                 stored.add_failure(RecordedFailure { time: now, proxy, caller, sample });
             }
+        }
+        if role == CallRole::Server {
+            self.add_routes(now, port, &mut stored, calls);
         }
         let subjects = match role {
             CallRole::Server => {
@@ -104,6 +111,20 @@ impl TrafficTable {
         let mut stored = lock(&port.series);
         self.add_batch(port, &mut stored);
         stored
+    }
+
+    fn add_routes(&self, now: UnixSeconds, port: &StoredPort, stored: &mut PortSeries, calls: &TargetCalls) {
+        for (route, tally) in calls.read_routes().take(ROUTES_MAX) {
+            let mut subject = SeriesSubject::Route(route.into());
+            if !stored.series.contains_key(&subject) {
+                if stored.routes < ROUTES_MAX && self.has_spare_room() {
+                    stored.routes += 1;
+                } else {
+                    subject = SeriesSubject::Route(OTHER_ROUTES.into());
+                }
+            }
+            self.add_tally(now, port, stored, subject, &tally);
+        }
     }
 
     fn add_batch(&self, port: &StoredPort, stored: &mut PortSeries) {
@@ -142,6 +163,7 @@ impl PortSeries {
             SeriesSubject::FailingCaller(..) => timeline.last_failure >= window_start(now, FAILING_CALLER_S),
             _ => timeline.last_report() >= oldest,
         });
+        self.routes = self.series.keys().filter(|subject| matches!(subject, SeriesSubject::Route(_))).count();
         self.failures.retain(|failure| failure.time >= oldest);
         before - self.series.len()
     }

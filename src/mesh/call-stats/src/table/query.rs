@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::port::PortSeries;
 use super::storage::{TrafficGap, TrafficTable, lock};
 use crate::series::{RecordedFailure, ReportedPort, SeriesSubject};
+use crate::symptoms::stops::may_have_stopped;
 use crate::symptoms::{CURRENT_S, LOOK_BACK_S, TrafficThresholds};
 use crate::timeline::{RETENTION_S, STEPS_S, Timeline, UnixSeconds, bucket_length_s, window_start};
 
@@ -27,6 +28,12 @@ pub struct TrafficQuery {
     pub series: SeriesFilter,
     /// The clock of the one who asks. The times of the answer refer to it.
     pub now: UnixSeconds,
+    /// For [`SeriesFilter::Suspects`], the times of recent changes. Calls that stop with one of them are a symptom.
+    #[serde(default)]
+    pub changes: Vec<UnixSeconds>,
+    /// Whether the one who asks can read [`SeriesSubject::Route`]. Release 0.2 cannot.
+    #[serde(default, rename = "withRoutes")]
+    pub with_routes: bool,
 }
 
 /// Which series of those services are wanted.
@@ -76,6 +83,16 @@ pub struct PortSnapshot {
     pub series: Vec<(SeriesSubject, Timeline)>,
     pub failures: Vec<RecordedFailure>,
     pub is_suspect: bool,
+    /// For the series of open findings, the result of [`crate::Episode::to_baseline`]. They come from the store, not from a table.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub baselines: Vec<(SeriesSubject, Timeline)>,
+}
+
+impl PortSnapshot {
+    /// A port without calls.
+    pub fn new(port: Arc<ReportedPort>) -> Self {
+        Self { port, series: Vec::new(), failures: Vec::new(), is_suspect: false, baselines: Vec::new() }
+    }
 }
 
 /// The connected proxies.
@@ -97,6 +114,11 @@ impl MeshCoverage {
 }
 
 impl TrafficQuery {
+    /// A query about all services of all meshes.
+    pub fn new(series: SeriesFilter, now: UnixSeconds) -> Self {
+        Self { mesh: None, services: None, series, now, changes: Vec::new(), with_routes: true }
+    }
+
     fn has_mesh(&self, mesh: &str) -> bool {
         self.mesh.as_ref().is_none_or(|wanted| wanted == mesh)
     }
@@ -109,6 +131,7 @@ impl TrafficQuery {
         use SeriesFilter::{Details, Sums};
         match (self.series, subject) {
             (_, SeriesSubject::StagedCaller(..)) => false,
+            (_, SeriesSubject::Route(_)) if !self.with_routes => false,
             (Details { with_outgoing: true }, SeriesSubject::Caller(workload, _))
                 if workload.services.iter().any(|service| self.has_service(service)) =>
             {
@@ -147,7 +170,7 @@ impl Reader<'_> {
             SeriesFilter::History | SeriesFilter::Details { .. } => None,
         };
         let (has_port, start) = (query.has_service(&port.service), window_start(now, window_s.unwrap_or(RETENTION_S)));
-        let mut snapshot = PortSnapshot { port, series: Vec::new(), failures: Vec::new(), is_suspect: false };
+        let mut snapshot = PortSnapshot::new(port);
         // Whether the TCP connections of a caller were refused is known only to the servers.
         let has_any = stored.series.keys().any(|subject| query.has_series(has_port, subject));
         for (subject, timeline) in stored.series.iter().filter(|_| has_any) {
@@ -175,10 +198,19 @@ impl Reader<'_> {
                 let shifted = |it: &RecordedFailure| RecordedFailure { time: self.shift(it.time), ..it.clone() };
                 snapshot.failures = stored.failures.iter().map(shifted).collect();
             }
-            SeriesFilter::Suspects(thresholds) => snapshot.is_suspect = has_symptom(stored, &thresholds, now),
+            SeriesFilter::Suspects(thresholds) => {
+                snapshot.is_suspect = self.has_stopped_caller(&stored) || has_symptom(stored, &thresholds, now);
+            }
             _ => {}
         }
         snapshot
+    }
+
+    /// The calls of one workload may be steady only in the sum of all replicas, so that is not checked here.
+    fn has_stopped_caller(&self, stored: &PortSeries) -> bool {
+        let TrafficQuery { changes, now, .. } = self.query;
+        let mut callers = stored.series.iter().filter(|(subject, _)| matches!(subject, SeriesSubject::Caller(..)));
+        !changes.is_empty() && callers.any(|(_, it)| may_have_stopped(self.shift(it.last_report()), changes, *now))
     }
 }
 
@@ -203,7 +235,7 @@ impl TrafficTable {
         let mut reader = Reader { query, now, bytes: 0, is_truncated: false };
         let ports = self.list_ports().into_iter().filter(|it| query.has_mesh(&it.port.mesh));
         let ports = ports.map(|it| reader.read_port(Arc::clone(&it.port), self.lock_series(&it)));
-        let ports = ports.filter(|port| !port.series.is_empty()).collect();
+        let ports = ports.filter(|port| port.is_suspect || !port.series.is_empty()).collect();
         let mut snapshot = TrafficSnapshot { ports, table: self.id, ..TrafficSnapshot::default() };
         snapshot.gaps.extend(reader.is_truncated.then_some((TrafficGap::Truncated, query.now)));
         for (mesh_name, mesh) in lock(&self.meshes).iter().filter(|(name, _)| query.has_mesh(name)) {
@@ -248,10 +280,10 @@ impl TrafficSnapshot {
             }
         }
         all.ports.extend(ports.into_iter().map(|(port, (series, failures, is_suspect))| PortSnapshot {
-            port,
             series: series.into_iter().collect(),
             failures,
             is_suspect,
+            ..PortSnapshot::new(port)
         }));
         all
     }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::storage::{TrafficTable, lock};
 use crate::series::{ReportedPort, SeriesSubject};
 use crate::symptoms::CURRENT_S;
+use crate::symptoms::stops::may_have_stopped;
 use crate::tally::CallTally;
 use crate::timeline::{UnixSeconds, window_start};
 
@@ -51,6 +52,9 @@ pub struct ComparedCalls {
     pub before: CallTally,
     /// Those that proxies outside the stage had at the same time.
     pub others: CallTally,
+    /// Whether a replica had steady calls of the workload until the stage began, and none since.
+    #[serde(default, rename = "hasStopped", skip_serializing_if = "std::ops::Not::not")]
+    pub has_stopped: bool,
 }
 
 /// By viewpoint and group: a workload, or for [`CallViewpoint::ReachedZone`] a zone. The group without a name has all others.
@@ -84,6 +88,7 @@ impl TrafficTable {
     pub fn compare_stage(&self, now: UnixSeconds, query: &StageQuery) -> StageTraffic {
         // The first report after a change still has calls from before it.
         let current = now.saturating_sub(query.stage_age_s) + self.request().interval_s..u32::MAX;
+        let stage_start = [now.saturating_sub(query.stage_age_s)];
         let start = window_start(now, query.rollout_age_s);
         let baseline = start.saturating_sub(BASELINE_S)..if query.rollout_age_s == 0 { u32::MAX } else { start };
         let workloads: BTreeMap<&str, _> = query.proxies.values().map(|name| (&**name, name)).collect();
@@ -104,7 +109,10 @@ impl TrafficTable {
                         Some((viewpoint, group)) => (*viewpoint, Some(group), None),
                         None => (CallViewpoint::Reached, None, None),
                     },
-                    SeriesSubject::Sent | SeriesSubject::Received | SeriesSubject::FailingCaller(..) => continue,
+                    SeriesSubject::Sent
+                    | SeriesSubject::Received
+                    | SeriesSubject::FailingCaller(..)
+                    | SeriesSubject::Route(_) => continue,
                 };
                 let groups = ports.entry(Arc::clone(called.unwrap_or(&stored.port))).or_default();
                 let calls = groups.entry(viewpoint).or_default().entry(group.cloned().unwrap_or_default()).or_default();
@@ -116,6 +124,9 @@ impl TrafficTable {
                 timeline.add_period_to(if is_staged { &mut calls.staged } else { &mut calls.others }, &current);
                 if has_baseline {
                     timeline.add_period_to(&mut calls.before, &baseline);
+                    calls.has_stopped |= viewpoint == CallViewpoint::Sent
+                        && may_have_stopped(timeline.last_report(), &stage_start, now)
+                        && timeline.read_since(baseline.start).find_stop(&stage_start, now).is_some();
                 }
             }
         }
@@ -154,6 +165,7 @@ impl StageTraffic {
                     sum.staged.add(&calls.staged);
                     sum.before.add(&calls.before);
                     sum.others.add(&calls.others);
+                    sum.has_stopped |= calls.has_stopped;
                 }
             }
         }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::port::StoredPort;
 use crate::caller_history::CallerHistory;
 use crate::report::{REPORT_INTERVAL_MAX_S, ReportRequest};
-use crate::series::ReportedPort;
+use crate::series::{PASSTHROUGH, ReportedPort};
 use crate::timeline::{RETENTION_S, UnixSeconds, window_start};
 
 /// A lost proxy may have been replaced, so it is named only for this long.
@@ -18,6 +18,8 @@ const LOST_PROXY_S: u32 = 900;
 const REPORTS_PER_SECOND: usize = 200;
 const INTERVALS_S: [u32; 4] = [1, 5, 10, REPORT_INTERVAL_MAX_S];
 const PREVIOUS_TABLES_MAX: usize = 64;
+/// The calls to further outside hosts of a mesh are counted together.
+const HOSTS_MAX: usize = 1000;
 
 /// Why calls are missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -47,6 +49,8 @@ pub struct TrafficTable {
 pub(super) struct MeshState {
     /// By their identifiers.
     ports: HashMap<String, Arc<StoredPort>>,
+    /// How many of them are outside hosts.
+    hosts: usize,
     pub(super) proxies: BTreeMap<Arc<str>, ProxyStream>,
     /// When the last stream of each proxy ended, and whether that was announced.
     pub(super) ends: BTreeMap<Arc<str>, (UnixSeconds, bool)>,
@@ -137,6 +141,11 @@ impl TrafficTable {
         self.series.load(Ordering::Relaxed)
     }
 
+    /// Whether routes and outside hosts may get new series. They leave a quarter of the table to callers and instances.
+    pub(super) fn has_spare_room(&self) -> bool {
+        self.series() < self.series_max - self.series_max / 4
+    }
+
     /// Counts a new series, or notes that the table is full.
     pub(super) fn reserve_series(&self, now: UnixSeconds, mesh: &Arc<str>, is_total: bool) -> bool {
         let has_room = is_total || self.series() < self.series_max;
@@ -160,6 +169,17 @@ impl TrafficTable {
         self.edit_mesh(&mesh, |mesh| Arc::clone(mesh.ports.entry(id).or_insert_with(create)))
     }
 
+    /// Finds or adds the port for the passthrough's calls to a host. `host` comes from a proxy.
+    pub fn add_outside_host(&self, mesh: &Arc<str>, host: &str) -> Arc<StoredPort> {
+        if let Some(known) = self.find_port(mesh, &[PASSTHROUGH, host].concat()) {
+            return known;
+        }
+        let reserve = |mesh: &mut MeshState| (mesh.hosts < HOSTS_MAX).then(|| mesh.hosts += 1).is_some();
+        let has_room = crate::is_host_name(host) && self.has_spare_room() && self.edit_mesh(mesh, reserve);
+        let section = if has_room { host } else { "" }.into();
+        self.add_port(ReportedPort { service: PASSTHROUGH.to_owned(), section, mesh: Arc::clone(mesh) })
+    }
+
     pub(super) fn list_ports(&self) -> Vec<Arc<StoredPort>> {
         lock(&self.meshes).values().flat_map(|mesh| mesh.ports.values().cloned()).collect()
     }
@@ -171,8 +191,9 @@ impl TrafficTable {
         for port in self.list_ports() {
             self.series.fetch_sub(self.lock_series(&port).expire(now), Ordering::Relaxed);
         }
-        lock(&self.meshes).retain(|mesh, MeshState { ports, proxies, ends, lost, gaps, previous_tables }| {
+        lock(&self.meshes).retain(|mesh, MeshState { ports, hosts, proxies, ends, lost, gaps, previous_tables }| {
             ports.retain(|_, port| Arc::get_mut(port).is_none_or(|unused| !lock(&unused.series).series.is_empty()));
+            *hosts = ports.keys().filter(|id| id.starts_with(PASSTHROUGH)).count();
             lost.retain(|name, time| now.saturating_sub(*time) < LOST_PROXY_S && !is_online(mesh, name));
             ends.retain(|_, (time, _)| now.saturating_sub(*time) < LOST_PROXY_S);
             gaps.retain(|_, time| *time >= oldest);

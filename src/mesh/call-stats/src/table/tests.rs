@@ -30,7 +30,7 @@ fn record(table: &TrafficTable, now: u32, caller: &str, requests: u64, failed: u
 
 /// The answer as another replica reads it.
 fn ask(table: &TrafficTable, [own_now, now]: [u32; 2], series: SeriesFilter) -> TrafficSnapshot {
-    let snapshot = table.query(own_now, &TrafficQuery { mesh: Some("m".to_owned()), services: None, series, now });
+    let snapshot = table.query(own_now, &TrafficQuery { mesh: Some("m".to_owned()), ..TrafficQuery::new(series, now) });
     serde_json::from_value(serde_json::to_value(snapshot).unwrap()).unwrap()
 }
 
@@ -111,7 +111,7 @@ fn batches_keep_the_time_of_their_calls_and_a_malformed_report_spoils_no_other()
 proptest! {
     #[test]
     fn the_search_skips_no_series_with_a_symptom(
-        reports in prop::collection::vec((1..20_u32, 0..=20_u64), 1..12), divisor in 1..6_u64, kind in 0..6_u8, replicas in 1..4_u32,
+        reports in prop::collection::vec((1..20_u32, 0..=20_u64), 1..12), divisor in 1..6_u64, kind in 0..8_u8, replicas in 1..4_u32,
     ) {
         let (table, mut now) = (TrafficTable::new(1, 9), START);
         for (pause, bad) in [(0, 0), (5, 0)].into_iter().chain(reports) {
@@ -123,6 +123,8 @@ proptest! {
                 2 => tally.waiting = bad,
                 3 => tally.failed_connects = bad,
                 4 => tally.unanswered = bad,
+                5 => tally.cancelled = bad,
+                6 => tally.stalled = 3 * bad,
                 _ => tally.client_errors = bad,
             }
             now += pause;

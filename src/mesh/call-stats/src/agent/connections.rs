@@ -1,0 +1,78 @@
+//! Follows the open TCP connections between Envoy and the application, from samples of the kernel's counters.
+//!
+//! An idle connection and one whose server hangs are both silent. They differ in who has sent the last byte. Some protocols
+//! rest after a message of the client, such as an acknowledgement, so each target must first show that its protocol does not.
+
+use std::cmp::Ordering;
+use std::collections::HashMap;
+use std::net::SocketAddr;
+
+use crate::tally::CallTally;
+
+/// Further connections are counted only when they open and end.
+const CONNECTIONS_MAX: usize = 50_000;
+/// So many samples can reverse the opinion about a protocol.
+const SCORE_MAX: i32 = 100;
+
+/// What the kernel knows about a connection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ConnectionSample {
+    pub client_bytes: u64,
+    pub server_bytes: u64,
+    /// The time since the client last sent data, to a few milliseconds.
+    pub client_silence_ms: u32,
+    pub server_silence_ms: u32,
+}
+
+#[derive(Debug)]
+pub(super) struct OpenConnection {
+    pub(super) target: String,
+    pub(super) host: String,
+    /// The bytes that were already counted.
+    pub(super) counted: ConnectionSample,
+    /// Whether the client had sent the last byte at the previous sample.
+    was_waiting: bool,
+}
+
+/// By the address of the client.
+#[derive(Debug, Default)]
+pub(super) struct OpenConnections(pub(super) HashMap<SocketAddr, OpenConnection>);
+
+impl OpenConnections {
+    pub(super) fn open(&mut self, client: SocketAddr, target: &str, host: &str) {
+        if self.0.len() < CONNECTIONS_MAX {
+            let connection = OpenConnection {
+                target: target.to_owned(),
+                host: host.to_owned(),
+                counted: ConnectionSample::default(),
+                was_waiting: false,
+            };
+            self.0.insert(client, connection);
+        }
+    }
+}
+
+/// Positive if the working connections of a target mostly rest after a message of the server.
+#[derive(Debug, Default)]
+pub(super) struct ProtocolScore(i32);
+
+impl OpenConnection {
+    /// What has happened since the previous sample. Without a sample, the connection only counts as open.
+    pub(super) fn update(&mut self, sample: Option<ConnectionSample>, score: &mut ProtocolScore) -> CallTally {
+        let mut tally = CallTally { open_connections: 1, ..CallTally::default() };
+        let Some(sample) = sample else { return tally };
+        tally.client_bytes = sample.client_bytes.saturating_sub(self.counted.client_bytes);
+        tally.server_bytes = sample.server_bytes.saturating_sub(self.counted.server_bytes);
+        let last_sender = sample.client_silence_ms.cmp(&sample.server_silence_ms);
+        let is_waiting = sample.client_bytes > 0 && (sample.server_bytes == 0 || last_sender == Ordering::Less);
+        if tally.server_bytes > 0 {
+            tally.active_connections = 1;
+            score.0 = (score.0 + last_sender as i32).clamp(-SCORE_MAX, SCORE_MAX);
+        } else if is_waiting && self.was_waiting && score.0 > 0 {
+            tally.stalled = 1;
+        }
+        self.counted = sample;
+        self.was_waiting = is_waiting;
+        tally
+    }
+}

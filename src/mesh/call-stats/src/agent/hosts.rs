@@ -1,0 +1,88 @@
+//! Names the hosts that the passthrough calls, and tells which failed DNS queries are failed calls.
+
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::net::{IpAddr, SocketAddr};
+
+use super::UptimeSeconds;
+
+/// Calls to further hosts are reported together.
+const REPORTED_MAX: usize = 32;
+/// A host without calls makes room for others after this time.
+const IDLE_S: u32 = 600;
+/// The limit for remembered names, and for their addresses.
+const REMEMBERED_MAX: usize = 4096;
+
+/// The result of a DNS query for addresses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LookupResult {
+    /// The name exists. It may have no address of the requested family.
+    Found(Vec<IpAddr>),
+    /// The name does not exist.
+    NotFound,
+    /// No resolver answered, or it reported an error.
+    Failed,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct OutsideHosts {
+    /// When each name last had addresses.
+    resolved: HashMap<String, UptimeSeconds>,
+    /// The last name that had each address, and when.
+    names: HashMap<IpAddr, (UptimeSeconds, String)>,
+    /// When each host that is reported by name was last called.
+    reported: HashMap<String, UptimeSeconds>,
+}
+
+impl OutsideHosts {
+    /// Notes a query. If it stands for a failed call, returns the host for which that is reported.
+    ///
+    /// A resolver tries each search domain, so most names that do not exist are no failure. Only those count that existed.
+    pub(super) fn add_lookup(&mut self, now: UptimeSeconds, name: &str, result: &LookupResult) -> Option<String> {
+        match result {
+            LookupResult::Found(addresses) if addresses.is_empty() => None,
+            LookupResult::Found(addresses) => {
+                self.resolved.insert(name.to_owned(), now);
+                self.names.extend(addresses.iter().map(|address| (*address, (now, name.to_owned()))));
+                forget_oldest(&mut self.resolved, |time| *time);
+                forget_oldest(&mut self.names, |(time, _)| *time);
+                None
+            }
+            _ if self.resolved.contains_key(name) => Some(self.admit(now, name.to_owned())),
+            LookupResult::NotFound => None,
+            LookupResult::Failed => Some(String::new()),
+        }
+    }
+
+    /// The host for which a call to `IP:port` is reported.
+    pub(super) fn name_host(&mut self, now: UptimeSeconds, address: &str) -> String {
+        let Ok(ip) = address.parse().map(|it: SocketAddr| it.ip()) else { return String::new() };
+        self.admit(now, self.names.get(&ip).map_or_else(|| ip.to_string(), |(_, name)| name.clone()))
+    }
+
+    /// Returns an empty name if there is no room.
+    fn admit(&mut self, now: UptimeSeconds, host: String) -> String {
+        if !self.reported.contains_key(&host) {
+            self.reported.retain(|_, last_call| now < *last_call + IDLE_S);
+            if self.reported.len() >= REPORTED_MAX {
+                return String::new();
+            }
+        }
+        self.reported.insert(host.clone(), now);
+        host
+    }
+}
+
+/// Halves a map that has exceeded its limit.
+fn forget_oldest<K: Eq + Hash, V>(map: &mut HashMap<K, V>, read_time: fn(&V) -> UptimeSeconds) {
+    if map.len() > REMEMBERED_MAX {
+        let mut entries = Vec::from_iter(map.drain());
+        entries.sort_by_key(|(_, value)| read_time(value));
+        map.extend(entries.split_off(entries.len() / 2));
+    }
+}
+
+/// Whether a proxy may report a text as the name or IP address of a host.
+pub fn is_host_name(text: &str) -> bool {
+    text.len() <= 253 && text.bytes().all(|letter| letter.is_ascii_alphanumeric() || b"-_.:".contains(&letter))
+}
