@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use model::Timestamp;
+use server::http::ConnectionDrain;
 
 use super::departure::Departure;
 use super::register::deregister_later;
 use crate::context::SharedContext;
 use crate::credentials::{Grants, PresentedToken};
+use crate::insights::StreamEnd;
 use crate::proxy_id::ProxyId;
 use crate::publisher::{MeshPublisher, ViewReceiver};
 
@@ -29,6 +31,8 @@ pub(crate) struct ConnectionSlot {
     pub(crate) offers: ViewReceiver,
     /// How the stream ended.
     pub(crate) departure: Departure,
+    /// Tells whether this replica has sent the proxy to another one.
+    pub(crate) connection: ConnectionDrain,
     publisher: Arc<MeshPublisher>,
     shared: Arc<SharedContext>,
     /// The grants and the token with which the proxy registered its Dataplane; `None` without an inline Dataplane.
@@ -64,7 +68,17 @@ impl ConnectionSlot {
     fn new(shared: &Arc<SharedContext>, id: ProxyId, stream: u64, offers: ViewReceiver, is_standby: bool) -> Self {
         let publisher = shared.publisher(&id.mesh);
         let shared = Arc::clone(shared);
-        Self { id, stream, is_standby, offers, departure: Departure::default(), publisher, shared, registered: None }
+        Self {
+            id,
+            stream,
+            is_standby,
+            offers,
+            departure: Departure::default(),
+            connection: ConnectionDrain::default(),
+            publisher,
+            shared,
+            registered: None,
+        }
     }
 
     pub(crate) fn publisher(&self) -> &Arc<MeshPublisher> {
@@ -83,7 +97,8 @@ impl Drop for ConnectionSlot {
         if self.registered.is_some() {
             self.shared.last_ended_streams().insert(self.id.clone(), self.stream);
         }
-        let recorded = self.shared.insights.record_disconnect(self.stream, Timestamp::now());
+        let end = if self.connection.target().is_some() { StreamEnd::Moved } else { StreamEnd::Lost };
+        let recorded = self.shared.insights.record_disconnect(self.stream, Timestamp::now(), end);
         self.publisher.leave(&self.id.name, self.stream);
         if let Some((grants, token)) = self.registered.take() {
             let deregister =

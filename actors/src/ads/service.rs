@@ -54,8 +54,8 @@ impl AdsService {
         let client = parts.extensions.get::<Client>().cloned().unwrap_or_default();
         let (out, responses) = mpsc::channel(OUTGOING_LEN_MAX);
         let connection = parts.extensions.get::<ConnectionDrain>().cloned().unwrap_or_default();
-        let body = OutgoingBody::new(responses, Arc::clone(&self.shared.settings.instance_id), connection);
-        let opened = stream::Opened { peer, client, headers: parts.headers, requests };
+        let body = OutgoingBody::new(responses, Arc::clone(&self.shared.settings.instance_id), connection.clone());
+        let opened = stream::Opened { peer, client, connection, headers: parts.headers, requests };
         let span = tracing::info_span!(parent: None, "xds", mesh = Empty, dataplane = Empty);
         self.shared.spawn_here(stream::serve(Arc::clone(&self.shared), opened, out).instrument(span));
         let mut response = http::Response::new(Body::new(body));

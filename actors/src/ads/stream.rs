@@ -5,6 +5,7 @@ use std::sync::Arc;
 use http::HeaderMap;
 use hyper::body::Body as HttpBody;
 use model::Timestamp;
+use server::http::ConnectionDrain;
 use server::limits::{Client, LogLimit};
 use tonic::Status;
 use tracing::{info, warn};
@@ -52,6 +53,7 @@ impl Peer {
 pub(super) struct Opened<B> {
     pub(super) peer: Peer,
     pub(super) client: Client,
+    pub(super) connection: ConnectionDrain,
     pub(super) headers: HeaderMap,
     /// The request body, which is still unread.
     pub(super) requests: B,
@@ -63,7 +65,7 @@ where
     B: HttpBody<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let Opened { peer, client, headers, requests } = opened;
+    let Opened { peer, client, connection, headers, requests } = opened;
     let presented = match PresentedToken::from_headers(&headers, Timestamp::now()) {
         Ok(presented) => presented,
         Err(error) => return refuse(&out, "", error).await,
@@ -113,6 +115,7 @@ where
         Ok(mut admitted) => {
             shared.admission_rate.record();
             admitted.slot.id.record_in_span();
+            admitted.slot.connection = connection;
             admitted.slot.departure.peer = Some(client.peer());
             let counted = StreamCounts::new(start_permit, token, client.authenticated_stream());
             info!(proxy = %admitted.slot.id, stream = admitted.slot.stream, standby = admitted.slot.is_standby.then_some(true), "connected");

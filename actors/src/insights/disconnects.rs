@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use super::queue::LostStream;
+use super::queue::{LostStream, StreamEnd};
 use super::recorder::InsightRecorder;
 
 /// How long a proxy may take to reconnect before it is stored as disconnected. `kuma-dp` pauses for up to half a second.
 const RECONNECT_WAIT: Duration = Duration::from_secs(1);
+/// The same for a proxy that this replica has moved. Its new replica may be busy, as just after its start.
+const MOVE_WAIT: Duration = Duration::from_secs(10);
 /// Streams that end within this time share one question.
 const BATCH_WINDOW: Duration = Duration::from_millis(250);
 /// The most proxies in one question.
@@ -62,7 +64,9 @@ pub(super) async fn confirm_disconnects(insights: &InsightRecorder) {
         let can_return = replicas.is_some() || !insights.last_write.is_cancelled();
         let (awaited, gone): (Vec<_>, Vec<_>) = missing.into_iter().partition(|lost| {
             let is_quiet = last_return.max(lost.ended_at).elapsed() >= STORM_QUIET_TIME;
-            is_storm && can_return && !is_quiet && lost.ended_at.elapsed() < STORM_WAIT_MAX
+            let is_queued = is_storm && !is_quiet && lost.ended_at.elapsed() < STORM_WAIT_MAX;
+            let is_moving = lost.end == StreamEnd::Moved && lost.ended_at.elapsed() < MOVE_WAIT;
+            can_return && (is_queued || is_moving)
         });
         next_question = Instant::now() + if awaited.is_empty() { Duration::ZERO } else { RECONNECT_WAIT };
         insights.change(|queue| {
@@ -109,6 +113,26 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn a_moved_proxy_has_more_time_to_arrive_than_a_lost_one() {
+        for (name, end, is_stored) in
+            [("60", StreamEnd::Moved, false), ("60", StreamEnd::Lost, true), ("gone", StreamEnd::Moved, true)]
+        {
+            let insights = InsightRecorder::default();
+            insights.replicas.set(Box::new(SlowReplica(Instant::now()))).unwrap();
+            let id = ProxyId { mesh: "m".into(), name: name.into() };
+            insights.record_connect(StreamInsight { id, stream: 1, ..connection("s", 1) });
+            insights.record_disconnect(1, Timestamp::UNIX_EPOCH, end);
+            insights.last_write.cancel();
+            confirm_disconnects(&insights).await;
+            assert_eq!(
+                insights.queue().take(9).iter().any(|it| it.disconnect_time.is_some()),
+                is_stored,
+                "{name} {end:?}"
+            );
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn only_a_proxy_that_no_replica_has_is_stored_as_disconnected() {
         let insights = InsightRecorder::default();
         insights.replicas.set(Box::new(SlowReplica(Instant::now()))).unwrap();
@@ -119,7 +143,7 @@ mod tests {
         let names = (0..100).map(|number| number.to_string()).chain(["gone", "back"].map(str::to_owned));
         for (stream, name) in (0..).zip(names) {
             open(stream, name);
-            insights.record_disconnect(stream, Timestamp::UNIX_EPOCH);
+            insights.record_disconnect(stream, Timestamp::UNIX_EPOCH, StreamEnd::Lost);
         }
         open(1000, "back".to_owned());
         insights.last_write.cancel();

@@ -23,6 +23,7 @@ pub use connection::LiveStream;
 pub(crate) use connection::{OpenedStream, StreamInsight, mtls};
 pub(crate) use deferred_registration::DeferredRegistration;
 pub(crate) use exchange_log::ExchangeLog;
+pub(crate) use queue::StreamEnd;
 pub(crate) use recorder::InsightRecorder;
 pub use recorder::OtherReplicas;
 pub(crate) use writer::InsightWriter;

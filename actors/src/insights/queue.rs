@@ -36,11 +36,20 @@ struct QueuedStream {
     ended: Option<DropGuard>,
 }
 
+/// Why a stream has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StreamEnd {
+    /// This replica has sent the proxy to another one, so the proxy is known to run.
+    Moved,
+    Lost,
+}
+
 /// A stream that has ended.
 #[derive(Debug)]
 pub(super) struct LostStream {
     pub(super) id: ProxyId,
     pub(super) stream: u64,
+    pub(super) end: StreamEnd,
     pub(super) ended_at: Instant,
     pub(super) disconnect_time: model::Timestamp,
 }
@@ -81,7 +90,7 @@ impl Queue {
     }
 
     /// Moves a stream to [`Self::lost`]. The returned token is cancelled when the stream is forgotten.
-    pub(super) fn end(&mut self, number: u64, disconnect_time: model::Timestamp) -> CancellationToken {
+    pub(super) fn end(&mut self, number: u64, disconnect_time: model::Timestamp, end: StreamEnd) -> CancellationToken {
         let forgotten = CancellationToken::new();
         let guard = forgotten.clone().drop_guard();
         if let Some(queued) = self.streams.get_mut(&number) {
@@ -90,7 +99,7 @@ impl Queue {
             if self.open.get(&id) == Some(&number) {
                 self.open.remove(&id);
             }
-            self.lost.push_back(LostStream { id, stream: number, ended_at: Instant::now(), disconnect_time });
+            self.lost.push_back(LostStream { id, stream: number, end, ended_at: Instant::now(), disconnect_time });
         }
         forgotten
     }
@@ -249,7 +258,7 @@ mod tests {
     fn a_pending_disconnect_is_dropped_when_the_proxy_is_back() {
         let mut queue = queue(1..2);
         let stream = queue.list_open().next().unwrap().clone();
-        let forgotten = queue.end(1, Timestamp::UNIX_EPOCH);
+        let forgotten = queue.end(1, Timestamp::UNIX_EPOCH, StreamEnd::Lost);
         queue.note(1, |connection| connection.disconnect_time.replace(Timestamp::UNIX_EPOCH).is_none());
         queue.put(StreamInsight { stream: 2, ..stream });
         assert_eq!((numbers(&queue.take(9)), forgotten.is_cancelled()), (vec![2], true));
@@ -258,13 +267,13 @@ mod tests {
     #[test]
     fn a_lost_stream_is_forgotten_when_its_disconnect_is_stored() {
         let mut queue = queue(1..3);
-        let forgotten = queue.end(1, Timestamp::UNIX_EPOCH);
+        let forgotten = queue.end(1, Timestamp::UNIX_EPOCH, StreamEnd::Lost);
         queue.note(1, |_| true);
         assert_eq!((queue.take(9).len(), queue.list_open().count()), (0, 1));
         queue.note(1, |connection| connection.disconnect_time.replace(Timestamp::UNIX_EPOCH).is_none());
         let taken = queue.take(9);
         assert!(!forgotten.is_cancelled());
         queue.finish(&taken[0], None);
-        assert!(forgotten.is_cancelled() && queue.end(7, Timestamp::UNIX_EPOCH).is_cancelled());
+        assert!(forgotten.is_cancelled() && queue.end(7, Timestamp::UNIX_EPOCH, StreamEnd::Lost).is_cancelled());
     }
 }

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::connection::{LiveStream, StreamInsight};
 use super::exchange_log::ExchangeLog;
-use super::queue::Queue;
+use super::queue::{Queue, StreamEnd};
 use crate::proxy_id::ProxyId;
 
 /// The other replicas of this control plane.
@@ -83,8 +83,8 @@ impl InsightRecorder {
     }
 
     /// Records the end of a stream. The returned token is cancelled when the proxy has reconnected, or its disconnect is stored.
-    pub(crate) fn record_disconnect(&self, stream: u64, now: Timestamp) -> CancellationToken {
-        let forgotten = self.queue().end(stream, now);
+    pub(crate) fn record_disconnect(&self, stream: u64, now: Timestamp, end: StreamEnd) -> CancellationToken {
+        let forgotten = self.queue().end(stream, now, end);
         self.stream_lost.notify_one();
         forgotten
     }
