@@ -179,3 +179,32 @@ fn encode(mut entry: LogEntry, ingress: &str, previous: Option<&MeshView>, view:
     let failed = |error| Status::internal(format!("could not encode an entry: {error}"));
     Ok(encode_message(&WireEntry { json: serde_json::to_vec(&entry).map_err(failed)? }))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_configuration_is_only_a_warning_if_the_release_differs() {
+        let (offers, _) = watch::channel(None);
+        let (revisions, report) = Default::default();
+        let mut feed = ReplicaFeed {
+            ingress: "in".into(),
+            offers,
+            index: 0,
+            first_revision: 0,
+            revisions,
+            report,
+            rejections: None,
+        };
+        for (report, has_same_release, expected) in [
+            ("{}", false, None),
+            (r#"{"differs": true}"#, true, Some(FaultReason::ReplicaDegraded)),
+            (r#"{"differs": true}"#, false, Some(FaultReason::IngressReleaseDiffers)),
+            (r#"{"differs": true, "is_unsaved": true}"#, false, Some(FaultReason::ReplicaDegraded)),
+        ] {
+            feed.receive(report.as_bytes()).unwrap();
+            assert_eq!(feed.problem(has_same_release).map(|(reason, _)| reason), expected, "{report}");
+        }
+    }
+}

@@ -22,7 +22,6 @@ use crate::request::auth;
 use crate::request::body::BodyKind;
 use crate::request::call::{Call, PathParams, Query};
 use crate::request::needs::Needs;
-use crate::resources::list::ItemForm;
 use crate::response::errors::{Problem, Refusal};
 use crate::response::gzip;
 use crate::response::text::EVENT_STREAM;
@@ -62,6 +61,14 @@ pub(crate) struct Routes {
     pub(crate) all: Vec<Route>,
     /// The heading in the documentation for the routes that are added next.
     pub(crate) section: &'static str,
+}
+
+/// How the items of a response are rendered.
+#[derive(Clone, Copy)]
+pub(crate) enum ItemForm {
+    Resource,
+    /// A resource with its insight.
+    Overview,
 }
 
 impl Routes {

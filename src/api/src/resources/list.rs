@@ -14,21 +14,13 @@ use super::sources;
 use crate::request::call::Call;
 use crate::request::filters::Filters;
 use crate::request::paging;
-use crate::request::routes::Answer;
+use crate::request::routes::{Answer, ItemForm};
 use crate::response::errors::Problem;
 
 /// A page ends early when it has so many bytes.
 const PAGE_LEN_MAX: usize = 16 << 20;
 
 const TITLE: &str = "Could not retrieve resources";
-
-/// How the items of a response are rendered.
-#[derive(Clone, Copy)]
-pub(crate) enum ItemForm {
-    Resource,
-    /// A resource with its insight.
-    Overview,
-}
 
 /// `GET /meshes/{mesh}/things` and `GET /things`.
 pub(crate) async fn list(call: Call, kind: Kind) -> Answer {

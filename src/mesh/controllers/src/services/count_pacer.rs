@@ -88,7 +88,8 @@ mod tests {
             (10, 1, true, 1, Some(at(20))),
             (20, 0, true, 0, None),
             (29, 100, false, PROMPT_WRITES_MAX, Some(at(32))),
-            (31, 1, false, 0, Some(at(34))),
+            (31, 1, false, 0, Some(at(32))),
+            (32, 0, false, 0, Some(at(34))),
             (34, 1, true, 1, Some(at(44))),
         ] {
             let index = Index::from_state(&State::new(), &ControllerSettings::default(), &mut WorkSet::default());
