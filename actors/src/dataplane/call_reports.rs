@@ -6,9 +6,9 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use call_stats::{
-    CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, GATEWAY_PORT_PREFIX, OTHER_PORTS, PASSTHROUGH,
-    PortSection, ReportEnvelope, ReportRequest, ReportedCaller, ReportedPort, ReportingProxy, TargetCalls, TrafficGap,
-    TrafficTable, UnixSeconds, has_identity,
+    CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, GATEWAY_PORT_PREFIX, OTHER_PORTS, PortSection,
+    ReportEnvelope, ReportRequest, ReportedCaller, ReportedPort, ReportingProxy, TargetCalls, TrafficGap, TrafficTable,
+    UnixSeconds, has_identity,
 };
 use model::kinds::dataplane::ListenerType;
 use model::labels::WORKLOAD;
@@ -188,9 +188,10 @@ impl CallReports {
             workload,
             is_staged: view.staged_for(&self.id.name).is_some(),
         };
-        let add_port =
-            |service, section| self.table.add_port(ReportedPort { service, section, mesh: Arc::clone(mesh) });
-        let add = |service: &Destination, port: &Port| add_port(service.kri.to_string(), Arc::clone(&port.section));
+        let add = |service: &Destination, port: &Port| {
+            let section = Arc::clone(&port.section);
+            self.table.add_port(ReportedPort { service: service.kri.to_string(), section, mesh: Arc::clone(mesh) })
+        };
         let find_in_view = |kri: Kri| {
             let service = view.destination(&kri)?;
             Some(add(service, service.port(&kri.section)?))
@@ -208,7 +209,7 @@ impl CallReports {
                     (Some(called), None) => record(called, CallRole::Caller(None)),
                     (None, None) => {}
                 },
-                CallSide::Passthrough => record(add_port(PASSTHROUGH.to_owned(), "".into()), CallRole::Caller(None)),
+                CallSide::Passthrough => record(self.table.add_outside_host(mesh, &calls.port), CallRole::Caller(None)),
                 CallSide::Inbound => {
                     for (service, port, _) in served.iter().filter(|(.., inbound)| calls.port.parse() == Ok(*inbound)) {
                         record(add(service, port), CallRole::Server);
@@ -290,9 +291,7 @@ mod tests {
             reports.record(&view, view.dataplane("web").unwrap(), report);
             assert!(reports.table.lock_callers().ports.keys().next().unwrap().claimed_by.is_some());
             let (now, series) = (read_traffic_clock(), SeriesFilter::Details { with_outgoing: false });
-            let all = TrafficSnapshot::merge(vec![
-                reports.table.query(now, &TrafficQuery { mesh: None, services: None, series, now }),
-            ]);
+            let all = TrafficSnapshot::merge(vec![reports.table.query(now, &TrafficQuery::new(series, now))]);
             Value::from_iter(
                 all.ports.iter().map(|it| json!([it.port.service, Vec::from_iter(it.series.iter().map(|it| &it.0))])),
             )

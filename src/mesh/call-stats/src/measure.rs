@@ -39,7 +39,9 @@ impl Measure {
         let streaming = tally.streaming as f64;
         let (bad, all) = match self {
             Self::Failed => (tally.failed(|_| true), tally.calls() + streaming),
-            Self::FailedByDenial(is_denial) => (tally.failed(|it| it.is_denial() == is_denial), tally.calls() + streaming),
+            Self::FailedByDenial(is_denial) => {
+                (tally.failed(|it| it.is_denial() == is_denial), tally.calls() + streaming)
+            }
             Self::FailedWith(cause) => (tally.failed(|it| it == cause), tally.calls() + streaming),
             Self::Waiting => (tally.waiting as f64, tally.waiting as f64 + tally.responses() + streaming),
             Self::Cancelled => (tally.cancelled as f64, tally.calls()),

@@ -155,7 +155,8 @@ impl TargetCalls {
         let mut rest = &self.routes[..];
         let items = std::iter::from_fn(move || Some((take_item(&mut rest)?, take_item(&mut rest)?)));
         items.filter_map(|(route, tally)| {
-            let route = str::from_utf8(route).ok().filter(|it| it.len() <= TEXT_LEN_MAX && it.chars().all(is_printable))?;
+            let route =
+                str::from_utf8(route).ok().filter(|it| it.len() <= TEXT_LEN_MAX && it.chars().all(is_printable))?;
             Some((route, CallTally::unpack(tally)))
         })
     }

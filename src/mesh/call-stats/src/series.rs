@@ -59,6 +59,11 @@ impl SeriesSubject {
         matches!(self, Self::Sent | Self::Received)
     }
 
+    /// The method and path pattern, if it is the series of a route.
+    pub fn route(&self) -> Option<&Arc<str>> {
+        if let Self::Route(route) = self { Some(route) } else { None }
+    }
+
     /// The caller, if the series has one.
     pub fn workload(&self) -> Option<&CallingWorkload> {
         if let Self::Caller(workload, _) | Self::FailingCaller(workload, _) = self { Some(workload) } else { None }

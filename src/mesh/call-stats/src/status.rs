@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
 /// The names of gRPC's codes from 1.
 const GRPC_NAMES: [&str; 16] = [
     "CANCELLED",
@@ -28,7 +31,8 @@ const GRPC_UNKNOWN: u16 = 2;
 pub struct ResponseStatus(u16);
 
 /// Whose fault a status indicates.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub enum StatusClass {
     /// 3xx.
     Redirect,
@@ -67,6 +71,11 @@ impl ResponseStatus {
             300..400 => StatusClass::Redirect,
             _ => StatusClass::ClientError,
         }
+    }
+
+    /// Whether the server lacks the method, which clients may probe for.
+    pub fn is_unimplemented(self) -> bool {
+        matches!(self.0, 12 | 501)
     }
 
     /// Whether it refuses the client, and not one request: its credentials are invalid, or its quota is used up.

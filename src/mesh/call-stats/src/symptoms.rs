@@ -90,6 +90,22 @@ pub struct Episode {
 }
 
 impl Episode {
+    /// Counts the calls that have its symptom.
+    pub fn count(&self, tally: &CallTally) -> MeasuredCalls {
+        let measure = match self.symptom {
+            Symptom::Failing(cause) => Measure::FailedByDenial(cause.is_denial()),
+            Symptom::Waiting => Measure::Waiting,
+            Symptom::Cancelled => Measure::Cancelled,
+            Symptom::Stalled => Measure::Stalled,
+            Symptom::ClientErrors => Measure::ClientError,
+            Symptom::Unreachable => Measure::Unreachable,
+            Symptom::Slow => Measure::Slow(self.usual_ms.unwrap_or_default()),
+            Symptom::Unanswered => Measure::Unanswered,
+            Symptom::Stopped => return MeasuredCalls::default(),
+        };
+        measure.count(tally)
+    }
+
     /// A short timeline that stands for the calls before the episode and for its start. With it, the episode is recognized when
     /// those calls are no longer in the table.
     pub fn to_baseline(&self) -> Timeline {
@@ -194,7 +210,8 @@ impl TrafficThresholds {
 
     /// An instance whose requests rarely get a client error.
     fn find_accepting(&self, instances: &[CallTally]) -> Option<CallTally> {
-        let is_accepting = |it: &&CallTally| it.calls() >= USUAL_RESPONSES_MIN && Measure::ClientError.count(it).is_rare();
+        let is_accepting =
+            |it: &&CallTally| it.calls() >= USUAL_RESPONSES_MIN && Measure::ClientError.count(it).is_rare();
         // Such an instance may report to another replica.
         let assumed = (self.replicas > 1).then(|| CallTally { requests: 1, ..CallTally::default() });
         instances.iter().find(is_accepting).cloned().or(assumed)
@@ -295,7 +312,8 @@ impl Judge<'_> {
     fn find_evidence(&self, share: f64, count: impl Fn(&CallTally) -> MeasuredCalls) -> Option<UnixSeconds> {
         self.timeline.since(window_start(self.now, CURRENT_S)).iter().find(|bucket| count(&bucket.tally).bad > 0.0)?;
         let buckets = self.timeline.since(window_start(self.now, LOOK_BACK_S));
-        let (sums, parts) = (Vec::from_iter(MeasuredCalls::accumulate(buckets, count)), f64::from(self.thresholds.replicas));
+        let (sums, parts) =
+            (Vec::from_iter(MeasuredCalls::accumulate(buckets, count)), f64::from(self.thresholds.replicas));
         let index = sums.iter().position(|sum| {
             sum.bad * parts >= f64::from(self.thresholds.calls_min) && sum.deviation(share) * parts.sqrt() > DEVIATIONS
         })?;

@@ -16,6 +16,7 @@ const REQUEST_LEN: usize = 72;
 const ENTRY_LEN: usize = 72;
 /// The kernel sends at most this much at once.
 const DATAGRAM_LEN_MAX: usize = 32 << 10;
+const INET_DIAG_INFO: u16 = 2;
 const INET_DIAG_SKV6ONLY: u16 = 11;
 /// The states `TCP_ESTABLISHED` and `TCP_LISTEN`, as bit masks.
 const CONNECTED: u32 = 1 << 1;
@@ -32,7 +33,22 @@ pub struct SocketEntry {
     pub uid: u32,
     /// The number in the link `socket:[INODE]` under `/proc/PID/fd`.
     pub inode: u32,
+    /// Only from [`list_transfers`], and only since Linux 4.1.
+    pub transfer: Option<SocketTransfer>,
     is_v6_only: bool,
+}
+
+/// The data that a TCP socket has sent and received, from `tcp_info`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SocketTransfer {
+    /// The bytes that the peer has acknowledged. The opening side counts its SYN as one.
+    pub sent_bytes: u64,
+    /// The bytes that have arrived.
+    pub received_bytes: u64,
+    /// The time since data was last sent, or else since the connection was opened.
+    pub last_sent_ms: u32,
+    /// The same for received data.
+    pub last_received_ms: u32,
 }
 
 impl SocketEntry {
@@ -49,7 +65,7 @@ impl SocketEntry {
 /// # Errors
 /// If the kernel lacks `inet_diag`.
 pub fn list_listeners() -> io::Result<Vec<SocketEntry>> {
-    list(libc::IPPROTO_TCP, LISTENING, 0)
+    list(libc::IPPROTO_TCP, LISTENING, 0, 0)
 }
 
 /// The established TCP connections with this local port.
@@ -57,7 +73,15 @@ pub fn list_listeners() -> io::Result<Vec<SocketEntry>> {
 /// # Errors
 /// If the kernel lacks `inet_diag`.
 pub fn list_connections(port: u16) -> io::Result<Vec<SocketEntry>> {
-    list(libc::IPPROTO_TCP, CONNECTED, port)
+    list(libc::IPPROTO_TCP, CONNECTED, port, 0)
+}
+
+/// All established TCP connections, with their transfers.
+///
+/// # Errors
+/// If the kernel lacks `inet_diag`.
+pub fn list_transfers() -> io::Result<Vec<SocketEntry>> {
+    list(libc::IPPROTO_TCP, CONNECTED, 0, 1 << (INET_DIAG_INFO - 1))
 }
 
 /// The connected UDP sockets with this local port.
@@ -65,11 +89,12 @@ pub fn list_connections(port: u16) -> io::Result<Vec<SocketEntry>> {
 /// # Errors
 /// If the kernel lacks `udp_diag`.
 pub fn list_connected_udp(port: u16) -> io::Result<Vec<SocketEntry>> {
-    list(libc::IPPROTO_UDP, CONNECTED, port)
+    list(libc::IPPROTO_UDP, CONNECTED, port, 0)
 }
 
 /// The kernel prepares each datagram during the previous system call, so this never waits. Port 0 stands for all.
-fn list(protocol: i32, states: u32, port: u16) -> io::Result<Vec<SocketEntry>> {
+/// `extensions` is the bit mask of the optional attributes that are wanted.
+fn list(protocol: i32, states: u32, port: u16, extensions: u8) -> io::Result<Vec<SocketEntry>> {
     let mut socket =
         Socket::new(libc::AF_NETLINK.into(), Type::DGRAM.nonblocking(), Some(libc::NETLINK_SOCK_DIAG.into()))?;
     let mut datagram = vec![0; DATAGRAM_LEN_MAX];
@@ -79,7 +104,7 @@ fn list(protocol: i32, states: u32, port: u16) -> io::Result<Vec<SocketEntry>> {
         request[..4].copy_from_slice(&(REQUEST_LEN as u32).to_ne_bytes());
         request[4..6].copy_from_slice(&SOCK_DIAG_BY_FAMILY.to_ne_bytes());
         request[6..8].copy_from_slice(&((libc::NLM_F_REQUEST | libc::NLM_F_DUMP) as u16).to_ne_bytes());
-        request[16..18].copy_from_slice(&[family as u8, protocol as u8]);
+        request[16..19].copy_from_slice(&[family as u8, protocol as u8, extensions]);
         request[20..24].copy_from_slice(&states.to_ne_bytes());
         request[24..26].copy_from_slice(&port.to_be_bytes());
         socket.send(&request)?;
@@ -121,8 +146,25 @@ fn read_entry(message: &[u8]) -> Option<SocketEntry> {
             ip => SocketAddr::new(ip, port),
         })
     };
-    let is_v6_only = find_attribute(message.get(ENTRY_LEN..)?, INET_DIAG_SKV6ONLY) == Some(&[1]);
-    Some(SocketEntry { local: address(4, 8)?, peer: address(6, 24)?, uid: number(64)?, inode: number(68)?, is_v6_only })
+    let attributes = message.get(ENTRY_LEN..)?;
+    Some(SocketEntry {
+        local: address(4, 8)?,
+        peer: address(6, 24)?,
+        uid: number(64)?,
+        inode: number(68)?,
+        transfer: find_attribute(attributes, INET_DIAG_INFO).and_then(read_transfer),
+        is_v6_only: find_attribute(attributes, INET_DIAG_SKV6ONLY) == Some(&[1]),
+    })
+}
+
+/// Reads a `tcp_info`.
+fn read_transfer(info: &[u8]) -> Option<SocketTransfer> {
+    Some(SocketTransfer {
+        last_sent_ms: u32::from_ne_bytes(field(info, 44)?),
+        last_received_ms: u32::from_ne_bytes(field(info, 52)?),
+        sent_bytes: u64::from_ne_bytes(field(info, 120)?),
+        received_bytes: u64::from_ne_bytes(field(info, 128)?),
+    })
 }
 
 fn find_attribute(mut attributes: &[u8], wanted: u16) -> Option<&[u8]> {
@@ -142,6 +184,7 @@ fn field<const LEN: usize>(bytes: &[u8], offset: usize) -> Option<[u8; LEN]> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
     use std::net::{TcpListener, TcpStream};
 
     use socket2::Domain;
@@ -165,6 +208,20 @@ mod tests {
                 assert_eq!(is_listed, TcpStream::connect(address).is_ok(), "{bound} {is_v6_only} {ip}");
             }
         }
+    }
+
+    #[test]
+    fn a_transfer_has_the_bytes_of_both_directions() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (mut server, address) = listener.accept().unwrap();
+        server.write_all(b"hello").unwrap();
+        client.read_exact(&mut [0; 5]).unwrap();
+        client.write_all(b"bye").unwrap();
+        server.read_exact(&mut [0; 3]).unwrap();
+        let transfer = list_transfers().unwrap().iter().find(|entry| entry.peer == address).unwrap().transfer.unwrap();
+        assert_eq!((transfer.sent_bytes, transfer.received_bytes), (5, 3));
+        assert!(transfer.last_received_ms <= transfer.last_sent_ms, "{transfer:?}");
     }
 
     #[test]

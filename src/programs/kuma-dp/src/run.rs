@@ -41,7 +41,7 @@ use crate::machine::{self, RESOLV_CONF, private_files, socket_path};
 use crate::metrics::{self, MetricsHandler, OwnMetrics, Scraper, SharedConfig};
 use crate::otel::{self, OtelHandler, SharedPlan};
 use crate::redirection::{DeclaredPort, RedirectRequester, RulesMonitor};
-use crate::relay::{AddressTableReader, CallReporter, ServiceCheck, XdsSource};
+use crate::relay::{AddressTableReader, CallRecorder, CallReporter, ServiceCheck, XdsSource};
 use crate::reload::{self, Handover};
 use crate::settings::flags::RunFlags;
 use crate::settings::{Settings, TransparentProxy, env};
@@ -153,6 +153,7 @@ struct Proxy {
     join: JoinLink,
     replica: Option<LocalReplica>,
     dns: Option<(DnsTask, SharedRecords)>,
+    calls: CallRecorder,
     /// Answers the probes of the application until it is dropped.
     _probes: Option<AbortOnDropHandle<Result<()>>>,
     client: ProxyClient,
@@ -178,8 +179,9 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
     let envoy = binary::find(&settings.dataplane_runtime.binary_path)?;
     let credentials = CredentialSources::open(&settings, &work_dir).await?;
     let own_metrics = OwnMetrics::install()?;
+    let calls = CallRecorder::default();
     // The queries of the machine may be redirected here already, so DNS must not wait for a control plane.
-    let dns = if settings.dns.enabled { Some(start_dns(&settings, join.serves_containers)?) } else { None };
+    let dns = settings.dns.enabled.then(|| start_dns(&settings, join.serves_containers, calls.clone())).transpose()?;
     // Nor must probes: the kubelet would kill the application of a sidecar that restarts.
     let mut probes = probes::start(&settings, std::env::var("INSTANCE_IP").ok().as_deref())?;
     let replica =
@@ -224,6 +226,7 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
         join,
         replica,
         dns,
+        calls,
         _probes: probes,
         client,
         own_metrics,
@@ -232,7 +235,7 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
     })
 }
 
-fn start_dns(settings: &Settings, serves_containers: bool) -> Result<(DnsTask, SharedRecords)> {
+fn start_dns(settings: &Settings, serves_containers: bool, calls: CallRecorder) -> Result<(DnsTask, SharedRecords)> {
     let port = u16::try_from(settings.dns.proxy_port).context("--dns-proxy-port")?;
     let mut addresses = listen_addresses(settings.dataplane_runtime.transparent_proxy.as_ref(), port);
     if serves_containers {
@@ -240,7 +243,7 @@ fn start_dns(settings: &Settings, serves_containers: bool) -> Result<(DnsTask, S
     }
     let records = SharedRecords::default();
     let upstreams = Upstreams::from_resolv_conf(RESOLV_CONF);
-    let server = DnsServer::bind(&addresses, records.clone(), upstreams, &settings.dns)?;
+    let server = DnsServer::bind(&addresses, records.clone(), upstreams, &settings.dns)?.with_recorder(calls);
     let serve = Generation::current().while_serving(CancellationToken::new(), |stop| server.run(stop));
     Ok((AbortOnDropHandle::new(tokio::spawn(background::named("dns-server", serve))), records))
 }
@@ -319,7 +322,9 @@ impl Proxy {
             Arc::new(Readiness::new(waits_for_dns, admin_address.as_ref())?.with_rules(self.join.rules.clone()));
         let mut components = Components::default();
         let (failed_calls, failures) = mpsc::channel(FAILED_CALLS_MAX);
-        let (reporter, call_log) = CallReporter::start(readiness.terminating.clone(), failed_calls)?;
+        let (reporter, call_log) =
+            CallReporter::start(self.calls.clone(), readiness.terminating.clone(), failed_calls)?;
+        components.add("connection-sampler", self.calls.clone().sample_connections(components.stop_token()));
         let addresses = AddressTableReader::default();
         if let Some((file, ports)) = self.join.redirect_request.take() {
             let dns = self.dns.as_ref().map(|(_, records)| records.clone());

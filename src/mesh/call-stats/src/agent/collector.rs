@@ -197,7 +197,8 @@ impl CallCollector {
             // Parameters of a path can hold a session ID, like its query.
             let path = line.path.split(['?', '#', ';']).next().unwrap_or_default();
             let is_request = line.event == Event::RequestEnded;
-            let [method, path] = [line.method, path].map(|text| if is_request { text.to_owned() } else { String::new() });
+            let [method, path] =
+                [line.method, path].map(|text| if is_request { text.to_owned() } else { String::new() });
             let status = line.result.filter(|_| is_request).unwrap_or_default() as u32;
             // Envoy describes a denied TCP connection as an invalid certificate.
             let detail = if cause == FailureCause::Denied { String::new() } else { describe(line) };

@@ -140,8 +140,11 @@ fn an_unchecked_request_is_a_failure_of_the_gateway_and_a_call_of_the_backend() 
 
 #[test]
 fn a_client_that_leaves_early_has_cancelled_and_an_incident_does_not_become_usual() {
-    let answered = |millis| format!("0 a a;10.0.0.1:80;DownstreamEnd;7;-;via_upstream;200;-;{millis};1;GET;;/;+0 {millis}");
-    let left = |millis| format!("0 a a;10.0.0.1:80;DownstreamEnd;7;DC;downstream_remote_disconnect;0;-;-;1;GET;;/;+0 {millis}");
+    let answered =
+        |millis| format!("0 a a;10.0.0.1:80;DownstreamEnd;7;-;via_upstream;200;-;{millis};1;GET;;/;+0 {millis}");
+    let left = |millis| {
+        format!("0 a a;10.0.0.1:80;DownstreamEnd;7;DC;downstream_remote_disconnect;0;-;-;1;GET;;/;+0 {millis}")
+    };
     for (what, lines, cancelled, failed) in [
         ("early", [vec![answered(300); 5], vec![left(100)]].concat(), 1, 0.0),
         ("late", [vec![answered(30); 5], vec![left(100)]].concat(), 0, 1.0),
@@ -187,7 +190,8 @@ fn a_connection_stalls_only_if_its_client_waits_for_an_answer() {
 }
 
 fn list_routes(requests: impl IntoIterator<Item = (String, u32)>) -> Vec<String> {
-    let line = |(path, status)| format!("1 80 ;;DownstreamEnd;7;-;via_upstream;{status};-;3;;GET;;{path};+0 3;10.0.0.2");
+    let line =
+        |(path, status)| format!("1 80 ;;DownstreamEnd;7;-;via_upstream;{status};-;3;;GET;;{path};+0 3;10.0.0.2");
     let (_, targets) = collect(&Vec::from_iter(requests.into_iter().map(line)));
     targets[0].read_routes().map(|(route, tally)| format!("{route} {}", tally.requests)).collect()
 }

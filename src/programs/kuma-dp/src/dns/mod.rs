@@ -6,6 +6,7 @@
 mod answer;
 mod counts;
 mod destination;
+mod lookups;
 mod records;
 mod resolv_conf;
 mod server;

@@ -17,11 +17,13 @@ use tokio_util::sync::CancellationToken;
 use super::answer::{from_table, read_query, reply};
 use super::counts::{self, Source};
 use super::destination::peer_of;
+use super::lookups::read_lookup;
 use super::records::SharedRecords;
 use super::resolv_conf::DNS_PORT;
 use super::upstream::{Recipient, Transport, Upstreams, read_framed, write_framed};
 use super::waiting::WaitingQueries;
 use crate::generation::sockets;
+use crate::relay::CallRecorder;
 use crate::settings::{Dns, TransparentProxy};
 
 /// The largest query that is taken over UDP.
@@ -61,6 +63,7 @@ struct Resolver {
     upstreams: Upstreams,
     /// Queries over UDP that wait for other resolvers.
     forwarded: WaitingQueries,
+    calls: CallRecorder,
 }
 
 /// What is known of a query without asking anybody.
@@ -98,8 +101,14 @@ impl DnsServer {
             tcp.push(LimitedListener::new(listener, gate.clone(), ReceiveBuffers::Small)?);
         }
         let forwarded = WaitingQueries::new(settings.max_forwarded_queries as usize);
-        let resolver = Resolver { records, upstreams, forwarded };
+        let resolver = Resolver { records, upstreams, forwarded, calls: CallRecorder::default() };
         Ok(Self { udp, tcp, resolver })
+    }
+
+    /// Passes the results of queries on to the call reports.
+    pub(crate) fn with_recorder(mut self, calls: CallRecorder) -> Self {
+        self.resolver.calls = calls;
+        self
     }
 
     /// Serves until `stop`.
@@ -230,7 +239,7 @@ impl Resolver {
             return Some(Known::Forward(query));
         };
         let answer = answer.to_vec().ok()?;
-        counts::answered(&query, Source::Local, &answer, begun);
+        self.record(&query, Source::Local, &answer, begun);
         Some(Known::Answer(answer))
     }
 
@@ -252,8 +261,15 @@ impl Resolver {
                 failure(query)?
             }
         };
-        counts::answered(query, Source::Upstream, &answer, begun);
+        self.record(query, Source::Upstream, &answer, begun);
         Some(answer)
+    }
+
+    fn record(&self, query: &Message, source: Source, answer: &[u8], begun: Instant) {
+        counts::answered(query, source, answer, begun);
+        if let Some((name, result)) = read_lookup(query, answer) {
+            self.calls.add_lookup(&name, &result);
+        }
     }
 }
 

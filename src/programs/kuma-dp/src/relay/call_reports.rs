@@ -1,45 +1,33 @@
-//! Reads the lines that Envoy writes for its calls, and adds reports about them to its xDS stream.
-
-use crate::envoy::process::CallLog;
+//! Adds reports about the recorded calls to Envoy's xDS stream.
 
 use std::hash::{BuildHasher, RandomState};
-use std::io::{BufRead, BufReader, PipeReader, PipeWriter, Read};
+use std::io::{PipeReader, PipeWriter};
 use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use call_stats::{CallCollector, CallLine, CallReport, CallerLog, ReportEnvelope, ReportRequest};
+use call_stats::{CallReport, ReportEnvelope, ReportRequest};
 use prost::Message;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::call_recorder::{CallRecorder, Unreported};
+use crate::envoy::process::CallLog;
+
 /// A replica takes the time of a report for that of its calls. Older calls are discarded, and the report says so.
 const AGE_MAX: Duration = Duration::from_secs(call_stats::REPORT_INTERVAL_MAX_S as u64 + 5);
-/// Envoy writes when it has this much, and once a second.
-const READ_BYTES: usize = 64 << 10;
-
-/// The calls that were not reported yet.
-#[derive(Default)]
-struct Unreported {
-    calls: CallCollector,
-    since: Option<Instant>,
-    callers: CallerLog,
-}
 
 /// Builds the reports. It does nothing while there are no calls.
 pub(crate) struct CallReporter {
-    unreported: Arc<watch::Sender<Unreported>>,
+    recorder: CallRecorder,
     /// What the replica of the current stream has asked for.
     request: Option<ReportRequest>,
     /// The table that got the last report.
     last_table: Option<u32>,
     due: Instant,
-    /// The times of callers are seconds since then.
-    started: Instant,
     stopping: CancellationToken,
     has_reported_stop: bool,
 }
@@ -57,32 +45,26 @@ impl CallReporter {
 
     /// Returns the log for Envoy too. A thread reads it until Envoy exits: while the pipe is full, Envoy keeps all its
     /// logs in memory. `failures` gets the addresses to which the passthrough could not connect, as long as it has room.
-    pub(crate) fn start(stopping: CancellationToken, failures: mpsc::Sender<SocketAddr>) -> Result<(Self, CallLog)> {
+    pub(crate) fn start(
+        recorder: CallRecorder,
+        stopping: CancellationToken,
+        failures: mpsc::Sender<SocketAddr>,
+    ) -> Result<(Self, CallLog)> {
         let (reader, writer) =
             std::io::pipe().context("could not create the pipe through which Envoy reports calls")?;
-        let unreported = Arc::new(watch::Sender::default());
-        let (started, key) = (Instant::now(), format!("{:016x}", RandomState::new().hash_one(())));
-        let (shared, log) = (Arc::clone(&unreported), CallLog { pipe: writer, key: key.clone() });
+        let key = format!("{:016x}", RandomState::new().hash_one(()));
+        let log = CallLog { pipe: writer, key: key.clone() };
+        let shared = recorder.clone();
         std::thread::Builder::new()
             .name("call-log".to_owned())
-            .spawn(move || read_lines(reader, &key, started, &shared, &failures))?;
-        Ok((
-            Self {
-                unreported,
-                request: None,
-                last_table: None,
-                due: started,
-                started,
-                stopping,
-                has_reported_stop: false,
-            },
-            log,
-        ))
+            .spawn(move || shared.read_lines(reader, &key, &failures))?;
+        let due = recorder.started;
+        Ok((Self { recorder, request: None, last_table: None, due, stopping, has_reported_stop: false }, log))
     }
 
     pub(super) fn end_stream(&mut self) {
         self.request = None;
-        self.unreported.send_modify(|it| it.callers.repeat_all());
+        self.recorder.unreported.send_modify(|it| it.callers.repeat_all());
     }
 
     /// Returns `false` if the message of the control plane is for Envoy.
@@ -98,11 +80,13 @@ impl CallReporter {
         let previous_table = self.last_table.filter(|last| *last != table);
         let calls_are_due = async {
             sleep_until(self.due).await;
-            let callers_due = self.unreported.borrow().callers.find_due_time();
-            let mut changes = self.unreported.subscribe();
+            let callers_due = self.recorder.unreported.borrow().callers.find_due_time();
+            let mut changes = self.recorder.unreported.subscribe();
             let has_calls = changes.wait_for(|it| it.since.is_some() || previous_table.is_some());
             match callers_due {
-                Some(time) => drop(timeout_at(self.started + Duration::from_secs(time.into()), has_calls).await),
+                Some(time) => {
+                    drop(timeout_at(self.recorder.started + Duration::from_secs(time.into()), has_calls).await)
+                }
                 None => drop(has_calls.await),
             }
         };
@@ -111,42 +95,17 @@ impl CallReporter {
             () = self.stopping.cancelled(), if !self.has_reported_stop => self.has_reported_stop = true,
         }
         let mut report = CallReport { previous_table, is_stopping: self.has_reported_stop, ..CallReport::default() };
-        self.unreported.send_modify(|Unreported { calls, since, callers }| {
+        self.recorder.unreported.send_modify(|Unreported { calls, since, callers }| {
             report.has_gap = since.take().is_some_and(|since| since.elapsed() > AGE_MAX);
-            let calls = std::mem::take(calls);
-            report.targets = if report.has_gap { Vec::new() } else { calls.finish() };
-            (report.callers, report.has_dropped_callers) = callers.take_due(self.started.elapsed().as_secs() as u32);
+            let now = self.recorder.read_clock();
+            let targets = calls.take_calls(now);
+            report.targets = if report.has_gap { Vec::new() } else { targets };
+            (report.callers, report.has_dropped_callers) = callers.take_due(now);
         });
         // A little early, so that the next report follows a write of Envoy at once.
         self.due = Instant::now() + Duration::from_secs(interval_s.into()).saturating_sub(Duration::from_millis(100));
         self.last_table = Some(table);
         ReportEnvelope { report: Some(report), request: None }.encode_to_vec().into()
-    }
-}
-
-fn read_lines(
-    pipe: PipeReader,
-    key: &str,
-    started: Instant,
-    unreported: &watch::Sender<Unreported>,
-    failures: &mpsc::Sender<SocketAddr>,
-) {
-    let (mut pipe, mut line) = (BufReader::with_capacity(READ_BYTES, pipe), Vec::new());
-    while pipe.by_ref().take(READ_BYTES as u64).read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
-        let text = String::from_utf8_lossy(&line);
-        unreported.send_if_modified(|Unreported { calls, since, callers }| {
-            if let Some(line) = text.trim_end_matches('\n').strip_prefix(key).and_then(CallLine::parse) {
-                line.find_unreachable_address().map(|address| failures.try_send(address));
-                calls.add_line(&line);
-                callers.add_line(started.elapsed().as_secs() as u32, &line);
-            }
-            // The lines of one write are reported together.
-            since.is_none()
-                && !calls.is_empty()
-                && !pipe.buffer().contains(&b'\n')
-                && since.replace(Instant::now()).is_none()
-        });
-        line.clear();
     }
 }
 
@@ -160,7 +119,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn reports_need_a_request_and_calls_and_say_what_is_missing() {
-        let (mut reporter, mut envoy) = CallReporter::start(CancellationToken::new(), mpsc::channel(1).0).unwrap();
+        let (mut reporter, mut envoy) =
+            CallReporter::start(CallRecorder::default(), CancellationToken::new(), mpsc::channel(1).0).unwrap();
         let request = |table| ReportEnvelope { report: None, request: Some(ReportRequest { interval_s: 0, table }) };
         let next = async |reporter: &mut CallReporter| {
             ReportEnvelope::decode(reporter.next_report().await).unwrap().report.unwrap()
@@ -169,7 +129,7 @@ mod tests {
             // The second line lacks the key, like one in the name of a certificate.
             let lines = envoy.key.clone() + &"1 80 \t\tTcpUpstreamConnected\t1\n".repeat(2);
             envoy.pipe.write_all(lines.as_bytes()).unwrap();
-            drop(reporter.unreported.subscribe().wait_for(|it| it.since.is_some()).await);
+            drop(reporter.recorder.unreported.subscribe().wait_for(|it| it.since.is_some()).await);
         };
         call(&reporter).await;
         assert!(!reporter.take_request(b"\x0a\x011") && reporter.next_report().now_or_never().is_none());

@@ -6,6 +6,7 @@
 
 mod address_table;
 mod ads;
+mod call_recorder;
 mod call_reports;
 mod codec;
 mod reloads;
@@ -15,6 +16,7 @@ mod socket;
 mod upstream;
 
 pub(crate) use address_table::AddressTableReader;
+pub(crate) use call_recorder::CallRecorder;
 pub(crate) use call_reports::CallReporter;
 pub(crate) use service_check::{LASTING_CAUSE_HEADER, ServiceCheck};
 pub(crate) use setup::XdsSource;

@@ -69,7 +69,7 @@ pub(crate) fn measure_full_table(mesh: Mesh, figures: &mut Figures) -> Result<()
     figures.add("calls: series", table.series() as f64);
     figures.add("calls: table after an hour, MiB", Usage::read(std::process::id())?.rss_mib - before.rss_mib);
     let (started, series) = (Instant::now(), SeriesFilter::Suspects(call_stats::TrafficThresholds::default()));
-    table.query(NOW, &TrafficQuery { mesh: None, services: None, series, now: NOW });
+    table.query(NOW, &TrafficQuery::new(series, NOW));
     figures.add("calls: search of that table for problems, ms", ms(started.elapsed()));
     Ok(())
 }
