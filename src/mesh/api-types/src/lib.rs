@@ -47,6 +47,7 @@ pub use drain::*;
 pub use history::*;
 pub use status::check::*;
 pub use status::faults::*;
+pub use status::findings::*;
 pub use status::impact::*;
 pub use status::propagation::*;
 pub use status::unreachable::*;

@@ -1,9 +1,10 @@
 //! Reads the writes that users made at this control plane.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use api_types::{Excerpt, HistoryChange, HistoryEntry, HistoryPage};
-use model::Timestamp;
+use model::{Key, Meta, Resource, Timestamp};
 use store::{State, Store};
 
 use crate::filter::HistoryFilter;
@@ -70,6 +71,23 @@ impl HistoryReader {
             undo,
             restore,
         })
+    }
+
+    /// The policies before and after each write since a time, by its revision and resource. A write is left out if a version
+    /// was not kept.
+    pub fn list_policy_versions(&self, state: &State, since: Timestamp) -> BTreeMap<(u64, Key), Vec<Arc<Resource>>> {
+        let read = |record: &StoredRecord<'_>| {
+            let key = record.entry.resource.key().filter(|key| key.kind.is_policy)?;
+            let versions: Versions = serde_json::from_str(record.versions).ok()?;
+            let policies = versions.into_iter().flatten().map(|version| {
+                let meta = Meta { labels: version.labels, ..Meta::new(record.entry.time) };
+                let spec = key.kind.codec.admit(version.spec).ok().filter(|_| version.omission.is_none())?;
+                Some(Arc::new(Resource { key: key.clone(), meta, spec, status: None }))
+            });
+            let policies = policies.collect::<Option<_>>()?;
+            Some(((record.entry.revision, key), policies))
+        };
+        self.read_unexpired(state).iter().filter(|record| record.entry.time >= since).filter_map(read).collect()
     }
 
     /// The leader deletes expired records only after two days, and never the newest one.

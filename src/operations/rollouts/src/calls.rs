@@ -6,8 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use call_stats::FailureCause::{self, AuthorizationSkipped, AuthorizationUnavailable, NoRoute};
-use call_stats::{CallTally, CallViewpoint, ComparedCalls, ReportedPort, StageTraffic, TrafficThresholds};
+use call_stats::FailureCause::{AuthorizationSkipped, AuthorizationUnavailable, NoRoute};
+use call_stats::{
+    CallTally, CallViewpoint, ComparedCalls, Measure, MeasuredCalls, ReportedPort, StageTraffic, TrafficThresholds,
+};
 use model::Kri;
 use model::kinds::mesh_rollout::{CallCounts, StageCounts};
 use xds::view::PolicyReach;
@@ -56,81 +58,44 @@ pub(crate) fn add_counts(sum: &mut StageCounts, StageCounts { staged, before, ot
     }
 }
 
-/// What can be wrong with a call.
-#[derive(Clone, Copy)]
-enum Measure {
-    Failed,
-    /// A gateway fails it with this cause. One port has all routes, so even a small share counts.
-    FailedAtGateway(FailureCause),
-    Waiting,
-    Unreachable,
-    Unanswered,
-    ClientError,
-    /// The response takes longer than so many milliseconds.
-    Slow(f64),
-}
-
-#[derive(Clone, Copy)]
-struct Sample {
-    bad: f64,
-    all: f64,
-}
-
-impl Measure {
-    fn count(self, tally: &CallTally) -> Sample {
-        let (bad, all) = match self {
-            Self::Failed => (tally.failed(|_| true), tally.calls() + tally.streaming as f64),
-            Self::FailedAtGateway(cause) => (tally.failed(|it| it == cause), tally.calls()),
-            Self::Waiting => (tally.waiting as f64, tally.calls() + tally.waiting as f64 + tally.streaming as f64),
-            Self::Unreachable => (tally.failed_connects as f64, tally.calls() + tally.failed_connects as f64),
-            Self::Unanswered => (tally.unanswered as f64, tally.calls()),
-            Self::ClientError => (tally.client_errors as f64, tally.calls()),
-            Self::Slow(limit_ms) => (tally.responses_after(limit_ms), tally.responses()),
-        };
-        Sample { bad, all: all.max(bad) }
+/// By how much the share of a measure must rise. Real traffic varies more than independent calls would, and failures vary least.
+fn choose_rise_min(measure: Measure) -> f64 {
+    match measure {
+        // Only gateways are measured by cause. One port has all their routes, so even a small share counts.
+        Measure::FailedWith(_) => 0.0,
+        Measure::Failed | Measure::FailedByDenial(_) => 0.02,
+        _ => 0.2,
     }
+}
 
-    /// By how much its share must rise. Real traffic varies more than independent calls would, and failures vary least.
-    fn rise_min(self) -> f64 {
-        match self {
-            Self::FailedAtGateway(_) => 0.0,
-            Self::Failed => 0.02,
-            _ => 0.2,
+fn describe_measure(measure: Measure, tally: &CallTally) -> String {
+    match measure {
+        Measure::Failed | Measure::FailedByDenial(_) => {
+            format!("fail ({})", tally.main_cause(|_| true).unwrap_or_default().label())
         }
-    }
-
-    fn describe(self, tally: &CallTally) -> String {
-        match self {
-            Self::Failed => format!("fail ({})", tally.main_cause(|_| true).unwrap_or_default().label()),
-            Self::FailedAtGateway(cause) => format!("fail ({})", cause.label()),
-            Self::Waiting => "wait for a response".to_owned(),
-            Self::Unreachable => "cannot connect at first".to_owned(),
-            Self::Unanswered => "end without a byte from the server".to_owned(),
-            Self::ClientError => "get a client error".to_owned(),
-            Self::Slow(limit_ms) => format!("are slow (over {limit_ms:.0}ms)"),
-        }
+        Measure::FailedWith(cause) => format!("fail ({})", cause.label()),
+        Measure::Waiting => "wait for a response".to_owned(),
+        Measure::Cancelled => "are cancelled by their clients".to_owned(),
+        Measure::Stalled => "get no further bytes from the server".to_owned(),
+        Measure::Unreachable => "cannot connect at first".to_owned(),
+        Measure::Unanswered => "end without a byte from the server".to_owned(),
+        Measure::ClientError => "get a client error".to_owned(),
+        Measure::Slow(limit_ms) => format!("are slow (over {limit_ms:.0}ms)"),
     }
 }
 
-impl Sample {
-    fn share(self) -> f64 {
-        self.bad / self.all
-    }
+fn format_percent(calls: MeasuredCalls) -> String {
+    let percent = 100.0 * calls.share();
+    format!("{percent:.*}%", if percent > 0.0 && percent < 1.0 { 2 } else { 0 })
+}
 
-    fn format_percent(self) -> String {
-        let percent = 100.0 * self.share();
-        format!("{percent:.*}%", if percent > 0.0 && percent < 1.0 { 2 } else { 0 })
-    }
-
-    fn log_likelihood(self) -> f64 {
-        [self.bad, self.all - self.bad].into_iter().filter(|it| *it > 0.0).map(|it| it * (it / self.all).ln()).sum()
-    }
-
-    /// How much better two shares explain both samples than one.
-    fn log_ratio(self, other: Self) -> f64 {
-        let both = Self { bad: self.bad + other.bad, all: self.all + other.all };
-        self.log_likelihood() + other.log_likelihood() - both.log_likelihood()
-    }
+/// How much better two shares explain both samples than one.
+fn compute_log_ratio(first: MeasuredCalls, second: MeasuredCalls) -> f64 {
+    let log_likelihood = |MeasuredCalls { bad, all }| -> f64 {
+        [bad, all - bad].into_iter().filter(|it| *it > 0.0).map(|it| it * (it / all).ln()).sum()
+    };
+    let both = MeasuredCalls { bad: first.bad + second.bad, all: first.all + second.all };
+    log_likelihood(first) + log_likelihood(second) - log_likelihood(both)
 }
 
 /// Whether a port has clearly less than half of its earlier share of the calls that a workload makes.
@@ -138,9 +103,9 @@ fn has_abandoned_backend(group: &[CallRow<'_>]) -> bool {
     let sent = || group.iter().filter(|row| row.viewpoint == CallViewpoint::Sent).map(|row| row.calls);
     let (all_staged, all_before) = (sent().map(|it| it.staged.calls()).sum(), sent().map(|it| it.before.calls()).sum());
     sent().any(|calls| {
-        let staged = Sample { bad: calls.staged.calls(), all: all_staged };
-        let before = Sample { bad: calls.before.calls(), all: all_before };
-        2.0 * staged.share() < before.share() && staged.log_ratio(before) > LOG_RATIO_MIN
+        let staged = MeasuredCalls { bad: calls.staged.calls(), all: all_staged };
+        let before = MeasuredCalls { bad: calls.before.calls(), all: all_before };
+        2.0 * staged.share() < before.share() && compute_log_ratio(staged, before) > LOG_RATIO_MIN
     })
 }
 
@@ -194,7 +159,7 @@ impl CallRow<'_> {
         [AuthorizationUnavailable, AuthorizationSkipped]
             .into_iter()
             .chain(is_suspicious.then_some(NoRoute))
-            .map(Measure::FailedAtGateway)
+            .map(Measure::FailedWith)
     }
 
     /// `group` has all rows of its group, and `rows` is the number of rows that are judged at the same time.
@@ -207,15 +172,32 @@ impl CallRow<'_> {
         let usual = [&self.calls.before, self.others].into_iter().filter(|it| it.responses() >= REFERENCE_CALLS_MIN);
         let usual_ms = usual.filter_map(|it| it.latency_ms(0.9)).reduce(f64::max);
         let slow = usual_ms.map(|usual_ms| Measure::Slow(thresholds.slow_limit_ms(usual_ms)));
-        let measures =
-            [Measure::Failed, Measure::Waiting, Measure::Unreachable, Measure::Unanswered, Measure::ClientError];
+        let measures = [
+            Measure::Failed,
+            Measure::Waiting,
+            Measure::Cancelled,
+            Measure::Stalled,
+            Measure::Unreachable,
+            Measure::Unanswered,
+            Measure::ClientError,
+        ];
         let of_gateway = self.is_of_gateway().then(|| self.list_gateway_measures(group)).into_iter().flatten();
         let found = measures
             .into_iter()
             .chain(slow)
             .chain(of_gateway)
             .filter_map(|measure| self.compare(measure, thresholds, rows));
-        found.min_by_key(|regression| !regression.is_certain)
+        found.chain(self.find_stop()).min_by_key(|regression| !regression.is_certain)
+    }
+
+    /// A change can stop calls before they reach the proxy, as when it removes the name of a service from DNS.
+    fn find_stop(&self) -> Option<Regression> {
+        (self.calls.has_stopped && self.calls.staged.activity() == 0.0 && self.calls.others.activity() == 0.0).then(
+            || {
+                let message = format!("{} were steady, and have stopped with this stage", self.describe());
+                Regression { message, is_certain: true }
+            },
+        )
     }
 
     fn compare(&self, measure: Measure, thresholds: &TrafficThresholds, rows: usize) -> Option<Regression> {
@@ -226,24 +208,25 @@ impl CallRow<'_> {
             others.bad = self.others.failed(|cause| self.calls.staged.failed(|own| own == cause) > 0.0);
         }
         let mut references = vec![("before", measure.count(&self.calls.before)), ("at other proxies", others)];
-        let is_better = |reference: &Sample| staged.share() >= 1.1 * reference.share() + measure.rise_min();
+        let is_better =
+            |reference: &MeasuredCalls| staged.share() >= 1.1 * reference.share() + choose_rise_min(measure);
         // Even a few calls can show that the change may not be the cause.
         let is_alone = references.iter().all(|(_, sample)| sample.all == 0.0 || is_better(sample));
         references.retain(|(_, sample)| sample.all >= REFERENCE_CALLS_MIN);
         if references.is_empty() && matches!(measure, Measure::Failed) {
-            references.push(("tolerated", Sample { bad: thresholds.failure_percent * 100.0, all: 10_000.0 }));
+            references.push(("tolerated", MeasuredCalls { bad: thresholds.failure_percent * 100.0, all: 10_000.0 }));
         }
-        let weigh = |(_, reference): &(_, Sample)| {
-            if is_better(reference) { staged.log_ratio(*reference) - (rows as f64).ln() } else { 0.0 }
+        let weigh = |(_, reference): &(_, MeasuredCalls)| {
+            if is_better(reference) { compute_log_ratio(staged, *reference) - (rows as f64).ln() } else { 0.0 }
         };
         let log_ratio = references.iter().map(weigh).reduce(f64::min).filter(|it| *it > LOG_RATIO_MIN / 2.0)?;
-        let compared = references.iter().map(|(name, it)| format!("{} {name}", it.format_percent()));
+        let compared = references.iter().map(|(name, it)| format!("{} {name}", format_percent(*it)));
         Some(Regression {
             message: format!(
                 "{} of {} {}: {} of {}, against {}",
-                staged.format_percent(),
+                format_percent(staged),
                 self.describe(),
-                measure.describe(&self.calls.staged),
+                describe_measure(measure, &self.calls.staged),
                 staged.bad,
                 staged.all,
                 Vec::from_iter(compared).join(" and ")
@@ -255,7 +238,8 @@ impl CallRow<'_> {
     fn describe(&self) -> String {
         let (ReportedPort { service, section, .. }, group) = (self.port, self.group);
         let port = Kri::parse(service).map(|kri| format!("{}:{section}", analysis::namespaced_name(&kri)));
-        let port = port.as_deref().unwrap_or("addresses that are no service");
+        let outside = if section.is_empty() { "addresses that are no service" } else { section };
+        let port = port.as_deref().unwrap_or(outside);
         match self.viewpoint {
             CallViewpoint::Sent => format!("the calls from {group} to {port}"),
             CallViewpoint::Received | CallViewpoint::Reached => format!("the calls to {port} at the staged proxies"),

@@ -31,7 +31,9 @@ pub struct StatusPage<T> {
 pub enum ServiceHealth {
     /// None of its instances is ready.
     Unavailable,
-    /// Some instances are offline or not ready, or the service has a fault.
+    /// Its calls have an error in `/check`.
+    Failing,
+    /// Some instances are offline or not ready, the service has a fault, or its calls have a warning.
     Degraded,
     /// Its zone cannot be asked.
     Unknown,
@@ -78,6 +80,8 @@ pub enum ProxyHealth {
     LockedOut,
     /// A part of its configuration or its certificate is missing.
     Faulty,
+    /// The calls to it have an error in `/check`.
+    Failing,
     /// It is not connected.
     Offline,
     /// Its replica or zone did not report on it.

@@ -1,15 +1,19 @@
 //! `GET /meshes/{mesh}/_traffic`: what happened to the calls of services in the last hour.
 
-use crate::checks::CheckSeverity;
-pub use call_stats::FailureCause;
-use model::Timestamp;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use call_stats::{CallingWorkload, ReportedPort, SeriesSubject, Timeline};
+pub use call_stats::{FailureCause, StatusClass};
+use model::{Resource, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
+use crate::checks::CheckSeverity;
 use crate::{Excerpt, NamedResource, SeenCall, UnreachablePeer};
 
-/// The traffic of services. Lists begin with the most errors and denials, and then the most calls.
+/// The traffic of services. Lists begin with the worst findings, then the most errors and denials, and then the most calls.
 #[skip_serializing_none]
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -28,12 +32,15 @@ pub struct TrafficReport {
     pub services: Vec<ServiceTraffic>,
     /// The calls to the service, and to multizone services that select it. In the list of all services, only with `edges`.
     pub callers: Vec<TrafficEdge>,
+    /// What `/check` reports about these calls, whatever the window is. Root causes come first.
+    pub problems: Vec<TrafficProblem>,
     /// The calls of the instances of the service. Empty in the list of all services, like the next three lists.
     pub outgoing: Vec<TrafficEdge>,
     /// Where the calls to the service went.
     pub instances: Vec<InstanceTraffic>,
-    /// What `/check` reports about these calls, whatever the window is.
-    pub problems: Vec<TrafficProblem>,
+    /// The requests to the service by method and path, as its instances saw them.
+    #[serde(default)]
+    pub routes: Vec<RouteTraffic>,
     /// Some of the calls to the service that failed in the last hour, newest first.
     pub failed_calls: Vec<FailedCall>,
     /// With `history`, for one service: the changes of the last hour, newest first.
@@ -76,10 +83,13 @@ pub struct TrafficService {
 }
 
 /// All calls to a service: as its callers saw them, or as its instances did if those got more.
+#[skip_serializing_none]
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceTraffic {
     pub service: TrafficService,
+    /// That of the worst problem of these calls; absent if they have none.
+    pub severity: Option<CheckSeverity>,
     pub traffic: TrafficRates,
     /// With `history`: the minutes of the last hour in which calls were reported, oldest first.
     pub history: Vec<TrafficPoint>,
@@ -106,8 +116,10 @@ pub struct TrafficEdge {
     /// The identifiers of the MeshServices of the caller, and of the multizone services that select them.
     pub caller_services: Vec<String>,
     pub service: TrafficService,
-    /// The name or number of the port; empty for `passthrough`.
+    /// The name or number of the port. For `passthrough` it is the name or IP address of the host, or empty for further hosts.
     pub port: String,
+    /// That of the worst problem of these calls; absent if they have none.
+    pub severity: Option<CheckSeverity>,
     /// The service that the workload called, if a route led here.
     pub routed_from: Option<TrafficService>,
     pub traffic: TrafficRates,
@@ -128,6 +140,20 @@ pub struct InstanceTraffic {
     /// Whether the service lists it as a Pod or machine without a sidecar, so that its calls are not encrypted.
     #[serde(default)]
     pub plaintext: bool,
+    /// That of the worst problem at this endpoint; absent if it has none.
+    pub severity: Option<CheckSeverity>,
+    pub traffic: TrafficRates,
+}
+
+/// The requests with one method and path pattern.
+#[skip_serializing_none]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RouteTraffic {
+    /// Such as `GET /orders/*`, where `*` stands for an identifier and `**` for the rest of a long path. The route `other` has
+    /// the paths that never existed, and those beyond the limit of 100 routes.
+    pub route: String,
+    /// That of the worst problem of this route; absent if it has none.
+    pub severity: Option<CheckSeverity>,
     pub traffic: TrafficRates,
 }
 
@@ -160,18 +186,29 @@ pub struct TrafficRates {
     pub denied: f64,
     /// Up to this rate, failures are background errors: `traffic.failurePercent` of the calls.
     pub error_threshold: f64,
-    /// Responses of the application with the status 4xx. They count as successful.
+    /// Responses of the application with the status 4xx, or with a client error of gRPC.
     pub client_errors: f64,
+    /// Requests whose client left before the response was due. They count as successful.
+    #[serde(default)]
+    pub cancelled: f64,
     /// Attempts that the proxies of callers repeated.
     pub retries: f64,
     /// Attempts to connect that failed, whether or not a retry saved the call.
     pub failed_connects: f64,
     /// Not a rate: how many requests had been waiting for a response for over 10 s, on average.
     pub waiting: f64,
-    /// The share of calls that neither failed nor were denied, from 0 to 100. Absent without calls.
+    /// Not a rate: how many responses or TCP connections had got no further byte from the server for 10 s, on average.
+    #[serde(default)]
+    pub stalled: f64,
+    /// Absent without TCP connections.
+    pub tcp: Option<TcpRates>,
+    /// The share of calls that neither failed, were denied nor got a client error, from 0 to 100. Absent without calls.
     pub success_percent: Option<f64>,
     /// The errors and denials by cause, the most frequent first.
     pub causes: Vec<CauseRate>,
+    /// The responses of the application with a status from 300, or with a gRPC code other than `OK`, the most frequent first.
+    #[serde(default)]
+    pub statuses: Vec<StatusRate>,
     /// Absent if no server responded.
     pub latency: Option<LatencyPercentiles>,
 }
@@ -181,6 +218,28 @@ impl TrafficRates {
     pub fn calls(&self) -> f64 {
         self.requests.unwrap_or_default() + self.connections.unwrap_or_default()
     }
+}
+
+/// The TCP connections, which may carry any number of queries or messages.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TcpRates {
+    /// Not a rate: how many were open, on average.
+    pub open: f64,
+    /// Bytes per second from clients.
+    pub client_bytes: f64,
+    /// Bytes per second from servers.
+    pub server_bytes: f64,
+}
+
+/// The responses with one status.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct StatusRate {
+    /// Such as `404` or `RESOURCE_EXHAUSTED`.
+    pub status: String,
+    pub class: StatusClass,
+    /// Responses per second.
+    pub rate: f64,
 }
 
 /// The calls that failed for one reason.
@@ -203,6 +262,7 @@ pub struct LatencyPercentiles {
 }
 
 /// Calls to a service that fail, hang or are slow now.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct TrafficProblem {
     /// Its code in `/check`.
@@ -214,15 +274,57 @@ pub struct TrafficProblem {
     /// Where it happens, an example, the policy, and what changed before.
     pub details: Vec<ProblemDetail>,
     pub remedy: String,
-    /// When it began, in RFC 3339; at most an hour ago.
+    /// When it began, in RFC 3339.
     #[schemars(with = "String")]
     pub since: Timestamp,
+    /// The service whose failure causes this one.
+    #[serde(rename = "rootCause")]
+    pub root_cause: Option<TrafficService>,
+    #[serde(skip)]
+    pub scope: Option<Arc<ProblemScope>>,
+}
+
+/// The calls that have a problem. Only the control plane that has found the problem knows them.
+#[derive(Debug)]
+pub struct ProblemScope {
+    pub port: ReportedPort,
+    /// Whether the calls are denied. A port can have one problem of either kind.
+    pub is_denial: bool,
+    /// The identifier of the service whose failure causes this one.
+    pub root_cause: Option<String>,
+    /// The workloads that make them, with their zones; empty if any caller may be affected.
+    pub callers: Vec<(Arc<str>, Arc<CallingWorkload>)>,
+    /// The zones and names of the endpoints that have the problem, as in [`InstanceTraffic`].
+    pub endpoints: Vec<(String, String)>,
+    /// The stored names of the Dataplanes of those endpoints.
+    pub dataplanes: Vec<Arc<str>>,
+    /// The identifiers of the called service, and of its members at whose instances the problem occurs.
+    pub services: Vec<String>,
+    /// The routes that have it.
+    pub routes: Vec<Arc<str>>,
+    /// The seconds from the first to the latest call that had it.
+    pub duration_s: u32,
+    /// What its series were like before, as a result of [`call_stats::Episode::to_baseline`].
+    pub baselines: Vec<(SeriesSubject, Timeline)>,
+}
+
+impl ProblemScope {
+    /// Whether the calls go to one of these services, or come from one.
+    pub fn involves(&self, services: &BTreeSet<String>) -> bool {
+        let mut callers = self.callers.iter().flat_map(|(_, workload)| &workload.services);
+        services.contains(&self.port.service) || callers.any(|service| services.contains(service))
+    }
+
+    /// Whether it can affect the calls of this workload.
+    pub fn affects(&self, zone: &str, caller: &str) -> bool {
+        self.callers.is_empty() || self.callers.iter().any(|(own_zone, own)| **own_zone == *zone && own.name == caller)
+    }
 }
 
 /// One fact about a problem.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct ProblemDetail {
-    /// A word such as `Where`, `Example`, `Policy` or `Change`.
+    /// A word such as `Where`, `Example`, `Policy`, `Change` or `Command`.
     pub label: String,
     pub text: String,
 }
@@ -272,16 +374,23 @@ pub struct RecentChange {
     /// Such as `MeshTimeout orders was updated`.
     pub description: String,
     pub resource: NamedResource,
-    /// Whether a policy is known to still select all proxies that it selected before.
+    /// The policy before and after the change; empty if either is unknown.
     #[serde(skip)]
-    pub keeps_target: bool,
-    /// Whether its rollout has taken it back.
+    pub versions: Vec<Arc<Resource>>,
+    /// When its rollout took it back.
     #[serde(skip)]
-    pub is_reverted: bool,
+    pub revert_time: Option<Timestamp>,
     /// Its entry in `/history`.
     pub revision: Option<u64>,
     /// The zone of that entry; only set by a global control plane.
     pub zone: Option<String>,
+}
+
+impl RecentChange {
+    /// A change of which nothing else is known.
+    pub fn new(time: Timestamp, description: String, resource: NamedResource) -> Self {
+        Self { time, description, resource, versions: Vec::new(), revert_time: None, revision: None, zone: None }
+    }
 }
 
 /// What really happened to the calls of a workload to a port, with any method and path.

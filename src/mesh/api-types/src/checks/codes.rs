@@ -25,7 +25,7 @@ codes! {
     CALLS:
     APPLICATION_ERRORS = Error "ApplicationErrors":
         "the application answers with errors",
-        "read the logs of the instances; if only one fails, restart it. `kumactl top service NAME --errors` lists the calls";
+        "read the logs of the instances; if only one fails, restart it";
     APPLICATION_DOWN = Error "ApplicationDown":
         "the proxy of the instance cannot connect to its application",
         "check that the application runs, and listens on the address and `servicePort` of its inbound";
@@ -40,11 +40,11 @@ codes! {
         "check the certificate and the trusted CAs of both sides, their clocks, and MeshTLS or the `tls` of the MeshExternalService";
     CALLS_NEWLY_DENIED = Error "CallsNewlyDenied":
         "calls that worked in the last hour, or that a failing service needs, are no longer allowed",
-        "undo the change with `kumactl rollback KIND NAME`, unless a rollout does that; if this is intended, stop the caller, or name it in a `deny` rule",
+        "undo the change, unless a rollout does that; if this is intended, stop the caller, or name it in a `deny` rule",
         "tasks/permissions.md";
     GATEWAY_DENIED = Error "GatewayDenied":
         "a backend denies all requests of a gateway",
-        "run `kumactl explain request URL`; if the backend needs a token that the gateway verifies, set `forwardOriginalToken`",
+        "allow the gateway in a permission of the backend; if the backend needs a token that the gateway verifies, set `forwardOriginalToken`",
         "tasks/gateway/routes.md#find-out-why-a-request-fails";
     NO_ROUTE = Error "NoRoute":
         "no route matches the request, or its backend does not exist",
@@ -75,7 +75,7 @@ codes! {
         "tasks/timeouts.md";
     NO_RESPONSE = Error "NoResponse":
         "clients wait for a response, or give up without one",
-        "check whether the application hangs or is overloaded, or the network drops packets; for long polls, set `traffic.toleratedServices`";
+        "check whether the application hangs or is overloaded, or the network drops packets; if this is normal for it, set `traffic.toleratedServices`";
     WRONG_PROTOCOL = Error "WrongProtocol":
         "the client or the server speaks another protocol than the port declares",
         "correct the `protocol` of the inbound, or the `appProtocol` of the Service; use `tcp` for TLS and for databases";
@@ -88,9 +88,18 @@ codes! {
     REFUSED_BY_PROXY = Error "RefusedByProxy":
         "a proxy refuses the request itself",
         "look up the example in Envoy's response code details, and check the filters that a MeshProxyPatch adds";
+    NAME_NOT_RESOLVED = Error "NameNotResolved":
+        "the name of the destination does not resolve in DNS",
+        "check the DNS record and the resolvers; for a service of the mesh, check the MeshScope of the caller";
+    REQUESTS_REJECTED = Error "RequestsRejected":
+        "the application answers nearly all requests with the status 4xx or a client error of gRPC, which was rare before",
+        "check the last deployment of both sides, the credentials and the quota of the caller, and routes that rewrite paths";
+    SERVER_STALLED = Error "ServerStalled":
+        "a TCP server that answered steadily now sends nothing, although its clients keep sending",
+        "check whether the application hangs, waits for a lock or has a full disk, or the network drops packets";
     DEPENDENCY_SLOW = Error "DependencySlow":
         "a service is so slow that the services that call it fail",
-        "check its load and its instances with `kumactl top service NAME`";
+        "check its load and its instances";
     DEPENDENCY_FAILING = Error "DependencyFailing":
         "a service fails, and so do its own calls to another service",
         "fix the service that it depends on first";
@@ -104,6 +113,15 @@ codes! {
     CALLS_WAITING = Warning "CallsWaiting":
         "requests have had no response for over ten seconds",
         "unless they are streams that wait for their first message, check whether the application hangs";
+    CALLS_CANCELLED = Warning "CallsCancelled":
+        "most clients now cancel their requests before the response, which was rare before",
+        "the data cannot tell a slow server from impatient clients: compare the latency with the timeout of the clients";
+    CALLS_STALLED = Warning "CallsStalled":
+        "responses or TCP connections get no further bytes from the server, which was rare before",
+        "the data cannot tell a hanging server from idle streams or blocking queries: ask the application which it is";
+    CALLS_STOPPED = Warning "CallsStopped":
+        "steady calls have stopped after a change",
+        "the data cannot tell whether this is intended; if it is not, undo the change. This warning ends after 15 minutes";
     RETRIES_HIDE_FAILURES = Warning "RetriesHideFailures":
         "an endpoint fails or is unreachable, but retries save its calls",
         "fix it, or the network to it, before the others fail too";
@@ -112,7 +130,7 @@ codes! {
         "unless they are scanners, add them to the mesh, or make the port permissive with MeshTLS";
     GATEWAY_REFUSES_REQUESTS = Warning "GatewayRefusesRequests":
         "most requests to a gateway now match no route, are denied or exceed a rate limit",
-        "unless they come from scanners, run `kumactl explain request URL`",
+        "unless they come from scanners, check the routes and policies of the gateway",
         "tasks/gateway/routes.md#find-out-why-a-request-fails";
     CONNECTIONS_UNANSWERED = Warning "ConnectionsUnanswered":
         "a TCP server that used to answer now accepts connections, but sends nothing",
@@ -122,10 +140,10 @@ codes! {
         "check the last deployment of both sides, the credentials of the caller, and routes that rewrite paths";
     FAILURES_TOLERATED = Warning "FailuresTolerated":
         "calls fail, but the service is listed in `traffic.toleratedServices`",
-        "nothing, if this is normal for it; `kumactl top service NAME --errors` lists the calls";
+        "nothing, if this is normal for it";
     PASSTHROUGH_FAILING = Warning "PassthroughFailing":
-        "some calls to addresses that are no service of the mesh fail",
-        "`kumactl top service passthrough --errors` lists the addresses";
+        "calls to a host outside the mesh fail, and it is not known that they worked before",
+        "if the application needs that host, check its address and the firewall";
 }
 
 codes! {
@@ -138,6 +156,13 @@ codes! {
         "it is not known whether all calls work",
         "do not rely on this check for those calls: upgrade or reconnect what it names, or repeat it 15 seconds after a restart",
         "reference/traffic.md#partial-answers";
+    RECEIVER_UNREACHABLE = Error "ReceiverUnreachable":
+        "a receiver of notifications is unreachable or refuses them, so nobody may be paged",
+        "check the receiver, the network to it, and its URL in the settings `notifications`; the control plane keeps retrying",
+        "operate/notifications.md";
+    FINDINGS_OMITTED = Warning "FindingsOmitted":
+        "there are too many findings to record and notify them all",
+        "run `kumactl check` for the whole list, and fix the first errors";
     CONTROL_PLANE_UNREACHABLE = Error "ControlPlaneUnreachable":
         "`kumactl` cannot read from the control plane",
         "check that it runs, and its address in `kumactl config control-planes list`";

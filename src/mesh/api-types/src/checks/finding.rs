@@ -18,6 +18,23 @@ pub struct CheckCode {
     pub(crate) details: &'static str,
 }
 
+impl CheckCode {
+    /// Its page and anchor in the manual.
+    pub fn manual(&self) -> String {
+        format!("docs/reference/reasons.md#{}", self.name.to_lowercase())
+    }
+}
+
+impl CheckSeverity {
+    /// Its name in JSON and in metrics.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Error => "error",
+            Self::Warning => "warning",
+        }
+    }
+}
+
 /// An error fails the check. A warning can also occur in a working mesh.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -98,7 +115,7 @@ impl<Item> CheckReport<Item> {
             meaning: code.meaning.to_owned(),
             total: 1,
             remedy: code.remedy.to_owned(),
-            manual: format!("docs/reference/reasons.md#{}", code.name.to_lowercase()),
+            manual: code.manual(),
             items: vec![item],
             other_fields: Map::new(),
         });
@@ -110,6 +127,15 @@ impl<Item> CheckReport<Item> {
         self.traffic = calls.traffic;
         self.findings.splice(..0, calls.findings);
         self.findings.sort_by_key(|finding| finding.severity);
+    }
+
+    /// Keeps the items that meet a condition, which also gets their code.
+    pub fn retain(&mut self, is_kept: impl Fn(&str, &Item) -> bool) {
+        for finding in &mut self.findings {
+            finding.items.retain(|item| is_kept(&finding.code, item));
+            finding.total = finding.items.len();
+        }
+        self.findings.retain(|finding| finding.total > 0);
     }
 
     /// Whether the check fails.

@@ -32,12 +32,21 @@ pub struct CheckItem {
     pub since: Option<Timestamp>,
     /// With `items`: how many more occurrences have the same causes, on any proxy.
     pub similar: Option<usize>,
+    /// Set for a problem of calls.
+    #[serde(skip)]
+    pub calls: Option<std::sync::Arc<crate::ProblemScope>>,
 }
 
 impl CheckItem {
     /// A problem of a control plane. `zone` is empty for the one that responds.
     pub fn new(zone: &str, message: impl Into<String>) -> Self {
         Self { zone: zone.to_owned(), message: message.into(), ..Self::default() }
+    }
+
+    /// The mesh of the resources, or the Mesh that is itself the resource; empty for a problem of a control plane.
+    pub fn find_mesh(&self) -> &str {
+        let mesh = self.origins.iter().find(|origin| origin.kind == model::registry::MESH.name);
+        mesh.filter(|_| self.mesh.is_empty()).map_or(&self.mesh, |origin| &origin.name)
     }
 
     /// Names the resource that has the problem.

@@ -2,6 +2,7 @@
 
 pub(crate) mod check;
 pub(crate) mod faults;
+pub(crate) mod findings;
 pub(crate) mod impact;
 pub(crate) mod propagation;
 pub(crate) mod unreachable;

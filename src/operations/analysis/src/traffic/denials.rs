@@ -43,7 +43,8 @@ impl CallProblem<'_> {
         let lead_s = |change: &RecentChange| since.as_second() - change.time.as_second();
         // Reports are late, so a quick fix can be older than the first one.
         let permissions = changes.iter().filter(|it| it.resource.kind == MESH_TRAFFIC_PERMISSION.name);
-        let recent = permissions.filter(|it| !it.is_reverted && lead_s(it) <= i64::from(REPORT_INTERVAL_MAX_S));
+        let recent =
+            permissions.filter(|it| it.revert_time.is_none() && lead_s(it) <= i64::from(REPORT_INTERVAL_MAX_S));
         let fixed = recent.map(|it| it.time).max().filter(|_| self.lifted_denials > 0);
         // Both times are rounded to seconds.
         changes.retain(|it| !is_denial(self.episode.symptom) || lead_s(it) >= -1 && Some(it.time) != fixed);

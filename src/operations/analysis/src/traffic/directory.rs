@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
-use api_types::{EndpointRole, TrafficService};
+use api_types::{EndpointRole, NamedResource, TrafficService};
 use call_stats::{PASSTHROUGH, SeriesSubject};
 use model::kinds::dataplane::{Dataplane, Inbound, ListenerType};
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneService;
@@ -11,12 +11,11 @@ use model::kinds::mesh_service::ServiceEndpoints;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::{ENV, NAMESPACE, ZONE};
 use model::registry::{
-    DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_MULTI_ZONE_SERVICE, MESH_REQUEST_AUTHENTICATION, MESH_SERVICE,
-    MESH_TRAFFIC_PERMISSION, MESH_ZONE_ADDRESS,
+    DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE, MESH_ZONE_ADDRESS,
 };
 use model::{Key, Kind, Kri, Resource};
 use xds::generators::dataplane::{inbounds, zone_listeners};
-use xds::view::{Destination, Details};
+use xds::view::{Destination, Details, name_workload};
 
 use crate::explain::{ExplainError, full_name, host_port, not_found, service_name, service_names, spellings};
 use crate::namespaced_name;
@@ -55,8 +54,6 @@ pub struct MeshDirectory {
     parents: BTreeMap<String, Vec<String>>,
     /// The Pods and machines that services list as having no sidecar, as `IP:port`.
     without_sidecar: BTreeSet<String>,
-    /// The policies by which servers deny calls.
-    pub(super) access_policies: BTreeMap<Key, Arc<Resource>>,
     others: Vec<Arc<Resource>>,
     index: OnceLock<ProxyIndex>,
 }
@@ -67,6 +64,8 @@ struct ProxyIndex {
     dataplanes: BTreeMap<(String, String), Arc<Resource>>,
     /// Those names by zone and address. Several Dataplanes can claim one.
     addresses: BTreeMap<(String, String), Vec<String>>,
+    /// By zone and by the name of their workload.
+    workloads: BTreeMap<(String, String), Vec<Arc<Resource>>>,
     /// The zone behind each address of a zone ingress.
     ingresses: BTreeMap<String, String>,
 }
@@ -81,23 +80,13 @@ fn list_without_sidecar(service: &Resource) -> Vec<String> {
 
 impl MeshDirectory {
     /// The kinds that it reads.
-    pub const KINDS: [Kind; 8] = [
-        MESH_GATEWAY,
-        MESH_SERVICE,
-        MESH_MULTI_ZONE_SERVICE,
-        MESH_EXTERNAL_SERVICE,
-        DATAPLANE,
-        MESH_ZONE_ADDRESS,
-        MESH_TRAFFIC_PERMISSION,
-        MESH_REQUEST_AUTHENTICATION,
-    ];
+    pub const KINDS: [Kind; 6] =
+        [MESH_GATEWAY, MESH_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_EXTERNAL_SERVICE, DATAPLANE, MESH_ZONE_ADDRESS];
 
     /// `zone` is that of this control plane.
     pub fn new<'a>(zone: Option<&str>, resources: impl Iterator<Item = &'a Arc<Resource>>) -> Self {
         let (others, mut services): (Vec<_>, Vec<_>) =
             resources.cloned().partition(|it| [DATAPLANE, MESH_ZONE_ADDRESS].contains(&it.key.kind));
-        let access_policies =
-            services.extract_if(.., |it| it.key.kind.is_policy).map(|it| (it.key.clone(), it)).collect();
         let gateways = services
             .extract_if(.., |it| it.key.kind == MESH_GATEWAY)
             .map(|it| (Kri::from_resource(&it), Arc::clone(&it.key.name)));
@@ -121,7 +110,6 @@ impl MeshDirectory {
             members,
             parents,
             without_sidecar: services.iter().flat_map(|service| list_without_sidecar(service)).collect(),
-            access_policies,
             others,
             index: OnceLock::new(),
         }
@@ -163,6 +151,20 @@ impl MeshDirectory {
             return Err(not_found("service", name, self.services.values().flat_map(service_names)));
         }
         Ok(found)
+    }
+
+    /// The stored names of these services and gateways, and of the Dataplanes that the services select.
+    pub fn list_resources(&self, services: &BTreeSet<String>) -> BTreeSet<NamedResource> {
+        let mut resources = BTreeSet::new();
+        for service in services.iter().filter_map(|id| self.services.get(id)) {
+            let dataplanes = self.index().dataplanes.iter().filter(|((zone, name), dataplane)| {
+                ["", zone].contains(&&*service.kri.zone) && service.selects(name, &dataplane.meta.labels)
+            });
+            resources.extend(dataplanes.map(|(_, it)| &it.key).chain([&service.key]).map(NamedResource::from));
+        }
+        let gateways = services.iter().filter_map(|id| self.gateways.get(id));
+        resources.extend(gateways.map(|(kri, name)| NamedResource::from(&Key::new(MESH_GATEWAY, &kri.mesh, name))));
+        resources
     }
 
     /// These services, their members, and the multizone services that select them. All of those count some of their calls.
@@ -213,6 +215,30 @@ impl MeshDirectory {
     /// Whether calls to an endpoint are in plaintext because it has no sidecar. A global control plane does not know that.
     pub(super) fn lacks_sidecar(&self, endpoint: &CalledEndpoint) -> bool {
         endpoint.role == EndpointRole::Address && self.without_sidecar.contains(&endpoint.name)
+    }
+
+    /// `None` for a gateway, the passthrough, and a service that has been deleted.
+    pub(super) fn find_destination(&self, service: &str) -> Option<&Destination> {
+        self.services.get(service).map(|it| &**it)
+    }
+
+    /// Whether the first label of a host name is the name of a service, as in `orders.svc.mesh.local`.
+    pub(super) fn is_service_host(&self, host: &str) -> bool {
+        host.split('.').next().is_some_and(|label| self.services.values().any(|it| *it.kri.name == *label))
+    }
+
+    /// The endpoints of an external service that have a host name, and not an IP address.
+    pub(super) fn list_external_hosts(&self, service: &str) -> Vec<String> {
+        let Some(Details::External(spec)) = self.find_destination(service).map(|it| &it.details) else {
+            return Vec::new();
+        };
+        let addresses = spec.endpoints().iter().map(|endpoint| endpoint.address.clone());
+        addresses.filter(|address| address.parse::<std::net::IpAddr>().is_err()).collect()
+    }
+
+    /// The Dataplanes of a calling workload.
+    pub(super) fn list_workload(&self, zone: &str, workload: &str) -> &[Arc<Resource>] {
+        self.index().workloads.get(&(zone.to_owned(), workload.to_owned())).map_or(&[], Vec::as_slice)
     }
 
     pub(super) fn is_gateway(&self, service: &str) -> bool {
@@ -295,6 +321,8 @@ impl MeshDirectory {
                     for (ip, port) in addresses {
                         index.addresses.entry((zone.to_owned(), host_port(&ip, port))).or_default().push(name.clone());
                     }
+                    let workload = name_workload(&resource.meta.labels, &name);
+                    index.workloads.entry((zone.to_owned(), workload)).or_default().push(Arc::clone(resource));
                     index.dataplanes.insert((zone.to_owned(), name), Arc::clone(resource));
                 }
                 let addresses = resource.spec::<MeshZoneAddress>().into_iter().flat_map(MeshZoneAddress::endpoints);

@@ -1,12 +1,14 @@
 //! Combines the answers of zones. A zone speaks only for its own callers and instances.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_types::TrafficProblem;
 use call_stats::{
-    CallTally, FailureCause, PortSnapshot, REPORT_INTERVAL_MAX_S, RecordedFailure, ReportedPort, SeriesSubject,
-    Timeline, TrafficThresholds, UnixSeconds, bucket_length_s, window_start,
+    CURRENT_S, CallTally, FailureCause, PortSnapshot, REPORT_INTERVAL_MAX_S, RecordedFailure, ReportedPort,
+    SeriesSubject, Timeline, TrafficThresholds, UnixSeconds, bucket_length_s, window_start,
 };
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_SERVICE};
 use model::{Kri, Timestamp};
@@ -27,6 +29,12 @@ impl TrafficClock {
         now.checked_sub(Duration::from_secs(self.now.saturating_sub(time).into())).unwrap_or(now)
     }
 
+    /// Converts a time of the system clock.
+    pub fn to_table_time(self, time: Timestamp) -> UnixSeconds {
+        let age_s = self.system.as_second() - time.as_second();
+        UnixSeconds::try_from(i64::from(self.now) - age_s).unwrap_or_default()
+    }
+
     /// The start of a window that ends now.
     pub fn start_of(self, window_s: u32) -> UnixSeconds {
         window_start(self.now, window_s)
@@ -39,6 +47,15 @@ pub(super) struct ZoneSeries {
     pub(super) zone: Arc<str>,
     pub(super) subject: SeriesSubject,
     pub(super) timeline: Timeline,
+    /// What its calls were like before an open finding began.
+    baseline: Option<Timeline>,
+}
+
+impl ZoneSeries {
+    /// Its timeline for finding symptoms. The baseline replaces earlier calls that have expired or were lost in a restart.
+    pub(super) fn with_baseline(&self) -> Cow<'_, Timeline> {
+        self.baseline.as_ref().map_or(Cow::Borrowed(&self.timeline), |past| Cow::Owned(self.timeline.with_past(past)))
+    }
 }
 
 #[derive(Debug, Default)]
@@ -55,6 +72,8 @@ pub struct TrafficFacts<'a> {
     pub(super) thresholds: TrafficThresholds,
     pub(super) clock: TrafficClock,
     pub(super) ports: BTreeMap<Arc<ReportedPort>, PortFacts>,
+    /// The problems of the mesh, from which summaries take their severities.
+    pub(super) known_problems: &'a [TrafficProblem],
 }
 
 impl<'a> TrafficFacts<'a> {
@@ -71,16 +90,31 @@ impl<'a> TrafficFacts<'a> {
                 keep_own(&zone, &mut snapshot);
             }
             let PortFacts { series, failures } = ports.entry(snapshot.port).or_default();
-            let in_zone = |(subject, timeline)| ZoneSeries { zone: Arc::clone(&zone), subject, timeline };
+            let mut baselines = BTreeMap::from_iter(snapshot.baselines);
+            let in_zone = |(subject, timeline)| {
+                let baseline = baselines.remove(&subject);
+                ZoneSeries { zone: Arc::clone(&zone), subject, timeline, baseline }
+            };
             series.extend(snapshot.series.into_iter().map(in_zone));
             let sanitize =
                 |it: RecordedFailure| (Arc::clone(&zone), RecordedFailure { sample: it.sample.sanitize(), ..it });
             failures.extend(snapshot.failures.into_iter().map(sanitize));
             failures.sort_by_key(|(_, failure)| failure.time);
         }
-        let mut facts = Self { directory, thresholds, clock, ports };
+        let mut facts = Self { directory, thresholds, clock, ports, known_problems: &[] };
         facts.attribute_refusals();
         facts
+    }
+
+    /// Gives the rows of summaries the severities of these problems.
+    #[must_use]
+    pub fn with_problems(self, known_problems: &'a [TrafficProblem]) -> Self {
+        Self { known_problems, ..self }
+    }
+
+    /// The calls of a series in the last minute.
+    pub(super) fn sum_current(&self, series: &ZoneSeries) -> CallTally {
+        series.timeline.sum_since(self.clock.start_of(CURRENT_S))
     }
 
     /// The ports of a service.
@@ -155,7 +189,7 @@ fn keep_own(zone: &str, PortSnapshot { port, series, failures, .. }: &mut PortSn
     let is_served = can_serve(&port.service);
     failures.retain(|failure| is_served || failure.caller.is_some());
     series.retain(|(subject, _)| match subject {
-        SeriesSubject::Received | SeriesSubject::Instance(_) => is_served,
+        SeriesSubject::Received | SeriesSubject::Instance(_) | SeriesSubject::Route(_) => is_served,
         _ => subject.workload().is_none_or(|caller| caller.services.iter().all(can_serve)),
     });
 }

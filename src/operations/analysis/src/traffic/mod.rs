@@ -1,16 +1,19 @@
 //! What happened to calls, from the reports of proxies.
 //!
 //! 1. `directory` names the services and instances of a mesh, and `facts` combines the answers of zones.
-//! 2. `summary` gives their rates.
-//! 3. `problems` finds the calls that fail now and where, `chains` which failure causes another, and `wording` says so.
-//!    `relevance` leaves out what belongs to other calls, and `denials` tells intended denials from outages.
+//! 2. `problems` finds the calls that fail now and where, `severity` chooses their codes, and `chains` finds which failure causes
+//!    another. `denials` tells intended denials from outages.
+//! 3. `policies` adds the policy behind a problem, `changes` the changes that reached its proxies, and `wording` describes it.
+//! 4. `summary` gives the rates of services, each with the severity of its problems.
 
 mod chains;
+mod changes;
 mod denials;
 mod directory;
 mod facts;
+mod policies;
 mod problems;
-mod relevance;
+mod severity;
 mod summary;
 #[cfg(test)]
 mod tests;
@@ -18,6 +21,5 @@ mod wording;
 
 pub use directory::{MeshDirectory, TrafficFilter};
 pub use facts::{TrafficClock, TrafficFacts};
+pub use policies::{ProblemRequest, is_about_other_requests};
 pub use problems::CallProblem;
-pub use relevance::is_about_other_requests;
-pub use wording::ProblemRequest;

@@ -1,34 +1,28 @@
 //! Turns the symptoms of series into problems: one for each port and cause.
 //!
 //! What callers see comes first, and the symptoms of endpoints say where it happens. A symptom that only endpoints have is a
-//! problem of its own: one of a hundred instances fails, or the callers have no proxy.
+//! problem of its own: one of a hundred instances fails, or the callers have no proxy. The same holds for routes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use api_types::checks::{CheckCode, CheckSeverity, codes};
-use api_types::{EndpointRole, ProblemDetail};
+use api_types::{EndpointRole, ProblemDetail, RecentChange};
 use call_stats::FailureCause::{
-    ConnectionReset, Denied, NoConnection, NoInstance, NoResponse, NoRoute, ProxyError, RateLimit, Timeout, Tls,
-    WrongProtocol,
+    ConnectionReset, Denied, NoConnection, NoInstance, NoResponse, NoRoute, RateLimit, Timeout,
 };
-use call_stats::{CURRENT_S, CallTally, Episode, PASSTHROUGH, ReportedPort, SeriesSubject, Symptom};
+use call_stats::{CURRENT_S, Episode, ReportedPort, SeriesSubject, Symptom, Timeline};
 use model::registry::MESH_EXTERNAL_SERVICE;
 
+use super::chains;
 use super::directory::CalledEndpoint;
 use super::facts::{PortFacts, TrafficFacts, ZoneSeries};
-use super::{chains, wording};
+use super::severity::has_worked;
 
-/// Calls have worked before if this share of them succeeded.
-const WORKED_SHARE: f64 = 0.1;
-/// With fewer earlier responses, a port may be one for streams.
-const ANSWERED_MIN: f64 = 20.0;
+/// A problem keeps the baselines of so many of its series, which bounds the size of its stored finding.
+const BASELINES_MAX: usize = 6;
 /// For this long, failures at instances that have stopped are part of a deployment.
 const DEPARTURE_S: u32 = 20;
-/// The failures of an instance are hidden if callers have retried this share of them.
-const RETRIED_SHARE: f64 = 0.8;
-
-/// A backend must deny all requests of a gateway for this long. A shorter burst may come from a scanner.
-const CUT_OFF_S: u32 = 10;
 
 /// Calls to a port that fail, hang or are slow.
 #[derive(Clone, Debug)]
@@ -37,10 +31,13 @@ pub struct CallProblem<'a> {
     pub port: &'a ReportedPort,
     /// The sum of the episodes of `series`.
     pub(super) episode: Episode,
-    /// The series that have the symptom: of callers, or else of endpoints.
+    /// The series that have the symptom: of callers, or else of endpoints, or else of routes.
     pub(super) series: Vec<&'a ZoneSeries>,
     /// The endpoints that get calls, and whether they have the symptom.
     pub(super) endpoints: BTreeMap<CalledEndpoint, bool>,
+    /// The routes that have the symptom, unless all have it.
+    pub(super) routes: BTreeSet<Arc<str>>,
+    pub(super) baselines: Vec<(SeriesSubject, Timeline)>,
     /// The service whose failure causes this one.
     pub(super) root: Option<&'a str>,
     /// Whether it makes other services fail.
@@ -57,12 +54,12 @@ pub struct CallProblem<'a> {
 
 impl CallProblem<'_> {
     /// Whether it can affect the calls of this workload.
-    pub fn affects(&self, zone: &str, caller: &str) -> bool {
+    pub(super) fn affects(&self, zone: &str, caller: &str) -> bool {
         self.series.iter().any(|it| it.subject.workload().is_none_or(|own| own.name == caller && *it.zone == *zone))
     }
 }
 
-type Symptoms<'a> = Vec<(&'a ZoneSeries, Episode)>;
+pub(super) type Symptoms<'a> = Vec<(&'a ZoneSeries, Episode)>;
 
 pub(super) fn is_denial(symptom: Symptom) -> bool {
     matches!(symptom, Symptom::Failing(cause) if cause.is_denial())
@@ -73,26 +70,25 @@ fn covers(reported: Symptom, other: Symptom) -> bool {
     is_denial(reported) == is_denial(other) && (matches!(reported, Symptom::Failing(_)) || reported <= other)
 }
 
-fn has_worked(episode: &Episode) -> bool {
-    episode.before.calls() * (1.0 - WORKED_SHARE) > episode.before.failed(|_| true)
-}
-
 impl TrafficFacts<'_> {
-    /// The problems of all ports: errors first, and of those the causes of others.
-    pub fn find_problems(&self) -> Vec<CallProblem<'_>> {
-        let symptoms = self.ports.iter().map(|(port, facts)| (&**port, self.find_symptoms(facts)));
+    /// The problems of all ports: errors first, and of those the causes of others. `changes` are the writes in the mesh.
+    pub fn find_problems(&self, changes: &[RecentChange]) -> Vec<CallProblem<'_>> {
+        let symptoms = self.ports.iter().map(|(port, facts)| (&**port, self.find_symptoms(port, facts, changes)));
         let search = Search { facts: self, symptoms: symptoms.collect() };
         let mut problems: Vec<_> = search.symptoms.keys().flat_map(|port| search.find_at_callers(port)).collect();
         let mut reported = BTreeMap::<_, Vec<_>>::new();
         for problem in &problems {
             for (port, _) in self.list_serving(problem.port) {
-                reported.entry(port).or_default().push(problem.episode.symptom);
+                reported.entry(port).or_default().push((problem.code, problem.episode.symptom));
             }
         }
         for port in search.symptoms.keys() {
-            problems.extend(search.find_at_endpoints(port, &reported.remove(port).unwrap_or_default()));
+            let mut reported = reported.remove(port).unwrap_or_default();
+            let at_endpoints = search.find_at_endpoints(port, &reported);
+            reported.extend(at_endpoints.iter().map(|problem| (problem.code, problem.episode.symptom)));
+            problems.extend(at_endpoints.into_iter().chain(search.find_at_routes(port, &reported)));
         }
-        let mut problems = chains::order(self.directory, problems);
+        let mut problems = chains::order(self, problems);
         problems.retain(|problem| problem.has_effects || !search.is_departure(problem));
         let of_gateways = search.symptoms.keys().filter(|port| self.directory.is_gateway(&port.service));
         let of_gateways = Vec::from_iter(of_gateways.flat_map(|port| {
@@ -112,9 +108,16 @@ impl TrafficFacts<'_> {
     }
 
     /// For each series its denials, and the worst of its other symptoms.
-    fn find_symptoms<'a>(&self, facts: &'a PortFacts) -> Symptoms<'a> {
-        let series: Vec<_> = facts.series.iter().map(|it| (&it.subject, &it.timeline)).collect();
+    fn find_symptoms<'a>(&self, port: &ReportedPort, facts: &'a PortFacts, changes: &[RecentChange]) -> Symptoms<'a> {
+        let timelines = Vec::from_iter(facts.series.iter().map(ZoneSeries::with_baseline));
+        let series =
+            Vec::from_iter(facts.series.iter().zip(&timelines).map(|(it, timeline)| (&it.subject, &**timeline)));
         let mut found = self.thresholds.find_symptoms(&series, self.clock.now);
+        let callers = facts.series.iter().enumerate().filter(|(_, it)| matches!(it.subject, SeriesSubject::Caller(..)));
+        for (index, series) in callers {
+            let changes = self.list_stopping_changes(port, series, changes);
+            found.extend(series.timeline.find_stop(&changes, self.clock.now).map(|episode| (index, episode)));
+        }
         found.sort_by_key(|(index, episode)| (*index, is_denial(episode.symptom), episode.symptom));
         found.dedup_by(|(index, lesser), (same, worst)| {
             let is_silence = matches!(
@@ -134,9 +137,10 @@ impl TrafficFacts<'_> {
     }
 }
 
-struct Search<'a> {
-    facts: &'a TrafficFacts<'a>,
-    symptoms: BTreeMap<&'a ReportedPort, Symptoms<'a>>,
+/// The symptoms of all ports.
+pub(super) struct Search<'a> {
+    pub(super) facts: &'a TrafficFacts<'a>,
+    pub(super) symptoms: BTreeMap<&'a ReportedPort, Symptoms<'a>>,
 }
 
 impl<'a> Search<'a> {
@@ -153,7 +157,7 @@ impl<'a> Search<'a> {
                 let is_new = !problems.iter().any(|known| covers(known.episode.symptom, episode.symptom));
                 is_of_level(&series.subject) && episode.symptom != Symptom::Unreachable && is_new
             });
-            let found = self.group(port, found.map(|found| (self.judge_caller(port, found), found)));
+            let found = self.group(port, found.map(|found| (self.judge_caller(port, found.0, &found.1), found)));
             problems.extend(found);
         }
         problems
@@ -179,16 +183,7 @@ impl<'a> Search<'a> {
             let is_known = alike.filter_map(|it| it.subject.workload()).any(|it| it.services.contains(&port.service));
             (!is_known).then_some((series, episode))
         }));
-        self.group(port, found.iter().map(|found| (judge_symptom(&found.1), found)))
-    }
-
-    /// Whether the caller is a gateway, and the server has denied all its latest requests.
-    fn is_cut_off_gateway(&self, ZoneSeries { subject, timeline, .. }: &ZoneSeries) -> bool {
-        let SeriesSubject::Caller(workload, _) = subject else { return false };
-        let busy = timeline.0.iter().rev().filter(|it| it.tally.calls() > 0.0);
-        let denied = Vec::from_iter(busy.take_while(|it| it.tally.failed(|cause| cause == Denied) >= it.tally.calls()));
-        workload.services.iter().any(|service| self.facts.directory.is_gateway(service))
-            && matches!(denied[..], [newest, .., oldest] if newest.start.saturating_sub(oldest.start) >= CUT_OFF_S)
+        self.group(port, found.iter().map(|found| (self.judge_symptom(port, found.0, &found.1), found)))
     }
 
     /// Whether only the last calls of stopped instances have failed, such as their streams, and other instances work.
@@ -198,31 +193,11 @@ impl<'a> Search<'a> {
             && !(bad.is_empty() || good.is_empty() || bad.iter().any(|(endpoint, _)| self.is_in_use(port, endpoint)))
     }
 
-    fn judge_caller(&self, port: &ReportedPort, (series, episode): &(&ZoneSeries, Episode)) -> CheckCode {
-        let (is_outside, recent) = (port.service == PASSTHROUGH, &episode.recent);
-        // Only a whole workload has a past. Outside the mesh, its calls that worked may have gone to other addresses.
-        let has_broken = matches!(series.subject, SeriesSubject::Caller(..))
-            && has_worked(episode)
-            && (!is_outside || 2.0 * recent.failed(|_| true) > recent.calls());
-        let is_unready = |series: &ZoneSeries| {
-            self.identify(port, series).and_then(|it| self.facts.directory.is_ready(&it)) == Some(false)
-        };
-        match episode.symptom {
-            Symptom::Failing(Denied) if self.is_cut_off_gateway(series) => codes::GATEWAY_DENIED,
-            Symptom::Failing(cause) if cause.is_denial() && !has_broken => codes::CALLS_DENIED,
-            Symptom::Failing(_) if is_outside && !has_broken => codes::PASSTHROUGH_FAILING,
-            Symptom::Failing(NoInstance) if self.facts.ports[port].series.iter().any(is_unready) => {
-                codes::HEALTH_CHECK_FAILED
-            }
-            _ => judge_symptom(episode),
-        }
-    }
-
-    fn find_at_endpoints(&self, port: &'a ReportedPort, reported: &[Symptom]) -> Vec<CallProblem<'a>> {
+    fn find_at_endpoints(&self, port: &'a ReportedPort, reported: &[(CheckCode, Symptom)]) -> Vec<CallProblem<'a>> {
         let mut worst = BTreeMap::new();
         for found @ (series, episode) in &self.symptoms[port] {
             let Some(endpoint) = self.identify(port, series).filter(|it| self.is_in_use(port, it)) else { continue };
-            if !reported.iter().any(|symptom| covers(*symptom, episode.symptom)) {
+            if !reported.iter().any(|(_, symptom)| covers(*symptom, episode.symptom)) {
                 let code = self.judge_endpoint(port, series, episode);
                 let known = worst.entry((endpoint, is_denial(episode.symptom))).or_insert((code, found));
                 if (code.severity, episode.symptom) < (known.0.severity, known.1.1.symptom) {
@@ -231,6 +206,19 @@ impl<'a> Search<'a> {
             }
         }
         self.group(port, worst.into_values())
+    }
+
+    /// A route that fails may be too small a part of its port to show there. The backends of a gateway report its routes too.
+    fn find_at_routes(&self, port: &'a ReportedPort, reported: &[(CheckCode, Symptom)]) -> Vec<CallProblem<'a>> {
+        let is_reported = |symptom| {
+            let mut covering = reported.iter().filter(|(_, known)| covers(*known, symptom));
+            covering.any(|(code, known)| code.severity == CheckSeverity::Error || *known == symptom)
+        };
+        let is_gateway = self.facts.directory.is_gateway(&port.service);
+        let found = self.symptoms[port].iter().filter(|(series, episode)| {
+            series.subject.route().is_some() && !is_gateway && !is_reported(episode.symptom)
+        });
+        self.group(port, found.filter_map(|found| Some((self.judge_route(port, found.0, &found.1)?, found))))
     }
 
     /// The last calls of an instance that has stopped are no problem any more.
@@ -242,30 +230,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn judge_endpoint(&self, port: &ReportedPort, series: &ZoneSeries, episode: &Episode) -> CheckCode {
-        let is_own_report = matches!(series.subject, SeriesSubject::Instance(_));
-        let is_retried =
-            || self.count_retries(port) >= RETRIED_SHARE * episode.recent.failed(|cause| !cause.is_denial());
-        match episode.symptom {
-            Symptom::Failing(cause) if cause.is_denial() => codes::CALLS_DENIED,
-            // Anybody who can reach the port can cause these.
-            Symptom::Failing(Tls | WrongProtocol | ProxyError) if is_own_report => codes::CLIENTS_REFUSED,
-            Symptom::Failing(_) if is_own_report && is_retried() => codes::RETRIES_HIDE_FAILURES,
-            _ => judge_symptom(episode),
-        }
-    }
-
-    fn count_retries(&self, port: &ReportedPort) -> f64 {
-        let related = self.facts.directory.with_parents(&port.service);
-        let series = related.flat_map(|service| self.facts.ports_of(service)).flat_map(|(_, facts)| &facts.series);
-        series.filter(|it| it.subject == SeriesSubject::Sent).map(|it| self.sum_current(it).retries as f64).sum()
-    }
-
-    fn sum_current(&self, series: &ZoneSeries) -> CallTally {
-        series.timeline.sum_since(self.facts.clock.start_of(CURRENT_S))
-    }
-
-    fn identify(&self, port: &ReportedPort, series: &ZoneSeries) -> Option<CalledEndpoint> {
+    pub(super) fn identify(&self, port: &ReportedPort, series: &ZoneSeries) -> Option<CalledEndpoint> {
         self.facts.directory.identify(&port.service, &series.zone, &series.subject)
     }
 
@@ -280,10 +245,14 @@ impl<'a> Search<'a> {
     {
         let mut problems = BTreeMap::new();
         for (code, (series, episode)) in found {
+            let baseline = || (series.subject.clone(), episode.to_baseline());
             let add = |known: &mut CallProblem<'a>| {
                 known.episode.since = known.episode.since.min(episode.since);
                 known.episode.recent.add(&episode.recent);
                 known.series.push(series);
+                if known.baselines.len() < BASELINES_MAX {
+                    known.baselines.push(baseline());
+                }
             };
             problems.entry((code.name, episode.symptom)).and_modify(add).or_insert_with(|| CallProblem {
                 code,
@@ -291,6 +260,8 @@ impl<'a> Search<'a> {
                 episode: episode.clone(),
                 series: vec![series],
                 endpoints: self.locate(port, episode.symptom),
+                routes: self.list_routes(port, series, episode.symptom),
+                baselines: vec![baseline()],
                 root: None,
                 has_effects: false,
                 policies: Vec::new(),
@@ -302,12 +273,24 @@ impl<'a> Search<'a> {
         problems.into_values().collect()
     }
 
+    /// The routes with the symptom of a series. None if all have it, unless the series is itself that of a route.
+    fn list_routes(&self, port: &ReportedPort, series: &ZoneSeries, symptom: Symptom) -> BTreeSet<Arc<str>> {
+        let serving = self.facts.list_serving(port);
+        let alike = serving.iter().flat_map(|(port, _)| &self.symptoms[port]).filter(|(_, it)| it.symptom == symptom);
+        let failing = BTreeSet::from_iter(alike.filter_map(|(series, _)| series.subject.route().cloned()));
+        let mut others = serving.iter().flat_map(|(_, facts)| &facts.series);
+        let has_working = others.any(|it| {
+            it.subject.route().is_some_and(|route| !failing.contains(route)) && self.facts.sum_current(it).calls() > 0.0
+        });
+        if has_working || series.subject.route().is_some() { failing } else { BTreeSet::new() }
+    }
+
     /// Endpoints with too few calls to tell are left out.
     fn locate(&self, port: &ReportedPort, symptom: Symptom) -> BTreeMap<CalledEndpoint, bool> {
         let is_alike = |other| match symptom {
             // An instance does not see the timeout of its caller, only that the caller leaves.
             Symptom::Failing(Timeout | NoResponse) => {
-                matches!(other, Symptom::Failing(Timeout | NoResponse) | Symptom::Waiting)
+                matches!(other, Symptom::Failing(Timeout | NoResponse) | Symptom::Waiting | Symptom::Cancelled)
             }
             Symptom::Failing(NoConnection) => other == symptom || other == Symptom::Unreachable,
             _ => other == symptom,
@@ -331,20 +314,5 @@ impl<'a> Search<'a> {
             }
         }
         endpoints
-    }
-}
-
-fn judge_symptom(Episode { symptom, recent, before, .. }: &Episode) -> CheckCode {
-    match symptom {
-        Symptom::Failing(cause) => wording::to_code(*cause),
-        // A stream may get its first response only with its first message. It is an outage if responses came before.
-        Symptom::Waiting if before.responses() >= ANSWERED_MIN && recent.waiting as f64 > recent.responses() => {
-            codes::NO_RESPONSE
-        }
-        Symptom::Waiting => codes::CALLS_WAITING,
-        Symptom::Unreachable => codes::RETRIES_HIDE_FAILURES,
-        Symptom::Slow => codes::CALLS_SLOW,
-        Symptom::Unanswered => codes::CONNECTIONS_UNANSWERED,
-        Symptom::ClientErrors => codes::CLIENT_ERRORS,
     }
 }

@@ -3,9 +3,10 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::checks::CheckSeverity;
 use api_types::{
-    CauseRate, FailedCall, InstanceTraffic, LatencyPercentiles, NamedResource, RecentChange, ServiceTraffic,
-    TrafficEdge, TrafficPoint, TrafficRates,
+    CauseRate, FailedCall, InstanceTraffic, LatencyPercentiles, NamedResource, ProblemScope, RecentChange,
+    RouteTraffic, ServiceTraffic, StatusRate, TcpRates, TrafficEdge, TrafficPoint, TrafficRates,
 };
 use call_stats::{
     CallTally, CallingWorkload, FailureCause, PASSTHROUGH, PENDING_INTERVAL_S, RETENTION_S, ReportedPort,
@@ -28,11 +29,12 @@ impl TrafficFacts<'_> {
             let total = self.sum_totals(id, |time| (time >= start).then_some(start)).remove(&start).unwrap_or_default();
             ServiceTraffic {
                 service: self.directory.describe(id),
+                severity: self.find_severity(|scope| scope.services.contains(id)),
                 traffic: self.to_rates(&total, window_s),
                 history: Vec::new(),
             }
         });
-        sort_worst_first(rows, |row| &row.traffic)
+        sort_worst_first(rows, |row| (row.severity, &row.traffic))
     }
 
     /// The minutes in which a service had calls.
@@ -62,8 +64,12 @@ impl TrafficFacts<'_> {
             }
         }
         let combine = |[sent, mut received]: [CallTally; 2]| {
-            if sent.calls() + sent.retries as f64 >= COVERED_SHARE * received.calls() {
-                return CallTally { waiting: sent.waiting.max(received.waiting), ..sent };
+            if count_reported(&sent) + sent.retries as f64 >= COVERED_SHARE * count_reported(&received) {
+                return CallTally {
+                    waiting: sent.waiting.max(received.waiting),
+                    stalled: sent.stalled.max(received.stalled),
+                    ..sent
+                };
             }
             for failure in &sent.failures {
                 let known = received.failed(|cause| cause == failure.cause) as u64;
@@ -112,10 +118,11 @@ impl TrafficFacts<'_> {
             caller_services: services.into_iter().cloned().collect(),
             service: self.directory.describe(&port.service),
             port: port.section.to_string(),
+            severity: self.find_severity(|scope| scope.port == *port && scope.affects(zone, caller)),
             routed_from: (called != port).then(|| self.directory.describe(&called.service)),
             traffic: self.to_rates(&tally, window_s),
         });
-        sort_worst_first(edges, |edge| &edge.traffic)
+        sort_worst_first(edges, |edge| (edge.severity, &edge.traffic))
     }
 
     /// The calls of a workload to a port, wherever routes led them.
@@ -130,7 +137,7 @@ impl TrafficFacts<'_> {
     pub fn list_instances(&self, services: &BTreeSet<String>, window_s: u32) -> Vec<InstanceTraffic> {
         let mut found = BTreeMap::<_, [CallTally; 2]>::new();
         for (port, facts) in services.iter().flat_map(|service| self.ports_of(service)) {
-            for ZoneSeries { zone, subject, timeline } in &facts.series {
+            for ZoneSeries { zone, subject, timeline, .. } in &facts.series {
                 let Some(endpoint) = self.directory.identify(&port.service, zone, subject) else { continue };
                 for bucket in timeline.since(self.clock.start_of(window_s)) {
                     found.entry(endpoint.clone()).or_default()
@@ -139,7 +146,9 @@ impl TrafficFacts<'_> {
                 }
             }
         }
+        let related = self.directory.add_related(services);
         let rows = found.into_iter().map(|(endpoint, [seen, own])| {
+            let is_own = |(zone, name): &(String, String)| *zone == endpoint.zone && *name == endpoint.name;
             let rank = |tally: &CallTally| (tally.failed(|_| true) + tally.waiting as f64, tally.calls());
             let failed_connects = seen.failed_connects;
             // Retries count where the last attempt went, which says nothing about that endpoint.
@@ -149,6 +158,8 @@ impl TrafficFacts<'_> {
                     .directory
                     .find_dataplane(&endpoint.zone, &endpoint.name)
                     .map(|it| it.key.name.to_string()),
+                severity: self
+                    .find_severity(|it| related.contains(&it.port.service) && it.endpoints.iter().any(is_own)),
                 plaintext: self.directory.lacks_sidecar(&endpoint),
                 name: endpoint.name,
                 role: endpoint.role,
@@ -156,7 +167,31 @@ impl TrafficFacts<'_> {
                 traffic: self.to_rates(&tally, window_s),
             }
         });
-        sort_worst_first(rows, |row| &row.traffic)
+        sort_worst_first(rows, |row| (row.severity, &row.traffic))
+    }
+
+    /// The requests to these services by method and path pattern.
+    pub fn list_routes(&self, services: &BTreeSet<String>, window_s: u32) -> Vec<RouteTraffic> {
+        let mut found = BTreeMap::<_, CallTally>::new();
+        for series in services.iter().flat_map(|service| self.ports_of(service)).flat_map(|(_, facts)| &facts.series) {
+            let Some(route) = series.subject.route() else { continue };
+            for bucket in series.timeline.since(self.clock.start_of(window_s)) {
+                found.entry(route).or_default().add(&bucket.tally);
+            }
+        }
+        let related = self.directory.add_related(services);
+        let rows = found.into_iter().map(|(route, tally)| RouteTraffic {
+            route: route.to_string(),
+            severity: self.find_severity(|it| related.contains(&it.port.service) && it.routes.contains(route)),
+            traffic: self.to_rates(&tally, window_s),
+        });
+        sort_worst_first(rows, |row| (row.severity, &row.traffic))
+    }
+
+    /// That of the worst known problem of some calls.
+    fn find_severity(&self, is_meant: impl Fn(&ProblemScope) -> bool) -> Option<CheckSeverity> {
+        let problems = self.known_problems.iter().filter(|problem| problem.scope.as_deref().is_some_and(&is_meant));
+        problems.map(|problem| problem.severity).min()
     }
 
     /// The newest samples. Those of an instance are left out if callers report the same failure at it.
@@ -202,15 +237,8 @@ impl TrafficFacts<'_> {
             series.filter_map(|it| self.directory.identify(service, &it.zone, &it.subject)).collect();
         let changes = endpoints.iter().filter_map(|endpoint| {
             let dataplane = self.directory.find_dataplane(&endpoint.zone, &endpoint.name)?;
-            Some(RecentChange {
-                time: dataplane.meta.creation_time,
-                description: format!("instance {} was added", self.directory.qualify(&endpoint.name, &endpoint.zone)),
-                resource: NamedResource::from(&dataplane.key),
-                is_reverted: false,
-                keeps_target: false,
-                revision: None,
-                zone: None,
-            })
+            let description = format!("instance {} was added", self.directory.qualify(&endpoint.name, &endpoint.zone));
+            Some(RecentChange::new(dataplane.meta.creation_time, description, NamedResource::from(&dataplane.key)))
         });
         changes.filter(|change| change.time >= self.clock.to_timestamp(self.clock.start_of(RETENTION_S))).collect()
     }
@@ -229,6 +257,15 @@ impl TrafficFacts<'_> {
         });
         let mut causes: Vec<_> = causes.collect();
         causes.sort_by(|a, b| b.rate.total_cmp(&a.rate));
+        let statuses = tally.statuses.iter().map(|(status, count)| StatusRate {
+            status: status.to_string(),
+            class: status.class(),
+            rate: rate(*count),
+        });
+        let mut statuses: Vec<_> = statuses.collect();
+        statuses.sort_by(|a, b| b.rate.total_cmp(&a.rate));
+        let average = |count: u64| rate(count) * f64::from(PENDING_INTERVAL_S);
+        let unsuccessful = tally.failed(|_| true) + tally.client_errors as f64;
         let [p50_ms, p95_ms, p99_ms] =
             [0.5, 0.95, 0.99].map(|share| tally.latency_ms(share).unwrap_or_default() as u32);
         TrafficRates {
@@ -238,21 +275,36 @@ impl TrafficFacts<'_> {
             denied: tally.failed(FailureCause::is_denial) / seconds,
             error_threshold: tally.calls() * self.thresholds.failure_percent / 100.0 / seconds,
             client_errors: rate(tally.client_errors),
+            cancelled: rate(tally.cancelled),
             retries: rate(tally.retries),
             failed_connects: rate(tally.failed_connects),
-            waiting: rate(tally.waiting) * f64::from(PENDING_INTERVAL_S),
-            success_percent: (tally.calls() > 0.0)
-                .then(|| (100.0 - 100.0 * tally.failed(|_| true) / tally.calls()).max(0.0)),
+            waiting: average(tally.waiting),
+            stalled: average(tally.stalled),
+            tcp: (tally.connections > 0 || tally.open_connections > 0).then(|| TcpRates {
+                open: average(tally.open_connections),
+                client_bytes: rate(tally.client_bytes),
+                server_bytes: rate(tally.server_bytes),
+            }),
+            success_percent: (tally.calls() > 0.0).then(|| (100.0 - 100.0 * unsuccessful / tally.calls()).max(0.0)),
             causes,
+            statuses,
             latency: (tally.responses() > 0.0).then_some(LatencyPercentiles { p50_ms, p95_ms, p99_ms }),
         }
     }
 }
 
-fn sort_worst_first<T>(rows: impl Iterator<Item = T>, rates: fn(&T) -> &TrafficRates) -> Vec<T> {
+/// A pool of connections may make no new call for hours.
+fn count_reported(tally: &CallTally) -> f64 {
+    tally.calls() + tally.open_connections as f64
+}
+
+fn sort_worst_first<T>(
+    rows: impl Iterator<Item = T>,
+    read: fn(&T) -> (Option<CheckSeverity>, &TrafficRates),
+) -> Vec<T> {
     let rank = |row: &T| {
-        let it = rates(row);
-        (it.errors + it.denied + it.failed_connects, it.waiting, it.calls())
+        let (severity, it) = read(row);
+        (severity.map(Reverse), it.errors + it.denied + it.failed_connects, it.waiting, it.calls())
     };
     let mut rows: Vec<_> = rows.collect();
     rows.sort_by(|a, b| rank(b).partial_cmp(&rank(a)).unwrap_or(Ordering::Equal));

@@ -68,8 +68,7 @@ fn report(flows: &[Flow]) -> Vec<(Arc<str>, PortSnapshot)> {
             );
         }
     }
-    let query =
-        TrafficQuery { mesh: None, services: None, series: SeriesFilter::Details { with_outgoing: false }, now: NOW };
+    let query = TrafficQuery::new(SeriesFilter::Details { with_outgoing: false }, NOW);
     let ports = |table: &TrafficTable| TrafficSnapshot::merge(vec![table.query(NOW, &query)]).ports;
     tables.iter().flat_map(|(zone, table)| ports(table).into_iter().map(|port| (Arc::from(*zone), port))).collect()
 }
@@ -98,8 +97,8 @@ fn ask<T>(flows: &[Flow], question: impl Fn(&TrafficFacts<'_>) -> T) -> T {
         selecting("polls"),
         resource(&json!({"type": "MeshGateway", "name": "edge", "labels": {"kuma.io/zone": "east"},
             "spec": {"conf": {"listeners": [{"port": 80, "protocol": "HTTP"}]}}})),
-        deny_at("orders"),
-        deny_at("polls"),
+        instance("web-1", "10.0.0.3"),
+        selecting("orders"),
     ];
     let directory = MeshDirectory::new(None, resources.iter());
     let clock = TrafficClock { now: NOW, system: Timestamp::from_second(NOW.into()).unwrap() };
@@ -107,9 +106,10 @@ fn ask<T>(flows: &[Flow], question: impl Fn(&TrafficFacts<'_>) -> T) -> T {
 }
 
 fn diagnose(facts: &TrafficFacts<'_>) -> String {
-    let mut problems = facts.find_problems();
+    let mut problems = facts.find_problems(&[]);
     facts.tolerate(&["polls".to_owned()], &mut problems);
-    let lines = problems.iter().map(|it| facts.describe_problem(it, &[])).map(|it| {
+    let lines = problems.iter().map(|it| facts.describe_problem(it, &[])).map(|mut it| {
+        it.details.retain(|detail| detail.label != "Command");
         [vec![it.code, it.message], it.details.iter().map(ToString::to_string).collect()].concat().join(" | ")
     });
     lines.map(|line| format!("  {}\n", line.replace("@east", ""))).collect()
@@ -275,23 +275,83 @@ fn retries_do_not_count_against_the_instance_that_got_the_last_attempt() {
     assert!(rows[0].traffic.calls() > 0.0 && rows[0].traffic.retries == 0.0, "{rows:?}");
 }
 
+fn change_at(age_s: u32, versions: Vec<Arc<Resource>>) -> RecentChange {
+    let time = Timestamp::from_second((NOW - age_s).into()).unwrap();
+    let change = RecentChange::new(time, String::new(), (&versions[0].key).into());
+    RecentChange { versions, revision: Some(1), ..change }
+}
+
 #[test]
-fn denials_are_not_blamed_on_the_permission_of_another_workload() {
-    for (app, keeps_target, is_blamed) in [("orders", true, true), ("polls", true, false), ("polls", false, true)] {
-        let (time, resource) = (Timestamp::from_second((NOW - 60).into()).unwrap(), (&deny_at(app).key).into());
-        let changes = [RecentChange {
-            time,
-            description: String::new(),
-            resource,
-            is_reverted: false,
-            keeps_target,
-            revision: None,
-            zone: None,
-        }];
-        let flows = [breaks("web-1>orders", Denied), breaks("orders-1", Denied)];
-        let problem = ask(&flows, |facts| facts.describe_problem(&facts.find_problems()[0], &changes));
-        assert_eq!(problem.details.iter().any(|it| it.label == "Change"), is_blamed, "{app}");
+fn a_change_is_cited_only_if_it_reached_the_proxies() {
+    let timeout = |caller: &str, service: &str| {
+        let to = json!({"targetRef": {"kind": "MeshService", "labels": {"kuma.io/display-name": service}}, "default": {"idleTimeout": "1s"}});
+        let spec = json!({"targetRef": {"kind": "Dataplane", "labels": {"app": caller}}, "to": [to]});
+        resource(&json!({"type": "MeshTimeout", "name": "t", "spec": spec}))
+    };
+    for (cause, versions, is_cited) in [
+        (Denied, vec![deny_at("orders")], true),
+        (Denied, vec![deny_at("polls")], false),
+        (Denied, vec![deny_at("web")], false),
+        (Denied, vec![deny_at("orders"), deny_at("polls")], true),
+        (Timeout, vec![timeout("web", "orders")], true),
+        (Timeout, vec![timeout("web", "polls")], false),
+        (Timeout, vec![timeout("batch", "orders")], false),
+        (NoInstance, vec![selecting("orders")], true),
+        (NoInstance, vec![selecting("polls")], false),
+    ] {
+        let changes = [change_at(60, versions)];
+        let flows = [breaks("web-1>orders", cause), breaks("orders-1", cause)];
+        let problem = ask(&flows, |facts| facts.describe_problem(&facts.find_problems(&[])[0], &changes));
+        assert_eq!(problem.details.iter().any(|it| it.label == "Change"), is_cited, "{changes:?}");
+        let command = &problem.details.last().unwrap().text;
+        assert_eq!(
+            command.starts_with("kumactl rollback meshtrafficpermission "),
+            is_cited && cause == Denied,
+            "{command}"
+        );
     }
+}
+
+#[test]
+fn quiet_failures_are_errors_only_if_a_working_application_cannot_cause_them() {
+    let answered = |status, requests| {
+        let mut tally = CallTally { client_errors: requests, ..calls(requests, None, 5) };
+        tally.add_statuses(ResponseStatus::new(status, 0).unwrap(), requests);
+        tally
+    };
+    let cancelled = |requests, cancelled| CallTally { requests, cancelled, ..calls(requests - cancelled, None, 5) };
+    let pool = |active_connections, stalled, client_bytes| CallTally {
+        open_connections: 5,
+        server_bytes: 100 * active_connections,
+        active_connections,
+        stalled,
+        client_bytes,
+        ..CallTally::default()
+    };
+    let becomes = |tally| vec![("web-1>orders", [good(), tally])];
+    let found = diagnose_all([
+        ("only 401", becomes(answered(401, 20))),
+        ("a scanner at night", becomes(answered(404, 2))),
+        ("users cancel some requests", becomes(cancelled(20, 8))),
+        ("users cancel most requests", becomes(cancelled(20, 15))),
+        ("all clients give up", becomes(cancelled(20, 20))),
+        ("an idle pool", vec![("web-1>orders", [pool(5, 0, 50), pool(0, 0, 0)])]),
+        ("blocking queries", vec![("web-1>orders", [pool(5, 0, 50), pool(0, 5, 0)])]),
+        ("a hanging database", vec![("web-1>orders", [pool(5, 0, 50), pool(0, 5, 50)])]),
+    ]);
+    expect_test::expect![[r#""#]].assert_eq(&found);
+}
+
+#[test]
+fn with_two_faults_a_chain_follows_the_calls_that_fail() {
+    let third = |name| (name, [good(), calls(20, Some((ApplicationError, 7)), 5)]);
+    let rejected = ("web-1>cart", [good(), CallTally { client_errors: 20, ..good() }]);
+    let found =
+        ask(&[third("edge-1>web"), rejected, third("web-1>payments"), breaks("web-1>stock", NoInstance)], diagnose);
+    assert!(
+        found.lines().next().unwrap().contains("to payments") && found.contains("it depends on payments"),
+        "{found}"
+    );
 }
 
 #[test]
@@ -305,7 +365,7 @@ fn the_denials_of_one_method_are_not_cited_for_another() {
     });
     for (failed, asked, is_omitted) in [(&put, &get, true), (&put, &put, false), (&get, &get, false)] {
         let problem = ask(&[breaks("web-1>orders", Denied)], |facts| {
-            let mut problem = facts.find_problems().remove(0);
+            let mut problem = facts.find_problems(&[]).remove(0);
             facts.add_explanation(&mut problem, failed);
             facts.describe_problem(&problem, &[])
         });
@@ -329,7 +389,7 @@ fn rules_for_requests_are_an_outage_only_if_they_deny_all_those_of_a_gateway() {
         (breaks("web-1>orders", Denied), "CallsDenied"),
     ] {
         ask(&[flow], |facts| {
-            let mut problem = facts.find_problems().remove(0);
+            let mut problem = facts.find_problems(&[]).remove(0);
             facts.add_explanation(&mut problem, &explanation);
             assert_eq!(problem.code.name, code);
         });
@@ -359,21 +419,17 @@ fn denials_are_not_blamed_on_their_fix() {
         (-1, true, true, "second"),
     ] {
         let problem = ask(&[breaks("web-1>orders", Denied)], |facts| {
-            let mut problem = facts.find_problems().remove(0);
+            let mut problem = facts.find_problems(&[]).remove(0);
             if is_allowed {
                 facts.add_explanation(&mut problem, &explain_call(&[]));
             }
-            let changes = [("second", delay_s), ("first", -4)].map(|(name, delay_s)| RecentChange {
-                time: Timestamp::from_second(i64::from(problem.episode.since) + delay_s).unwrap(),
-                description: name.to_owned(),
-                resource: (&deny_at("orders").key).into(),
-                is_reverted: is_reverted && name == "second",
-                keeps_target: false,
-                revision: None,
-                zone: None,
+            let changes = [("second", delay_s), ("first", -4)].map(|(name, delay_s)| {
+                let time = Timestamp::from_second(i64::from(problem.episode.since) + delay_s).unwrap();
+                let change = RecentChange::new(time, name.to_owned(), (&deny_at("orders").key).into());
+                RecentChange { revert_time: (is_reverted && name == "second").then_some(time), ..change }
             });
             facts.describe_problem(&problem, &changes)
         });
-        assert!(problem.details.last().unwrap().text.starts_with(cited), "{problem:?}");
+        assert!(problem.details.iter().any(|it| it.label == "Change" && it.text.starts_with(cited)), "{problem:?}");
     }
 }

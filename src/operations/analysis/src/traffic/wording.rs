@@ -1,194 +1,59 @@
 //! Says what a problem is: which calls, where, by which policy, and after which change.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use api_types::checks::{CheckCode, codes};
-use api_types::{
-    AccessReason, EffectiveValue, EndpointRole, ProblemDetail, RecentChange, RequestExplanation, RequestVerdict,
-    TrafficProblem,
-};
-use call_stats::FailureCause::{self, *};
-use call_stats::{FailureSample, PASSTHROUGH, SeriesSubject, Symptom};
-use model::Kind;
-use model::defaults::NO_LIMIT;
-use model::registry::{
-    KINDS, MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_AUTHORIZATION, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK,
-    MESH_PASSTHROUGH, MESH_RATE_LIMIT, MESH_SCOPE, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION, ROUTES,
-};
+use api_types::checks::codes;
+use api_types::{EndpointRole, ProblemDetail, ProblemScope, RecentChange, TrafficProblem, TrafficService};
+use call_stats::FailureCause::{AuthorizationSkipped, Blocked, ClientError, Denied};
+use call_stats::{FailureSample, PASSTHROUGH, PENDING_INTERVAL_S, SeriesSubject, StatusClass, Symptom, UnixSeconds};
 
-use super::directory::CalledEndpoint;
-use super::facts::{TrafficFacts, ZoneSeries};
+use super::changes::CitedChange;
+use super::directory::{CalledEndpoint, MeshDirectory};
+use super::facts::TrafficFacts;
 use super::problems::{CallProblem, is_denial};
-use super::relevance::CONFIGURATION;
-use crate::explain::SampleRequest;
+use super::severity::to_code;
 
 /// A list in a message has at most this many items.
-const LISTED_MAX: usize = 3;
-/// The changes that are shown, by the seconds from them to the start of a problem. That start is only known roughly.
-const CHANGES_S: std::ops::RangeInclusive<i64> = -5..=300;
-/// The fields that limit the time of a request, each with a word of Envoy's details.
-const TIMEOUTS: [(&str, &str); 5] = [
-    ("requestTimeout", "response"),
-    ("perTryTimeout", "per try"),
-    ("streamIdleTimeout", "idle"),
-    ("maxStreamDuration", "duration"),
-    ("requestHeadersTimeout", "header"),
-];
-
-pub(super) const fn to_code(cause: FailureCause) -> CheckCode {
-    match cause {
-        ProxyError => codes::REFUSED_BY_PROXY,
-        ApplicationError => codes::APPLICATION_ERRORS,
-        ApplicationDown => codes::APPLICATION_DOWN,
-        NoConnection => codes::CANNOT_CONNECT,
-        ConnectionReset => codes::CONNECTION_RESET,
-        Tls => codes::TLS_HANDSHAKE_FAILED,
-        Denied | Blocked => codes::CALLS_NEWLY_DENIED,
-        NoRoute => codes::NO_ROUTE,
-        NoInstance => codes::NO_INSTANCE,
-        CircuitBreaker => codes::CIRCUIT_BREAKER_OPEN,
-        RateLimit => codes::RATE_LIMITED,
-        Timeout => codes::CALL_TIMEOUT,
-        NoResponse => codes::NO_RESPONSE,
-        WrongProtocol => codes::WRONG_PROTOCOL,
-        InjectedFault => codes::FAULT_INJECTED,
-        ProxyOverloaded => codes::PROXY_OVERLOADED,
-        AuthorizationUnavailable => codes::AUTHORIZATION_UNAVAILABLE,
-        AuthorizationSkipped => codes::AUTHORIZATION_SKIPPED,
-    }
-}
-
-/// A call whose explanation may name the policy behind a problem.
-#[derive(Debug)]
-pub struct ProblemRequest {
-    /// Whether a policy is the usual reason for such a problem.
-    pub is_likely: bool,
-    pub from: String,
-    pub to: String,
-    pub request: SampleRequest,
-}
+pub(super) const LISTED_MAX: usize = 3;
 
 impl TrafficFacts<'_> {
     /// The newest failed call with the cause of the problem, if possible of one of its callers.
-    fn find_sample(&self, problem: &CallProblem<'_>) -> Option<&FailureSample> {
+    pub(super) fn find_sample(&self, problem: &CallProblem<'_>) -> Option<&FailureSample> {
         let all = self.list_serving(problem.port).into_iter().flat_map(|(_, facts)| &facts.failures);
-        let alike = all.filter(|(_, it)| {
-            Symptom::Failing(it.sample.cause()) == problem.episode.symptom && it.time >= problem.episode.since
-        });
+        let cause = match problem.episode.symptom {
+            Symptom::Failing(cause) => cause,
+            Symptom::ClientErrors => ClientError,
+            _ => return None,
+        };
+        let alike = all.filter(|(_, it)| it.sample.cause() == cause && it.time >= problem.episode.since);
         let (_, failure) = alike
             .max_by_key(|(zone, it)| (it.caller.as_ref().map(|by| problem.affects(zone, by)) == Some(true), it.time))?;
         Some(&failure.sample)
     }
 
-    /// One request; for new denials one of each caller, because each may be intended. None if no policy can be the reason, or no
-    /// caller is known.
-    pub fn suggest_requests(&self, problem: &CallProblem<'_>) -> Vec<ProblemRequest> {
-        let symptom = problem.episode.symptom;
-        if matches!(
-            symptom,
-            Symptom::Failing(ApplicationError | ApplicationDown | ProxyOverloaded | ProxyError | WrongProtocol)
-                | Symptom::Unreachable
-                | Symptom::ClientErrors
-        ) {
-            return Vec::new();
-        }
-        let others = self.ports[problem.port].series.iter().filter(|_| !is_denial(symptom));
-        let requests = problem.series.iter().copied().chain(others).filter_map(|it| self.build_request(problem, it));
-        requests.take(if problem.code == codes::CALLS_NEWLY_DENIED { usize::MAX } else { 1 }).collect()
-    }
-
-    fn build_request(&self, problem: &CallProblem<'_>, series: &ZoneSeries) -> Option<ProblemRequest> {
-        let (symptom, workload) = (problem.episode.symptom, series.subject.workload()?);
-        let (from, port) = match &series.subject {
-            SeriesSubject::Caller(_, Some(called)) => (&*workload.name, &**called),
-            SeriesSubject::FailingCaller(_, proxy) => (&**proxy, problem.port),
-            _ => (&*workload.name, problem.port),
-        };
-        let sample = self.find_sample(problem);
-        let request = sample.and_then(|it| SampleRequest::new(&it.method, &it.path, []).ok());
-        Some(ProblemRequest {
-            is_likely: !matches!(
-                symptom,
-                Symptom::Failing(NoConnection | NoResponse | ConnectionReset | Tls) | Symptom::Waiting
-            ),
-            from: self.directory.qualify(from, &series.zone),
-            to: if port.service == PASSTHROUGH {
-                sample?.address.clone()
-            } else {
-                format!("{}:{}", port.service, port.section)
-            },
-            request: request.or_else(|| SampleRequest::new("GET", "/", []).ok())?,
-        })
-    }
-
-    /// Adds what the explanation of one of [`Self::suggest_requests`] says. That can change the code.
-    pub fn add_explanation(&self, problem: &mut CallProblem<'_>, explanation: &RequestExplanation) {
-        let backends = || explanation.routes.iter().flat_map(|route| &route.backends);
-        let groups = || backends().flat_map(|backend| &backend.endpoints);
-        let values = explanation.routes.iter().flat_map(|route| &route.values);
-        let values = values.chain(backends().flat_map(|it| &it.values)).chain(groups().flat_map(|it| &it.values));
-        let (symptom, detail) = (problem.episode.symptom, self.find_sample(problem).map_or("", |it| &it.detail));
-        let mut limits: Vec<_> = values.filter(|value| is_limit(symptom, detail, value)).collect();
-        if symptom == Symptom::Failing(NoInstance) {
-            // The control plane knows instances, so the caller itself has found them unhealthy.
-            limits.truncate(groups().any(|group| group.total > 0).into());
-            if !limits.is_empty() && problem.root.is_none() {
-                problem.code = codes::HEALTH_CHECK_FAILED;
-            }
-        }
-        problem.judge_denial(explanation);
-        let fails = |verdict| matches!(verdict, RequestVerdict::Denied | RequestVerdict::Failed);
-        let of_routes = explanation.routes.iter().filter(|it| it.verdict.is_some_and(fails)).map(|it| &it.message);
-        // Reports have no tokens, so the explained request can be denied although the real ones pass.
-        let may_pass = |reason| {
-            !is_denial(symptom) && matches!(reason, AccessReason::MissingToken | AccessReason::RequestNotPermitted)
-        };
-        let of_groups = groups().filter(|it| fails(it.verdict) && !it.standby);
-        let of_groups = of_groups.filter(|it| !it.access.iter().any(|it| may_pass(it.reason))).map(|it| &it.message);
-        let asking = groups().filter(|it| it.access.iter().any(|access| !access.authorizers.is_empty()));
-        let asking = asking
-            .filter(|_| matches!(symptom, Symptom::Failing(Denied | AuthorizationUnavailable | AuthorizationSkipped)));
-        let of_groups = of_groups.chain(asking.map(|it| &it.message));
-        let of_scope = explanation.scope.address.is_none().then_some(&explanation.scope.message);
-        let reasons =
-            of_routes.chain(of_groups).chain(of_scope).map(|message| ProblemDetail::new(CONFIGURATION, message));
-        problem.policy_kinds.extend(limits.iter().filter(|it| it.policy.is_some()).map(|it| it.kind.clone()));
-        let lines: BTreeSet<_> =
-            limits.into_iter().filter_map(describe_limit).chain(reasons).chain(problem.policies.drain(..)).collect();
-        problem.policies = lines.into_iter().take(LISTED_MAX).collect();
-    }
-
     /// `changes` are the writes in the mesh.
     pub fn describe_problem(&self, problem: &CallProblem<'_>, changes: &[RecentChange]) -> TrafficProblem {
-        let (service, since) =
-            (self.directory.describe(&problem.port.service), self.clock.to_timestamp(problem.episode.since));
-        let cause = problem.root.map(|root| format!("it depends on {}", self.directory.describe(root).display_name));
-        let example = self.find_sample(problem).and_then(|sample| describe_sample(sample, service.kri == PASSTHROUGH));
-        let mut details: Vec<_> = [("Cause", cause), ("Where", self.describe_place(problem)), ("Example", example)]
-            .into_iter()
-            .filter_map(|(label, text)| Some(ProblemDetail::new(label, text?)))
-            .collect();
+        let service = self.directory.describe(&problem.port.service);
+        let root_cause = problem.root.map(|root| self.directory.describe(root));
+        let hosts = self.directory.list_external_hosts(&service.kri);
+        // The message of a problem that only routes have names them.
+        let has_routes_in_message = problem.series.iter().any(|it| it.subject.route().is_some());
+        let facts = [
+            ("Cause", root_cause.as_ref().map(|root| format!("it depends on {}", root.display_name))),
+            ("Where", self.describe_place(problem)),
+            ("Host", join(hosts.into_iter()).filter(|_| problem.code == codes::NAME_NOT_RESOLVED)),
+            ("Routes", join(problem.routes.iter().map(ToString::to_string)).filter(|_| !has_routes_in_message)),
+            ("Example", self.find_sample(problem).and_then(|it| describe_sample(it, service.kri == PASSTHROUGH))),
+        ];
+        let mut details =
+            Vec::from_iter(facts.into_iter().filter_map(|(label, text)| Some(ProblemDetail::new(label, text?))));
         details.extend(problem.policies.iter().cloned());
-
-        let instances = self.list_new_instances(&problem.port.service);
-        let mut changes = Vec::from_iter(changes.iter().filter(|it| {
-            can_cause(&it.resource.kind, problem.episode.symptom) && !self.is_for_other_servers(problem, it)
-        }));
-        problem.remove_fixes(&mut changes, since);
-        let changes = changes.into_iter().chain(&instances).map(|it| (since.as_second() - it.time.as_second(), it));
-        let mut changes: Vec<_> =
-            changes.filter(|(before_s, _)| CHANGES_S.contains(before_s) && problem.root.is_none()).collect();
-        let is_named = |it: &RecentChange| {
-            problem.policy_kinds.contains(&it.resource.kind)
-                || list_deciding_kinds(problem.episode.symptom).iter().any(|kind| kind.name == it.resource.kind)
-        };
-        changes.sort_by_key(|(_, change)| std::cmp::Reverse((is_named(change), change.time)));
-        let count = if changes.first().is_some_and(|(_, change)| is_named(change)) { 1 } else { 2 };
-        details.extend(changes.iter().take(count).map(|(before_s, change)| {
-            let revision = change.revision.map(|revision| format!(" (revision {revision})")).unwrap_or_default();
-            let when = if *before_s > 1 { format!("{before_s}s earlier") } else { "at that time".to_owned() };
-            ProblemDetail::new("Change", format!("{} {when}{revision}", change.description))
-        }));
+        if root_cause.is_none() {
+            let cited = self.cite_changes(problem, changes);
+            details.extend(cited.iter().map(describe_change));
+            details.push(ProblemDetail::new("Command", suggest_command(&problem.port.mesh, &service, &cited)));
+        }
         TrafficProblem {
             code: problem.code.name.to_owned(),
             severity: problem.code.severity,
@@ -196,7 +61,9 @@ impl TrafficFacts<'_> {
             remedy: problem.code.remedy.to_owned(),
             service,
             details,
-            since,
+            since: self.clock.to_timestamp(problem.episode.since),
+            root_cause,
+            scope: Some(Arc::new(describe_scope(self.directory, problem, self.clock.now))),
         }
     }
 
@@ -216,19 +83,22 @@ impl TrafficFacts<'_> {
         let endpoints = series.iter().filter_map(|it| self.directory.identify(&port.service, &it.zone, &it.subject));
         let at =
             join(endpoints.map(|it| self.name_endpoint(&it))).map(|places| format!(" at {places}")).unwrap_or_default();
-        let to = if port.service == PASSTHROUGH {
-            "addresses that are no service".to_owned()
-        } else {
-            format!("{service}:{}", port.section)
+        let to = match (port.service == PASSTHROUGH, &*port.section) {
+            (true, "") => "addresses that are no service".to_owned(),
+            (true, host) => host.to_owned(),
+            (false, section) => format!("{service}:{section}"),
         };
-        let (calls, recent) = (format!("calls{from} to {to}{at}"), &episode.recent);
+        let routes = series.iter().filter_map(|it| Some(it.subject.route()?.to_string()));
+        let on = join(routes).map(|routes| format!(" for {routes}")).unwrap_or_default();
+        let calls = format!("calls{from} to {to}{at}{on}");
+        let recent = &episode.recent;
         match episode.symptom {
             Symptom::Failing(cause) => {
                 let failed = recent.failed(|other| other.is_denial() == cause.is_denial());
                 let why = match cause {
                     Denied => "the server denies them",
                     Blocked => "the MeshScope or MeshPassthrough of the caller does not allow the destination",
-                    _ if *code == codes::HEALTH_CHECK_FAILED => code.meaning,
+                    _ if [codes::HEALTH_CHECK_FAILED, codes::NAME_NOT_RESOLVED].contains(code) => code.meaning,
                     _ => to_code(cause).meaning,
                 };
                 if failed == 0.0 {
@@ -238,12 +108,21 @@ impl TrafficFacts<'_> {
                 let verb = if cause == AuthorizationSkipped { "are not checked" } else { "fail" };
                 format!("{:.0}% of the {calls} {verb} ({failed} of the last {all}): {why}", 100.0 * failed / all)
             }
-            Symptom::Waiting => {
-                format!("{calls} have been waiting for a response for over {}s", call_stats::PENDING_INTERVAL_S)
+            Symptom::Waiting => format!("{calls} have been waiting for a response for over {PENDING_INTERVAL_S}s"),
+            Symptom::Cancelled => format!("most {calls} are now cancelled by their clients before the response"),
+            Symptom::Stalled => format!("{calls} have had no byte from the server for over {PENDING_INTERVAL_S}s"),
+            Symptom::Stopped => {
+                let per_minute = 60.0 * episode.before.activity() / f64::from(episode.before_s.max(1));
+                format!("{calls} have stopped after a change; there were {per_minute:.0} a minute")
             }
             Symptom::Unreachable => format!("{calls} are retried: {}", codes::CANNOT_CONNECT.meaning),
             Symptom::Unanswered => format!("most {calls} now end without a byte from the server"),
-            Symptom::ClientErrors => format!("most {calls} now get a client error from the application"),
+            Symptom::ClientErrors => {
+                let percent = 100.0 * episode.count(recent).share();
+                let status = recent.main_status(StatusClass::ClientError);
+                let status = status.map_or_else(|| "a client error".to_owned(), |it| format!("the status {it}"));
+                format!("{percent:.0}% of the {calls} now get {status} from the application")
+            }
             Symptom::Slow => {
                 let [now, usual] = [recent.latency_ms(0.9), episode.usual_ms].map(|ms| ms.unwrap_or_default().ceil());
                 format!("{calls} are slow: p90 is {now}ms instead of {usual}ms")
@@ -284,64 +163,52 @@ impl TrafficFacts<'_> {
     }
 }
 
-/// The policies that decide whether a call has the symptom, also by their absence.
-fn list_deciding_kinds(symptom: Symptom) -> Vec<Kind> {
-    match symptom {
-        Symptom::Failing(Denied) => KINDS.iter().copied().filter(|kind| kind.fails_closed).collect(),
-        Symptom::Failing(AuthorizationUnavailable | AuthorizationSkipped) => vec![MESH_EXTERNAL_AUTHORIZATION],
-        Symptom::Failing(Blocked) => vec![MESH_SCOPE, MESH_PASSTHROUGH],
-        Symptom::Failing(NoRoute) => ROUTES.to_vec(),
-        _ => Vec::new(),
+fn describe_change(CitedChange { change, lead_s, .. }: &CitedChange) -> ProblemDetail {
+    let revision = change.revision.map(|revision| format!(" (revision {revision})")).unwrap_or_default();
+    let when = if *lead_s > 1 { format!("{lead_s}s earlier") } else { "at that time".to_owned() };
+    ProblemDetail::new("Change", format!("{} {when}{revision}", change.description))
+}
+
+/// The command that undoes a decisive change of this control plane, or else the one that shows the failed calls.
+fn suggest_command(mesh: &str, service: &TrafficService, cited: &[CitedChange]) -> String {
+    let mesh = if mesh == "default" { String::new() } else { format!(" --mesh {mesh}") };
+    let decisive = cited.first().filter(|it| it.is_decisive).map(|it| &it.change);
+    match decisive.filter(|change| change.revision.is_some() && change.zone.is_none()) {
+        Some(RecentChange { resource, .. }) => {
+            format!("kumactl rollback {} {}{mesh}", resource.kind.to_lowercase(), resource.name)
+        }
+        None => format!("kumactl top service {} --errors{mesh}", service.display_name),
     }
 }
 
-/// Whether a change of this kind of resource can have the symptom. Some policies fail calls only in their own way.
-fn can_cause(kind: &str, symptom: Symptom) -> bool {
-    let causes: [(Kind, &[FailureCause]); 5] = [
-        (MESH_TRAFFIC_PERMISSION, &[Denied, Blocked, Tls]),
-        (MESH_TIMEOUT, &[Timeout, NoConnection, NoResponse, ConnectionReset]),
-        (MESH_CIRCUIT_BREAKER, &[CircuitBreaker, NoInstance]),
-        (MESH_RATE_LIMIT, &[RateLimit]),
-        (MESH_FAULT_INJECTION, &[InjectedFault, Timeout, NoResponse]),
-    ];
-    let Symptom::Failing(cause) = symptom else { return true };
-    causes.iter().all(|(policy, causes)| policy.name != kind || causes.contains(&cause))
-}
-
-/// Whether a value can cause the symptom. `detail` is that of a sample.
-fn is_limit(symptom: Symptom, detail: &str, EffectiveValue { kind, field, value, .. }: &EffectiveValue) -> bool {
-    let injects =
-        |fault: &str| kind == MESH_FAULT_INJECTION.name && (field.contains(fault) || value.to_string().contains(fault));
-    match symptom {
-        Symptom::Failing(Timeout) => {
-            let has_expired =
-                |(name, word): &(&str, &str)| field.ends_with(name) && (detail.is_empty() || detail.contains(word));
-            injects("delay") || (value != "0s" && TIMEOUTS.iter().any(has_expired))
+fn describe_scope(directory: &MeshDirectory, problem: &CallProblem<'_>, now: UnixSeconds) -> ProblemScope {
+    let is_denial = is_denial(problem.episode.symptom);
+    let callers = problem.series.iter().map(|series| match &series.subject {
+        SeriesSubject::Caller(workload, _) | SeriesSubject::FailingCaller(workload, _) => {
+            Some((Arc::clone(&series.zone), Arc::clone(workload)))
         }
-        Symptom::Failing(NoResponse) | Symptom::Waiting | Symptom::Slow => injects("delay"),
-        Symptom::Failing(InjectedFault) => injects("abort"),
-        Symptom::Failing(RateLimit) => kind == MESH_RATE_LIMIT.name && !field.contains("onRateLimit"),
-        Symptom::Failing(CircuitBreaker) => {
-            let is_lifted = value.as_i64() >= Some(NO_LIMIT.into());
-            kind == MESH_CIRCUIT_BREAKER.name
-                && field.starts_with("connectionLimits")
-                && !field.ends_with("Retries")
-                && !is_lifted
-        }
-        Symptom::Failing(NoInstance) => kind == MESH_HEALTH_CHECK.name && field == "failTrafficOnPanic",
-        // Only a very short one is a likely cause.
-        Symptom::Failing(NoConnection) => {
-            field == "connectionTimeout" && value.as_str().is_some_and(|it| it.ends_with("ms"))
-        }
-        Symptom::Failing(_) | Symptom::Unreachable | Symptom::Unanswered | Symptom::ClientErrors => false,
+        _ => None,
+    });
+    let endpoints = problem.endpoints.iter().filter(|(_, has_symptom)| **has_symptom && !is_denial);
+    let endpoints = Vec::from_iter(endpoints.map(|(endpoint, _)| endpoint));
+    let dataplanes = endpoints.iter().filter_map(|it| directory.find_dataplane(&it.zone, &it.name));
+    let services = directory
+        .with_members(&problem.port.service)
+        .filter(|id| *id == problem.port.service || endpoints.iter().any(|it| it.zone == directory.describe(id).zone));
+    let buckets = problem.series.iter().flat_map(|series| &series.timeline.0);
+    let latest = buckets.filter(|it| problem.episode.count(&it.tally).bad > 0.0).map(|it| it.start).max();
+    ProblemScope {
+        duration_s: latest.unwrap_or(now).saturating_sub(problem.episode.since),
+        port: problem.port.clone(),
+        is_denial,
+        root_cause: problem.root.map(str::to_owned),
+        callers: callers.collect::<Option<_>>().unwrap_or_default(),
+        endpoints: endpoints.iter().map(|endpoint| (endpoint.zone.clone(), endpoint.name.clone())).collect(),
+        dataplanes: dataplanes.map(|dataplane| Arc::clone(&dataplane.key.name)).collect(),
+        services: services.map(str::to_owned).collect(),
+        routes: problem.routes.iter().cloned().collect(),
+        baselines: problem.baselines.clone(),
     }
-}
-
-fn describe_limit(EffectiveValue { field, value, policy, .. }: &EffectiveValue) -> Option<ProblemDetail> {
-    let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    policy.as_ref().map(|policy| {
-        ProblemDetail::new("Policy", format!("{} {} sets {field} to {value:.100}", policy.kind, policy.name))
-    })
 }
 
 fn describe_sample(
@@ -349,7 +216,7 @@ fn describe_sample(
     with_address: bool,
 ) -> Option<String> {
     let parts = [
-        with_address.then(|| format!("to {address}")),
+        (with_address && !address.is_empty()).then(|| format!("to {address}")),
         (!method.is_empty()).then(|| format!("{method} {path}")),
         (*status > 0).then(|| format!("status {status}")),
         (!detail.is_empty()).then(|| detail.clone()),
