@@ -110,7 +110,8 @@ install_tools() {
     [ $mode != short ] || return 0
     install_packages chromium curl faketime firefox-esr fonts-inter iproute2 iptables libnss3-tools nftables openssl pebble \
         procps python3-aiohttp python3-grpcio python3-websockets strace ufw &&
-        unpack_program prometheus /usr/bin/promtool && unpack_program nginx /usr/sbin/nginx
+        unpack_program prometheus /usr/bin/promtool && unpack_program nginx /usr/sbin/nginx &&
+        unpack_program prometheus-alertmanager /usr/bin/prometheus-alertmanager
 }
 
 # The tests are built first, because Cargo may have to download crates.

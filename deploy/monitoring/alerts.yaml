@@ -1,5 +1,39 @@
 # Alert rules for Prometheus, for all stores. `runbook` is the place in the manual that says what to do.
 groups:
+  # The control plane waits until a problem has lasted, so these need no delay of their own.
+  - name: kuma-findings
+    rules:
+      - alert: KumaError
+        expr: max by (zone, mesh, code, service, root_cause) (findings{job="kuma-control-plane", severity="error"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.code }} in {{ $labels.zone }} {{ $labels.service }}"
+          runbook: docs/operate/monitoring.md#kumaerror
+
+      - alert: KumaWarning
+        expr: max by (zone, mesh, code, service, root_cause) (findings{job="kuma-control-plane", severity="warning"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.code }} in {{ $labels.zone }} {{ $labels.service }}"
+          runbook: docs/operate/monitoring.md#kumawarning
+
+      - alert: KumaRolloutReverted
+        expr: |
+          time() - max by (zone, mesh, rollout) (rollout_end_timestamp_seconds{job="kuma-control-plane", result="reverted"}) < 1800
+        labels: {severity: warning}
+        annotations:
+          summary: "The rollout {{ $labels.rollout }} in {{ $labels.zone }} was reverted."
+          runbook: docs/operate/monitoring.md#kumarolloutreverted
+
+      - alert: KumaFindingsStale
+        expr: time() - max by (zone) (findings_evaluation_timestamp_seconds{job="kuma-control-plane"}) > 300
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No replica of {{ $labels.zone }} has evaluated its findings for five minutes."
+          runbook: docs/operate/monitoring.md#kumafindingsstale
+
   - name: kuma-control-plane
     rules:
       - alert: KumaControlPlaneDown
@@ -134,83 +168,19 @@ groups:
           summary: "The database of {{ $labels.zone }} has lost writes."
           runbook: docs/operate/monitoring.md#kumawriteslost
 
-  - name: kuma-zones
-    rules:
-      - alert: KumaZoneOffline
-        expr: max by (zone_name) (kds_zone_active_connections{job="kuma-control-plane"}) == 0
-        for: 2m
-        labels: {severity: critical}
-        annotations:
-          summary: "The zone {{ $labels.zone_name }} is not connected to the global control plane."
-          runbook: docs/operate/monitoring.md#kumazoneoffline
-
-      - alert: KumaGlobalUnreachable
-        expr: max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason="ZoneDisconnected"}) > 0
-        for: 2m
-        labels: {severity: warning}
-        annotations:
-          summary: "The zone {{ $labels.zone }} cannot connect to its global control plane."
-          runbook: docs/operate/monitoring.md#kumaglobalunreachable
-
   - name: kuma-proxies
     rules:
-      - alert: KumaConfigurationRejected
-        expr: max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason="RejectedByEnvoy"}) > 0
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: "Proxies in {{ $labels.zone }} reject their configuration."
-          runbook: docs/operate/monitoring.md#kumaconfigurationrejected
-
-      - alert: KumaResourcesNotApplied
-        expr: |
-          max by (zone, reason) (unapplied_resources{job="kuma-control-plane", severity="error",
-            reason!~"KubernetesUnavailable|DatabaseUnavailable|RejectedByEnvoy|NoCertificate|CertificateNotRenewed|ZoneDisconnected",
-            reason!~"CertificateNotYetValid|CredentialExpired|CaAboutToExpire"}) > 0
-        for: 15m
-        labels: {severity: warning}
-        annotations:
-          summary: "Resources in {{ $labels.zone }} are not in effect ({{ $labels.reason }})."
-          runbook: docs/operate/monitoring.md#kumaresourcesnotapplied
-
-      - alert: KumaCertificatesNotIssued
-        expr: |
-          max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason=~"NoCertificate|CertificateNotRenewed"}) > 0
-        for: 5m
-        labels: {severity: critical}
-        annotations:
-          summary: "Proxies in {{ $labels.zone }} get no certificate ({{ $labels.reason }})."
-          runbook: docs/operate/monitoring.md#kumacertificatesnotissued
-
-      # The clock of Prometheus is used too, because a single replica cannot see that its own is wrong.
+      # This uses the clock of Prometheus, because a single replica cannot see that its own is wrong.
       - alert: KumaCredentialInvalid
         expr: |
           count by (zone) (
-            unapplied_resources{job="kuma-control-plane", reason=~"CertificateNotYetValid|CredentialExpired"} > 0
-            or xds_cert_not_before_timestamp_seconds{job="kuma-control-plane"} > time()
+            xds_cert_not_before_timestamp_seconds{job="kuma-control-plane"} > time()
             or xds_cert_expiration_timestamp_seconds{job="kuma-control-plane"} < time() - 120)
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "A token or certificate in {{ $labels.zone }} has expired, is about to, or is not valid yet."
+          summary: "A certificate in {{ $labels.zone }} has expired or is not valid yet."
           runbook: docs/operate/monitoring.md#kumacredentialinvalid
-
-      - alert: KumaCredentialExpiring
-        expr: max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason=~"CredentialExpiring|CaRenewalFailed"}) > 0
-        for: 15m
-        labels: {severity: warning}
-        annotations:
-          summary: "A token or certificate in {{ $labels.zone }} expires soon, or cannot be renewed."
-          runbook: docs/operate/monitoring.md#kumacredentialexpiring
-
-      - alert: KumaJoinRefused
-        expr: |
-          max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason=~"JoinRefused|DuplicateProxy"}) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "A new machine or zone is refused by {{ $labels.zone }} ({{ $labels.reason }})."
-          runbook: docs/operate/monitoring.md#kumajoinrefused
 
       - alert: KumaProxiesOffline
         expr: |
@@ -238,15 +208,3 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses Pods, because it cannot add their sidecar."
           runbook: docs/operate/monitoring.md#kumainjectionfailing
-
-      - alert: KumaServiceErrors
-        expr: |
-          sum by (zone, mesh, envoy_http_conn_manager_prefix) (rate(envoy_http_downstream_rq_xx{
-            job="kuma-dataplanes", envoy_http_conn_manager_prefix=~"kri_.*", envoy_response_code_class="5"}[5m]))
-            / sum by (zone, mesh, envoy_http_conn_manager_prefix) (rate(envoy_http_downstream_rq_xx{
-            job="kuma-dataplanes", envoy_http_conn_manager_prefix=~"kri_.*"}[5m])) > 0.05
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "Over 5% of the requests from {{ $labels.zone }} to {{ $labels.envoy_http_conn_manager_prefix }} fail."
-          runbook: docs/operate/monitoring.md#kumaserviceerrors

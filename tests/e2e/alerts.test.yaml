@@ -4,6 +4,42 @@ rule_files:
 evaluation_interval: 5m
 
 tests:
+  - name: KumaError
+    interval: 1m
+    input_series:
+      - series: findings{job="kuma-control-plane", zone="east", code="NoInstance", severity="error"}
+        values: 0x29 1x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaError"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaError"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaWarning
+    interval: 1m
+    input_series:
+      - series: findings{job="kuma-control-plane", zone="east", code="CallsSlow", severity="warning"}
+        values: 0x29 1x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaWarning"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaWarning"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaRolloutReverted
+    interval: 1m
+    input_series:
+      - series: rollout_end_timestamp_seconds{job="kuma-control-plane", zone="east", rollout="timeouts", result="reverted"}
+        values: _x30 1800x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaRolloutReverted"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaRolloutReverted"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaFindingsStale
+    interval: 1m
+    input_series:
+      - series: findings_evaluation_timestamp_seconds{job="kuma-control-plane", zone="east"}
+        values: 0+60x29 1740x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaFindingsStale"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaFindingsStale"})', exp_samples: [{labels: "{}", value: 1}]}
+
   - name: KumaControlPlaneDown
     interval: 1m
     input_series:
@@ -168,83 +204,16 @@ tests:
       - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaWritesLost"}[1h])', exp_samples: []}
       - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaWritesLost"})', exp_samples: [{labels: "{}", value: 1}]}
 
-  - name: KumaZoneOffline
-    interval: 1m
-    input_series:
-      - series: kds_zone_active_connections{job="kuma-control-plane", zone="east", zone_name="west"}
-        values: 1x29 0x30
-    promql_expr_test:
-      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaZoneOffline"}[1h])', exp_samples: []}
-      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaZoneOffline"})', exp_samples: [{labels: "{}", value: 1}]}
-
-  - name: KumaGlobalUnreachable
-    interval: 1m
-    input_series:
-      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="ZoneDisconnected", severity="error"}
-        values: 0x29 1x30
-    promql_expr_test:
-      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaGlobalUnreachable"}[1h])', exp_samples: []}
-      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaGlobalUnreachable"})', exp_samples: [{labels: "{}", value: 1}]}
-
-  - name: KumaConfigurationRejected
-    interval: 1m
-    input_series:
-      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="RejectedByEnvoy", severity="error"}
-        values: 0x29 1x30
-    promql_expr_test:
-      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaConfigurationRejected"}[1h])', exp_samples: []}
-      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaConfigurationRejected"})', exp_samples: [{labels: "{}", value: 1}]}
-
-  - name: KumaResourcesNotApplied
-    interval: 1m
-    input_series:
-      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="MissingSecret", severity="error"}
-        values: 0x29 1x30
-      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="NoMatch", severity="warning"}
-        values: 1x60
-    promql_expr_test:
-      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaResourcesNotApplied"}[1h])', exp_samples: []}
-      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaResourcesNotApplied"})', exp_samples: [{labels: "{}", value: 1}]}
-
-  - name: KumaCertificatesNotIssued
-    interval: 1m
-    input_series:
-      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="CertificateNotRenewed", severity="error"}
-        values: 0x29 1x30
-    promql_expr_test:
-      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaCertificatesNotIssued"}[1h])', exp_samples: []}
-      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaCertificatesNotIssued"})', exp_samples: [{labels: "{}", value: 1}]}
-
   - name: KumaCredentialInvalid
     interval: 1m
     input_series:
-      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="CertificateNotYetValid", severity="error"}
-        values: 0x29 1x30
       - series: xds_cert_not_before_timestamp_seconds{job="kuma-control-plane", zone="ahead", mesh="default"}
         values: 0x29 7200x30
       - series: xds_cert_expiration_timestamp_seconds{job="kuma-control-plane", zone="behind", mesh="default"}
         values: 7200x29 0x30
     promql_expr_test:
       - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaCredentialInvalid"}[1h])', exp_samples: []}
-      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaCredentialInvalid"})', exp_samples: [{labels: "{}", value: 3}]}
-
-  - name: KumaCredentialExpiring
-    interval: 1m
-    input_series:
-      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="CredentialExpiring", severity="warning"}
-        values: 0x29 1x30
-    promql_expr_test:
-      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaCredentialExpiring"}[1h])', exp_samples: []}
-      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaCredentialExpiring"})', exp_samples: [{labels: "{}", value: 1}]}
-
-  - name: KumaJoinRefused
-    interval: 1m
-    input_series:
-      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="JoinRefused", severity="warning"}
-        values: 0x29 1x30
-    promql_expr_test:
-      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaJoinRefused"}[1h])', exp_samples: []}
-      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaJoinRefused"})', exp_samples: [{labels: "{}", value: 1}]}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaCredentialInvalid"})', exp_samples: [{labels: "{}", value: 2}]}
 
   - name: KumaProxiesOffline
     interval: 1m
@@ -280,14 +249,3 @@ tests:
     promql_expr_test:
       - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaInjectionFailing"}[1h])', exp_samples: []}
       - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaInjectionFailing"})', exp_samples: [{labels: "{}", value: 1}]}
-
-  - name: KumaServiceErrors
-    interval: 1m
-    input_series:
-      - series: envoy_http_downstream_rq_xx{job="kuma-dataplanes", envoy_http_conn_manager_prefix="kri_a", envoy_response_code_class="2"}
-        values: 0+100x60
-      - series: envoy_http_downstream_rq_xx{job="kuma-dataplanes", envoy_http_conn_manager_prefix="kri_a", envoy_response_code_class="5"}
-        values: 0+1x29 40+20x30
-    promql_expr_test:
-      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaServiceErrors"}[1h])', exp_samples: []}
-      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaServiceErrors"})', exp_samples: [{labels: "{}", value: 1}]}

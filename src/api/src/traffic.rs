@@ -77,9 +77,5 @@ fn read_options(call: &Call) -> Result<TrafficOptions, Problem> {
     let window_s =
         seconds.and_then(|it| u32::try_from(it).ok()).filter(|it| (1..=TrafficOptions::WINDOW_MAX_S).contains(it));
     let window_s = window_s.ok_or_else(|| Problem::bad_request("window: expected a time from 1s to 1h, such as 5m"))?;
-    let flag = |name| {
-        let value = call.query.get(name).map_or(Ok(false), str::parse);
-        value.map_err(|_| Problem::bad_request(format!("{name}: expected true or false")))
-    };
-    Ok(TrafficOptions { window_s, with_history: flag("history")?, with_edges: flag("edges")? })
+    Ok(TrafficOptions { window_s, with_history: call.query.flag("history")?, with_edges: call.query.flag("edges")? })
 }

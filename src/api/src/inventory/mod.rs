@@ -1,5 +1,6 @@
 //! Services, proxies and gateways with their health, the neighbors of a service, and the search.
 
+mod call_problems;
 mod gateways;
 mod neighbors;
 mod page;

@@ -16,6 +16,7 @@ use status::{LiveInsights, ProxyReports, StatusFilter, StoredProxy, is_on_proxy}
 use store::State;
 use xds::view::find_gateway;
 
+use super::call_problems;
 use super::page::status_page;
 use super::selection::{self, selector_of};
 use crate::explain::problem_titled;
@@ -41,8 +42,10 @@ pub(super) async fn list(call: Call) -> Answer {
         dataplanes.retain(|dataplane| selectors.iter().any(|selects| selects(dataplane)));
     }
     let filter = service.map(|_| StatusFilter::new(mesh, dataplanes.iter().copied()));
-    let total = call.api.status.collect_propagation_for(filter).await?;
-    let reports = ProxyReports::new(&total, mesh);
+    let (total, problems) =
+        futures::join!(call.api.status.collect_propagation_for(filter), call_problems::list(&call, &state));
+    let total = total?;
+    let reports = ProxyReports::new(&total, mesh).with_call_problems(&problems);
     let mut all: Vec<_> = dataplanes.into_iter().map(|it| Proxy::new(&state, it)).collect();
     let faults = reports.faults.values().filter(|it| state.get(&Key::new(DATAPLANE, mesh, &it.dataplane)).is_none());
     all.extend(faults.filter(|_| service.is_none()).map(|fault| Proxy::without_dataplane(fault)));
@@ -69,8 +72,10 @@ pub(super) async fn one(call: Call) -> Answer {
     let found =
         stored.map_or_else(|| find_dataplane(&Vec::from_iter(state.in_mesh(DATAPLANE, mesh)), name, |_| true), Ok);
     let filter = StatusFilter::new(mesh, found.iter().map(|it| it.as_ref())).with_proxy(name);
-    let total = call.api.status.collect_propagation_for(Some(filter)).await?;
-    let reports = ProxyReports::new(&total, mesh);
+    let (total, problems) =
+        futures::join!(call.api.status.collect_propagation_for(Some(filter)), call_problems::list(&call, &state));
+    let total = total?;
+    let reports = ProxyReports::new(&total, mesh).with_call_problems(&problems);
     let proxy = match reports.faults.get(name).filter(|_| stored.is_none()) {
         Some(fault) => Proxy::without_dataplane(fault),
         None => Proxy::new(&state, found.map_err(|error| problem_titled("Could not find the proxy", error))?),

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api_types::{ServiceHealth, ServicePortSummary, ServiceSummary, UnappliedList, UnappliedStatus, UnreachablePeer};
+use api_types::checks::{CheckSeverity, codes};
+use api_types::{
+    ServiceHealth, ServicePortSummary, ServiceSummary, TrafficProblem, UnappliedList, UnappliedStatus, UnreachablePeer,
+};
 use model::kinds::mesh_service::{DataplaneProxies, MeshServiceStatus, ServiceEndpoints};
 use model::labels::ZONE;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE};
@@ -12,6 +15,7 @@ use status::{StatusFilter, has_instances, is_unavailable};
 use store::State;
 use xds::view::Destination;
 
+use super::call_problems;
 use super::page::status_page;
 use super::selection;
 use crate::request::call::Call;
@@ -24,8 +28,9 @@ pub(super) async fn list(call: Call) -> Answer {
     let mut services = selection::services(&call, &state)?;
     services.retain(|it| call.query.non_empty("name").is_none_or(|name| it.key.name.contains(name)));
     services.sort_by_key(|&it| (model::kri::display_name(it), it.label(ZONE)));
-    let unapplied = collect(&call, None).await?;
-    let facts = ServiceFacts::new(&state, &unapplied);
+    let (unapplied, problems) = futures::join!(collect(&call, None), call_problems::list(&call, &state));
+    let unapplied = unapplied?;
+    let facts = ServiceFacts::new(&state, &unapplied, &problems);
     let rows = services.into_iter().map(|it| (facts.health(it).0, it.label(ZONE).unwrap_or_default(), it));
     Ok(json::response(&status_page(&call, rows.collect(), &unapplied.unknown, |it| facts.summary(it))?))
 }
@@ -35,8 +40,9 @@ pub(super) async fn one(call: Call) -> Answer {
     let service = selection::find(&call, &state, call.param("name"))?;
     let with_members = selection::members(&state, service).into_iter().chain([service]);
     let filter = StatusFilter::new(&service.key.mesh, with_members.map(Arc::as_ref));
-    let unapplied = collect_filtered(&call, None, Some(&filter)).await?;
-    Ok(json::response(&ServiceFacts::new(&state, &unapplied).summary(service)))
+    let (unapplied, problems) =
+        futures::join!(collect_filtered(&call, None, Some(&filter)), call_problems::list(&call, &state));
+    Ok(json::response(&ServiceFacts::new(&state, &unapplied?, &problems).summary(service)))
 }
 
 struct ServiceFacts<'a> {
@@ -45,18 +51,27 @@ struct ServiceFacts<'a> {
     faults: BTreeMap<Key, &'a UnappliedStatus>,
     /// The warnings about instances without a sidecar. They are shown, but leave the status of their service as it is.
     plaintext_warnings: Vec<&'a UnappliedStatus>,
+    /// Errors first.
+    call_problems: &'a [TrafficProblem],
     /// Whether this zone gets no news of other zones.
     is_disconnected: bool,
 }
 
 impl<'a> ServiceFacts<'a> {
-    fn new(state: &'a State, list: &'a UnappliedList) -> Self {
+    fn new(state: &'a State, list: &'a UnappliedList, call_problems: &'a [TrafficProblem]) -> Self {
         let faults =
             list.items.iter().flat_map(|item| item.origins.iter().filter_map(move |it| Some((it.key()?, item))));
         let is_disconnected = list.items.iter().any(|it| it.reason == FaultReason::ZoneDisconnected);
         let plaintext_warnings =
             list.warnings.iter().filter(|it| it.reason == FaultReason::PlaintextEndpoints).collect();
-        Self { state, unreachable: &list.unknown, faults: faults.collect(), plaintext_warnings, is_disconnected }
+        Self {
+            state,
+            unreachable: &list.unknown,
+            faults: faults.collect(),
+            plaintext_warnings,
+            call_problems,
+            is_disconnected,
+        }
     }
 
     fn summary(&self, service: &Arc<Resource>) -> ServiceSummary {
@@ -92,10 +107,25 @@ impl<'a> ServiceFacts<'a> {
         } else {
             self.judge_instances(service)
         };
+        let (status, message) = match self.find_call_problem(service) {
+            Some(problem) if status != ServiceHealth::Unavailable => {
+                let is_error = problem.severity == CheckSeverity::Error;
+                let own = if is_error { ServiceHealth::Failing } else { ServiceHealth::Degraded };
+                (status.min(own), format!("{:.500}; {message}", problem.message))
+            }
+            _ => (status, message),
+        };
         match self.faults.get(&service.key) {
             Some(fault) => (status.min(ServiceHealth::Degraded), format!("{:.500}; {message}", fault.message)),
             None => (status, message),
         }
+    }
+
+    /// A service that denies a caller on purpose works as it should.
+    fn find_call_problem(&self, service: &Resource) -> Option<&TrafficProblem> {
+        let id = Kri::from_resource(service).to_string();
+        let mut problems = self.call_problems.iter().filter(|problem| problem.code != codes::CALLS_DENIED.name);
+        problems.find(|problem| problem.scope.as_ref().is_some_and(|calls| calls.services.contains(&id)))
     }
 
     fn judge_instances(&self, service: &Resource) -> (ServiceHealth, String) {
@@ -124,10 +154,10 @@ impl<'a> ServiceFacts<'a> {
 }
 
 fn judge_members(members: &[ServiceHealth]) -> (ServiceHealth, String) {
-    use ServiceHealth::{Available, Degraded, Empty, Unavailable, Unknown};
+    use ServiceHealth::{Available, Degraded, Empty, Failing, Unavailable, Unknown};
     let available = members.iter().filter(|it| **it == Available).count();
     let status = match available {
-        0 => [Degraded, Unknown, Unavailable].into_iter().find(|it| members.contains(it)).unwrap_or(Empty),
+        0 => [Degraded, Failing, Unknown, Unavailable].into_iter().find(|it| members.contains(it)).unwrap_or(Empty),
         all if all == members.len() => Available,
         _ => Degraded,
     };

@@ -176,6 +176,12 @@ impl Query {
         Ok(Some(parsed.map_err(|error| Problem::bad_request(format_args!("{name}: {error}")))?.to_std()))
     }
 
+    /// A parameter that is `true` or `false`; without it, `false`.
+    pub(crate) fn flag(&self, name: &str) -> Result<bool, Problem> {
+        let value = self.get(name).map_or(Ok(false), str::parse);
+        value.map_err(|_| Problem::bad_request(format!("{name}: expected true or false")))
+    }
+
     /// The same, but an empty value counts as absent.
     pub(crate) fn non_empty(&self, name: &str) -> Option<&str> {
         self.get(name).filter(|text| !text.is_empty())

@@ -1,9 +1,11 @@
-//! `GET /check`: everything that is wrong, with remedies.
+//! `GET /check`: everything that is wrong now, with remedies. `GET /findings`: what has been wrong, and when.
 
-use api_types::CheckItem;
 use api_types::checks::CheckReport;
-use diagnostics::CheckRequest;
-use rbac::{AccessVerb, Right};
+use api_types::{CheckItem, Finding, FindingList};
+use diagnostics::{CheckLimit, CheckRequest};
+use model::registry::MESH;
+use rbac::{AccessVerb, MeshFilter, Right};
+use store::State;
 
 use super::routes::state_with_zones;
 use crate::request::call::Call;
@@ -18,7 +20,15 @@ pub(crate) fn add(routes: &mut Routes) {
         .summary("Find the problems of calls, replicas, zones, proxies and resources, with remedies")
         .query::<usize>("items", "Merges the items of a finding that have the same causes, and keeps so many.")
         .query::<String>("timeout", "Waits less than usual for each replica and zone, such as `500ms`.")
+        .query::<String>("mesh", "Only the problems of this mesh, and those that leave a part of it unknown.")
+        .query::<String>("service", "With `mesh`: only the problems of this service, its instances, and its calls.")
         .returns::<CheckReport<CheckItem>>();
+    routes
+        .get_forwarded("/findings", Needs::ReadSomeMesh, list_findings)
+        .summary("List the problems that have lasted, with their start and end")
+        .query::<bool>("open", "Leaves out the findings that have ended.")
+        .query::<String>("id", "Only the findings whose ID begins with this text.")
+        .returns::<FindingList>();
 }
 
 async fn answer(call: Call) -> Answer {
@@ -27,14 +37,61 @@ async fn answer(call: Call) -> Answer {
     let timeout = call.query.duration("timeout")?;
     let state = state_with_zones(&call).await?;
     let may_see_settings = call.permissions.allows(&Right::new(AccessVerb::ViewControlPlane, ""));
+    let limit = read_limit(&call, &state)?;
+    let restrict = |meshes: MeshFilter| match call.query.non_empty("mesh") {
+        Some(mesh) => MeshFilter::Only(meshes.contains(mesh).then(|| mesh.to_owned()).into_iter().collect()),
+        None => meshes,
+    };
     let request = CheckRequest {
         state: &state,
-        meshes: call.readable_meshes(),
-        meshes_with_calls: call.permissions.select_meshes(&[AccessVerb::Read, AccessVerb::ViewStats]),
+        meshes: restrict(call.readable_meshes()),
+        meshes_with_calls: restrict(select_meshes_with_calls(&call)),
         settings: may_see_settings.then_some(&call.settings().config),
         oidc: &call.settings().oidc,
-        items_max,
+        items_max: items_max.filter(|_| limit.is_none()),
         timeout,
     };
-    Ok(json::response(&Box::pin(call.api.inspector.check(request)).await?))
+    let mut report = Box::pin(call.api.inspector.check(request)).await?;
+    if let Some(limit) = limit {
+        limit.apply(&mut report);
+        report.findings.iter_mut().for_each(|finding| finding.items.truncate(items_max.unwrap_or(usize::MAX)));
+    }
+    Ok(json::response(&report))
+}
+
+/// A name with a typo is an error, because a check of nothing would pass.
+fn read_limit(call: &Call, state: &State) -> Result<Option<CheckLimit>, Problem> {
+    const TITLE: &str = "Could not check";
+    let service = call.query.non_empty("service");
+    let Some(mesh) = call.query.non_empty("mesh") else {
+        return service.map_or(Ok(None), |_| Err(Problem::bad_request("service: set mesh too")));
+    };
+    let readable = call.readable_meshes();
+    let meshes = Vec::from_iter(state.list_kind(MESH).map(|it| &*it.key.name).filter(|name| readable.contains(name)));
+    if !meshes.contains(&mesh) {
+        let nearest = model::input::hint(mesh, None, meshes);
+        return Err(Problem::not_found_because(TITLE, format!("there is no mesh {mesh:?} that you may read{nearest}")));
+    }
+    let limit = call.api.inspector.limit_check(state, mesh, service);
+    limit.map(Some).map_err(|error| Problem::not_found_because(TITLE, error.to_string()))
+}
+
+fn select_meshes_with_calls(call: &Call) -> MeshFilter {
+    call.permissions.select_meshes(&[AccessVerb::Read, AccessVerb::ViewStats])
+}
+
+async fn list_findings(call: Call) -> Answer {
+    let with_ended = !call.query.flag("open")?;
+    let mut list = call.api.inspector.list_findings(&call.api.store.snapshot(), with_ended).await;
+    let readable = call.readable_meshes();
+    let with_calls = select_meshes_with_calls(&call);
+    let may_see_control_plane = call.permissions.allows(&Right::new(AccessVerb::ViewControlPlane, ""));
+    let is_visible = |finding: &Finding| match &*finding.mesh {
+        "" => readable == MeshFilter::All && may_see_control_plane,
+        mesh if finding.needs_stats_right() => with_calls.contains(mesh),
+        mesh => readable.contains(mesh),
+    };
+    list.items
+        .retain(|finding| is_visible(finding) && finding.id.starts_with(call.query.get("id").unwrap_or_default()));
+    Ok(json::response(&list))
 }

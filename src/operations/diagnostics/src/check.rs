@@ -6,6 +6,7 @@
 //! | failing and slow calls | `traffic/check.rs` |
 //! | callers that strict mTLS would refuse | `traffic/plaintext.rs` |
 //! | the clocks of proxies | `proxy_clocks.rs` |
+//! | the receivers of notifications | `monitoring.rs` |
 //! | the providers for single sign-on | the crate `oidc` |
 
 use std::time::Duration;
@@ -45,16 +46,29 @@ impl Inspector {
     /// # Errors
     /// If this replica cannot collect its own status. Other replicas and zones that do not answer are findings.
     pub async fn check(&self, request: CheckRequest<'_>) -> Result<CheckReport<CheckItem>, StatusError> {
-        let CheckRequest { state, ref meshes, settings, oidc, items_max, timeout, .. } = request;
-        let (report, calls, plaintext_callers, clock_faults, provider_errors) = futures::join!(
+        let (report, calls, receivers) = futures::join!(
+            Box::pin(self.check_status(&request)),
+            Box::pin(with_timeout(request.timeout, self.check_visible_calls(&request))),
+            Box::pin(with_timeout(request.timeout, self.check_receivers(request.state))),
+        );
+        let mut report = report?;
+        report.add_traffic(calls);
+        for item in receivers.into_iter().filter(|_| request.settings.is_some()) {
+            report.add(codes::RECEIVER_UNREACHABLE, item);
+        }
+        Ok(report)
+    }
+
+    /// All checks except those of calls and receivers.
+    pub(crate) async fn check_status(&self, request: &CheckRequest<'_>) -> Result<CheckReport<CheckItem>, StatusError> {
+        let CheckRequest { state, ref meshes, settings, oidc, items_max, timeout, .. } = *request;
+        let (report, plaintext_callers, clock_faults, provider_errors) = futures::join!(
             with_timeout(timeout, self.status.check(state, meshes, settings, items_max)),
-            Box::pin(with_timeout(timeout, self.check_visible_calls(&request))),
             Box::pin(with_timeout(timeout, self.check_plaintext_callers(state, &request.meshes_with_calls))),
             self.check_proxy_clocks(),
             oidc.check(timeout),
         );
         let mut report = report?;
-        report.add_traffic(calls);
         for item in plaintext_callers.into_iter().take(items_max.unwrap_or(usize::MAX)) {
             report.add(FaultReason::PlaintextCallers.into(), item);
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use call_stats::TrafficThresholds;
 use controllers::{ControllerSettings, IndexCache};
+use findings::LedgerReader;
 use history::HistoryReader;
 use model::Key;
 use model::labels::Site;
@@ -13,6 +14,7 @@ use xds::view::Mode;
 use xds::{MeshView, ViewSettings};
 
 use crate::envoy_admin::client::EnvoyAdmin;
+use crate::traffic::problem_cache::ProblemCache;
 
 /// Why the answer of a zone lacks the other zones.
 pub const ONLY_GLOBAL: &str = "only the global control plane can ask other zones; use it for the whole answer";
@@ -36,6 +38,9 @@ pub struct Inspector {
     pub traffic_thresholds: TrafficThresholds,
     /// The names of services whose failed calls are only warnings.
     pub tolerated_services: Vec<String>,
+    /// The stored findings of this control plane.
+    pub ledger: LedgerReader,
+    pub(crate) problem_cache: ProblemCache,
 }
 
 impl Inspector {
@@ -56,6 +61,8 @@ impl Inspector {
             history,
             traffic_thresholds: TrafficThresholds::default(),
             tolerated_services: Vec::new(),
+            ledger: LedgerReader::default(),
+            problem_cache: ProblemCache::default(),
         }
     }
 

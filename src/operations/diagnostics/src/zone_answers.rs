@@ -20,6 +20,7 @@ use crate::config::{ConfigOptions, ProxyConfigError};
 use crate::explain::{ArrivalTopic, DataplaneTopic, ExplainQuestion, RequestTopic};
 use crate::history_questions::{ChangeQuestion, HistoryQuestion};
 use crate::inspector::Inspector;
+use crate::monitoring::FindingsQuestion;
 use crate::neighbors::{DecisionsQuestion, ParticipantsQuestion};
 use crate::preview::PreviewQuestion;
 use crate::rollouts::{CandidatesQuestion, StageQuestion};
@@ -50,7 +51,12 @@ fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatch
         .try_on(|question: ParticipantsQuestion| ready(zone.list_participants(&question)))
         .try_on(|question: DecisionsQuestion| ready(zone.decide_calls(&question)))
         .on(|SearchQuestion(text)| ready(zone.search(&text, &|resource| Some(status.name_at_global(resource)))))
-        .on(|ZoneTrafficQuestion(query)| status.collect_zone_traffic(query))
+        .on(|ZoneTrafficQuestion(query)| async move {
+            let (mut snapshot, unreachable) = status.collect_zone_traffic(query).await;
+            zone.attach_baselines(&mut snapshot);
+            (snapshot, unreachable)
+        })
+        .on(|question: FindingsQuestion| ready(zone.report_findings_to_global(&question)))
         .on(|question: CallersQuestion| zone.review_own_callers(question))
         .on(|question: AuditQuestion| zone.audit_own_callers(question))
         .on(|question: PlaintextCallersQuestion| zone.list_plaintext_ports(question))

@@ -81,6 +81,7 @@ pub use questions::zone_link::{ZoneLinks, answer_global, to_text};
 pub use questions::zone_questions::{
     AdminPageQuestion, AdminRequest, ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion,
 };
+pub use reports::monitors::{MonitorQuestion, MonitorRole};
 pub use reports::proxy_health::{ProxyReports, StoredProxy};
 pub use reports::readiness::{PolicyGeneration, ReadinessTracker};
 pub use reports::stage::StageReport;

@@ -14,6 +14,7 @@ use crate::propagation::own::ReplicaPropagationQuestion;
 use crate::questions::dispatch::Dispatcher;
 use crate::questions::wire::ZoneReply;
 use crate::reports::callers::ReplicaCallersQuestion;
+use crate::reports::monitors::MonitorQuestion;
 use crate::reports::stage::ReplicaStageQuestion;
 use crate::reports::traffic::ReplicaTrafficQuestion;
 use crate::service::{StatusError, StatusService};
@@ -31,6 +32,7 @@ impl StatusService {
             .on(|ReplicaStreamsQuestion(proxies)| ready(Some(self.find_own_streams(&proxies))))
             .on(|_: ConnectedProxiesQuestion| ready(Some(self.list_own_proxies())))
             .on(|_: LoadQuestion| ready(Some(self.read_own_load())))
+            .on(|_: MonitorQuestion| ready(self.read_monitor_role()))
             .on(|ReplicaTrafficQuestion(query)| self.read_own_traffic(query))
             .on(|ReplicaCallersQuestion(mesh)| ready(self.read_recent_callers(&mesh, &|_| true)))
             .try_on(|question: ReplicaStageQuestion| self.read_own_stage(question))

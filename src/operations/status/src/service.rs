@@ -44,6 +44,8 @@ pub struct StatusService {
     pub refused_joins: Arc<join_server::RefusedJoins>,
     /// Where other replicas may send proxies; `None` while this one is unhealthy or stops.
     pub proxy_listener: watch::Sender<Option<SocketAddr>>,
+    /// Whether this replica has receivers of notifications.
+    pub has_receivers: bool,
     /// Who new CAs wait for. It is current only on the leader.
     pub(crate) trust_waits: watch::Sender<Vec<Fault>>,
     /// The parsed records of callers.
@@ -66,6 +68,7 @@ impl StatusService {
             expiry_sources: Vec::new(),
             refused_joins: Arc::default(),
             proxy_listener: watch::Sender::default(),
+            has_receivers: false,
             trust_waits: watch::Sender::default(),
             stored_callers: StoredCallers::default(),
         }

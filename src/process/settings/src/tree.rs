@@ -117,6 +117,14 @@ impl SettingsTree {
                 tree.set(token, MASK);
             }
         }
+        // The path of a webhook is its credential.
+        for setting in
+            [keys::NOTIFICATIONS_ALERTMANAGER_URLS, keys::NOTIFICATIONS_WEBHOOK_URLS, keys::NOTIFICATIONS_SLACK_URLS]
+        {
+            if let Some(Value::Array(urls)) = tree.json_mut(setting.path()) {
+                urls.fill(Value::from(MASK));
+            }
+        }
         for setting in [keys::USER_TOKEN_PUBLIC_KEYS, keys::DP_TOKEN_PUBLIC_KEYS, keys::ZONE_TOKEN_PUBLIC_KEYS] {
             if let Some(Value::Array(public_keys)) = tree.json_mut(setting.path()) {
                 let fields = public_keys.iter_mut().filter_map(Value::as_object_mut).flatten();

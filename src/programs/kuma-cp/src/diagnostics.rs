@@ -10,11 +10,11 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get};
 use axum::{Router, middleware};
+use diagnostics::Inspector;
 use metric_catalog::MetricRegistry;
 use serde_json::{Value, json};
 use server::http::Json;
 use server::limits::BlockingPool;
-use status::StatusService;
 
 use crate::log_levels::{LevelError, LogLevels};
 use crate::readiness::Readiness;
@@ -43,7 +43,7 @@ pub(crate) fn router(diagnostics: Diagnostics, api: Arc<ApiState>) -> Router {
         .route("/ready", get(ready))
         .route(
             "/metrics",
-            get(move |State(diagnostics): State<Diagnostics>| async move { scrape(&diagnostics, &api.status) })
+            get(move |State(diagnostics): State<Diagnostics>| async move { scrape(&diagnostics, &api.inspector) })
                 .layer(middleware::from_fn_with_state(BlockingPool::new("metrics"), server::http::run_in_pool)),
         )
         .merge(guarded)
@@ -63,9 +63,9 @@ async fn ready(State(diagnostics): State<Diagnostics>) -> impl IntoResponse {
     (StatusCode::SERVICE_UNAVAILABLE, format!("not serving: {}\n", missing.join(", ")))
 }
 
-fn scrape(diagnostics: &Diagnostics, status: &StatusService) -> Response {
+fn scrape(diagnostics: &Diagnostics, inspector: &Inspector) -> Response {
     let mut scrape = diagnostics.metrics.scrape();
-    crate::metrics::state::add(&mut scrape, status);
+    crate::metrics::state::add(&mut scrape, inspector);
     let text = scrape.render(&[("zone", &*diagnostics.zone)]);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
 }

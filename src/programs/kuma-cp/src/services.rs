@@ -36,6 +36,7 @@ pub(crate) fn connect(
     let api_settings =
         api::Settings { local_token: Some(local_token), ..settings.api(&context.instance_id, &hostname()) };
     let mut status = api_settings.new_status(Arc::clone(store));
+    status.has_receivers = settings.notifier(&hostname())?.has_receivers();
     report_store(open, &mut status);
     report_zones(settings, context, global_status, &mut status);
     context.certificate_status.report_to(&mut status);

@@ -38,7 +38,7 @@ pub(crate) use resources::{
 };
 pub(crate) use rollout::{RolloutCommand, RolloutName};
 pub(crate) use rotate::{RotateCommand, RotateFlags};
-pub(crate) use top::{TopCommand, TopFlags};
+pub(crate) use top::{CheckFlags, TopCommand, TopFlags};
 pub(crate) use values::Format;
 
 /// kumactl: the management tool of a control plane.
@@ -97,11 +97,7 @@ pub(crate) enum Command {
         command: AuthCommand,
     },
     /// Find the problems of control planes, proxies and resources, and show their remedies
-    Check {
-        /// output format
-        #[arg(short = 'o', long, value_enum, default_value = "table")]
-        output: Format,
-    },
+    Check(CheckFlags),
     /// Manage kumactl config
     Config {
         #[command(subcommand)]

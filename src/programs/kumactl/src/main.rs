@@ -119,7 +119,7 @@ async fn execute(cli: Cli) -> Result<()> {
             version::print(client(), detailed).await;
             Ok(())
         }
-        Command::Check { output } => commands::check::run(server()?, &client()?, output).await,
+        Command::Check(flags) => commands::check::run(server()?, &client()?, &flags).await,
         Command::Auth { command } => commands::config::auth::run(&command, &client()?).await,
         Command::Apply(flags) => commands::write::apply::run(&flags, client()).await,
         Command::Diff(flags) => commands::write::diff::run(&flags, &client()?).await,

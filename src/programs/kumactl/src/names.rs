@@ -24,6 +24,8 @@ pub(crate) enum ReportType {
     Replicas,
     /// The credentials and trust domains of a mesh.
     Identity,
+    /// The problems that have lasted.
+    Findings,
     JoinTokens,
     /// The machines or zones that have joined.
     Members,
@@ -38,7 +40,7 @@ pub(crate) struct TypeName {
 }
 
 /// The singular and plural names that the registry of kinds does not have.
-const OTHER_NAMES: [(Subject, &str, &str); 10] = [
+const OTHER_NAMES: [(Subject, &str, &str); 11] = [
     (Subject::Kind(DATAPLANE), "proxy", "proxies"),
     (Subject::Kind(GLOBAL_SECRET), "global-secret", "global-secrets"),
     (Subject::Services, "service", "services"),
@@ -46,6 +48,7 @@ const OTHER_NAMES: [(Subject, &str, &str); 10] = [
     (Subject::Policies, "policy", "policies"),
     (Subject::Report(ReportType::Replicas), "replica", "replicas"),
     (Subject::Report(ReportType::Identity), "identity", "identities"),
+    (Subject::Report(ReportType::Findings), "finding", "findings"),
     (Subject::Report(ReportType::JoinTokens), "join-token", "join-tokens"),
     (Subject::Report(ReportType::Members), "member", "members"),
     (Subject::Report(ReportType::Members), "machine", "machines"),

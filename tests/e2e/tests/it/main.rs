@@ -9,6 +9,7 @@ mod credentials;
 mod explain;
 mod explain_random;
 mod external_authorization;
+mod findings;
 mod gateway;
 mod group_settings;
 mod grpc_health;

@@ -79,7 +79,8 @@ impl Monitored {
         let mut queries = dashboard_queries("control-plane", |row| row != "Kubernetes")?;
         queries.extend(dashboard_queries("services", |_| true)?);
         queries.extend(alert_rules()?.iter().filter_map(|rule| rule["expr"].as_str()).flat_map(selectors));
-        queries.insert(r#"ALERTS{alertname="KumaServiceErrors"}"#.to_owned());
+        queries.retain(|query| !query.starts_with("rollout_"));
+        queries.insert(r#"ALERTS{alertname="KumaError", code="FaultInjected", service=~".+"}"#.to_owned());
         let mut seconds = 10;
         let activity = async || {
             seconds += 1;
@@ -106,9 +107,9 @@ async fn dashboards_have_data_and_alerts_fire_only_on_faults() -> Result<()> {
 
     mesh.every_query_has_data().await?;
     let Monitored { prometheus, east, global, .. } = &mut mesh;
-    prometheus.until_firing("KumaConfigurationRejected", r#"zone="east""#).await?;
+    prometheus.until_firing("KumaError", r#"zone="east", code="RejectedByEnvoy""#).await?;
     global.delete("/meshes/default/meshproxypatches/patch").await?;
-    prometheus.until(r#"absent(ALERTS{alertname="KumaConfigurationRejected"})"#).await?;
+    prometheus.until(r#"absent(ALERTS{code="RejectedByEnvoy"})"#).await?;
 
     for follower in east.followers().await? {
         east.at(follower)?.control_plane.process().kill().await?;
@@ -116,7 +117,7 @@ async fn dashboards_have_data_and_alerts_fire_only_on_faults() -> Result<()> {
     prometheus.until_firing("KumaNoLeader", r#"zone="east""#).await?;
     prometheus.until_firing("KumaReplicaDown", "").await?;
     prometheus.until_firing("KumaVoterMissing", r#"zone="east""#).await?;
-    prometheus.until_firing("KumaZoneOffline", r#"zone_name="east""#).await?;
+    prometheus.until_firing("KumaError", r#"code="ZoneOffline""#).await?;
 
     // Nothing stays of the former leader and of a deleted zone.
     test_support::eventually("the zone is deleted", async || global.delete("/zones/east").await.is_ok()).await?;

@@ -20,14 +20,19 @@ use crate::world::{SOON, allow};
 
 /// Requests at fixed rates, however long they take. They end when it is dropped.
 #[derive(Default)]
-struct Load(JoinSet<()>);
+pub(crate) struct Load(JoinSet<()>);
 
 impl Load {
-    fn add(&mut self, proxy: &Proxy, outbound: usize, path: &str, per_second: u32) -> Result<()> {
+    /// A request for `/hang` is cancelled after a second, and one for `/slow/cancelled` after a tenth.
+    pub(crate) fn add(&mut self, proxy: &Proxy, outbound: usize, path: &str, per_second: u32) -> Result<()> {
         let port = proxy.outbound_port(outbound).context("no such outbound")?;
         let headers = if path.starts_with("/grpc") { "content-type: application/grpc\r\n" } else { "" };
         let text = request("POST", path, headers);
-        let timeout = if path == "/hang" { Duration::from_secs(1) } else { SOON };
+        let timeout = match path {
+            "/hang" => Duration::from_secs(1),
+            "/slow/cancelled" => Duration::from_millis(100),
+            _ => SOON,
+        };
         self.0.spawn(async move {
             let mut pace = tokio::time::interval(Duration::from_secs(1) / per_second);
             loop {
@@ -41,12 +46,12 @@ impl Load {
 }
 
 /// Answers with the status in its path. `/slow` takes 300 ms, `/hang` never ends, and `/grpc/N` has that gRPC status.
-async fn application() -> Result<u16> {
+pub(crate) async fn application() -> Result<u16> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let port = listener.local_addr()?.port();
     let answer = async |uri: Uri| {
         match uri.path() {
-            "/slow" => tokio::time::sleep(Duration::from_millis(300)).await,
+            "/slow" | "/slow/cancelled" => tokio::time::sleep(Duration::from_millis(300)).await,
             "/hang" => std::future::pending().await,
             _ => {}
         }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::checks::{CheckReport, CheckedTraffic, codes};
-use api_types::{CheckItem, TrafficProblem};
+use api_types::checks::{CheckCode, CheckReport, CheckedTraffic, codes};
+use api_types::{CheckItem, ProxyCoverage, TrafficProblem};
 use call_stats::{CURRENT_S, CallTally, LostProxy, REPORT_INTERVAL_MAX_S, SeriesFilter, SeriesSubject};
 use model::registry::{self, MESH};
 use rbac::MeshFilter;
@@ -13,6 +13,15 @@ use crate::inspector::Inspector;
 
 /// So many services fit into one answer.
 const SERVICES_PER_QUERY: usize = 50;
+
+/// The result of evaluating calls.
+pub(super) struct TrafficVerdict {
+    pub(super) problems: Vec<(CheckCode, TrafficProblem)>,
+    /// Lost proxies, and why calls may be missing.
+    others: Vec<(CheckCode, CheckItem)>,
+    rates: CheckedTraffic,
+    proxies: ProxyCoverage,
+}
 
 impl Inspector {
     /// The findings about the calls in some meshes, each with at most `items_max` items.
@@ -28,8 +37,11 @@ impl Inspector {
         };
         let (mut report, mut sum) =
             (CheckReport::default(), CheckedTraffic { calls_per_second: 0.0, failures_per_second: 0.0 });
+        self.problem_cache.clear();
         for mesh in selections {
-            let rates = self.check_calls(state, mesh, &mut report).await;
+            let TrafficVerdict { problems, others, rates, .. } = self.evaluate_traffic(state, mesh).await;
+            let problems = problems.into_iter().map(|(code, problem)| (code, to_item(problem)));
+            problems.chain(others).for_each(|(code, item)| report.add(code, item));
             sum.calls_per_second += rates.calls_per_second;
             sum.failures_per_second += rates.failures_per_second;
         }
@@ -38,14 +50,22 @@ impl Inspector {
         report
     }
 
-    /// Adds the findings about one mesh, or about all.
-    async fn check_calls(
-        &self,
-        state: &State,
-        mesh: Option<&str>,
-        report: &mut CheckReport<CheckItem>,
-    ) -> CheckedTraffic {
+    /// The problems of the calls in all meshes, for findings. `None` while the proxies of this zone are offline, because an
+    /// outage that nobody reports has not ended.
+    pub(crate) async fn check_reported_traffic(&self, state: &State) -> Option<CheckReport<CheckItem>> {
+        let TrafficVerdict { problems, others, proxies, .. } = self.evaluate_traffic(state, None).await;
+        let mut report = CheckReport::default();
+        let problems = problems.into_iter().map(|(code, problem)| (code, to_item(problem)));
+        problems.chain(others).for_each(|(code, item)| report.add(code, item));
+        // Each restart causes a gap. Replicas and proxies that stay away have their own findings.
+        report.retain(|code, _| code != codes::TRAFFIC_UNKNOWN.name);
+        (proxies.reporting > 0 || state.count(registry::DATAPLANE) == proxies.unsupported).then_some(report)
+    }
+
+    /// The one evaluation of calls, in a mesh or in all.
+    pub(super) async fn evaluate_traffic(&self, state: &State, mesh: Option<&str>) -> TrafficVerdict {
         let mut collector = self.start_collecting();
+        collector.change_times = self.list_change_times(state, mesh, collector.clock);
         let mut suspects = BTreeMap::<_, BTreeSet<_>>::new();
         let [mut sent, mut received, mut at_gateways] = <[CallTally; 3]>::default();
         for (_, found) in collector.query(mesh, None, SeriesFilter::Suspects(self.traffic_thresholds)).await {
@@ -63,6 +83,7 @@ impl Inspector {
             }
         }
         let seconds = f64::from(collector.clock.now - collector.clock.start_of(CURRENT_S));
+        let mut problems = Vec::new();
         for (mesh, services) in &suspects {
             let (directory, mut ports) = (self.read_directory(state, mesh), Vec::new());
             for chunk in Vec::from_iter(directory.add_related(services)).chunks(SERVICES_PER_QUERY) {
@@ -72,32 +93,35 @@ impl Inspector {
                 );
             }
             let facts = collector.combine(&directory, ports);
-            for (code, problem) in self.diagnose(state, mesh, &facts, facts.find_problems(), None).await {
-                report.add(code, to_item(mesh, problem));
-            }
+            problems.extend(self.diagnose(state, mesh, &facts).await);
         }
+        let mut others = Vec::new();
         for (zone, LostProxy { mesh, name, time }) in &collector.lost {
             let message = format!(
                 "proxy {mesh}/{name} had calls, and disconnected {}s ago without being stopped",
                 collector.clock.now.saturating_sub(*time)
             );
             let item = CheckItem::new(if self.status.site.zone().is_some() { "" } else { zone }, message);
-            report.add(codes::PROXY_LOST, CheckItem { since: Some(collector.clock.to_timestamp(*time)), ..item });
+            let since = Some(collector.clock.to_timestamp(*time));
+            others.push((codes::PROXY_LOST, CheckItem { since, mesh: mesh.to_string(), ..item }));
         }
-        for note in collector.describe_gaps(REPORT_INTERVAL_MAX_S, collector.count_proxies(state, mesh)) {
-            report.add(codes::TRAFFIC_UNKNOWN, CheckItem::new("", note));
+        let proxies = collector.count_proxies(state, mesh);
+        for note in collector.describe_gaps(REPORT_INTERVAL_MAX_S, proxies) {
+            others.push((codes::TRAFFIC_UNKNOWN, CheckItem::new("", note)));
         }
         let total = if sent.calls() >= received.calls() { sent } else { received };
         // The backends of a gateway report the same requests, except for those that did not reach them.
-        CheckedTraffic {
+        let rates = CheckedTraffic {
             calls_per_second: total.calls().max(at_gateways.calls()) / seconds,
             failures_per_second: total.failed(|_| true).max(at_gateways.failed(|_| true)) / seconds,
-        }
+        };
+        TrafficVerdict { problems, others, rates, proxies }
     }
 }
 
-fn to_item(mesh: &str, TrafficProblem { service, message, details, since, .. }: TrafficProblem) -> CheckItem {
-    let item = CheckItem { details, since: Some(since), ..CheckItem::new("", message) };
+fn to_item(TrafficProblem { service, message, details, since, scope, .. }: TrafficProblem) -> CheckItem {
+    let mesh = scope.as_ref().map_or("", |scope| &scope.port.mesh);
+    let item = CheckItem { details, since: Some(since), calls: scope.clone(), ..CheckItem::new("", message) };
     match registry::by_name(&service.kind) {
         Some(kind) => item.about(kind, mesh, &service.name),
         None => CheckItem { mesh: mesh.to_owned(), ..item.about(MESH, "", mesh) },

@@ -7,18 +7,19 @@ use analysis::traffic::{MeshDirectory, TrafficClock, TrafficFacts};
 use api_types::{ProxyCoverage, UnreachablePeer};
 use call_stats::{
     LostProxy, MeshCoverage, PASSTHROUGH, PortSnapshot, ReportedPort, SeriesFilter, TrafficGap, TrafficQuery,
-    TrafficThresholds, UnixSeconds,
+    TrafficSnapshot, UnixSeconds,
 };
 use model::registry::DATAPLANE;
 use model::{Kri, Timestamp};
-use status::{Gathered, StatusService};
+use status::Gathered;
 use store::State;
 
 use crate::inspector::Inspector;
 
 pub(super) struct TrafficCollector<'a> {
-    status: &'a StatusService,
-    thresholds: TrafficThresholds,
+    inspector: &'a Inspector,
+    /// The times of the changes that may have stopped calls.
+    pub(super) change_times: Vec<UnixSeconds>,
     pub(super) clock: TrafficClock,
     /// The proxies that the first query has covered.
     coverage: Option<MeshCoverage>,
@@ -32,8 +33,8 @@ pub(super) struct TrafficCollector<'a> {
 impl Inspector {
     pub(super) fn start_collecting(&self) -> TrafficCollector<'_> {
         TrafficCollector {
-            status: &self.status,
-            thresholds: self.traffic_thresholds,
+            inspector: self,
+            change_times: Vec::new(),
             clock: read_clock(),
             coverage: None,
             gaps: BTreeMap::new(),
@@ -42,7 +43,12 @@ impl Inspector {
         }
     }
 
-    pub(super) fn read_directory(&self, state: &State, mesh: &str) -> MeshDirectory {
+    /// Adds the baselines of the open findings of this zone. A global control plane gets them with the answers of its zones.
+    pub(crate) fn attach_baselines(&self, snapshot: &mut TrafficSnapshot) {
+        self.ledger.read(&self.status.store.snapshot()).attach_baselines(&mut snapshot.ports, Timestamp::now());
+    }
+
+    pub(crate) fn read_directory(&self, state: &State, mesh: &str) -> MeshDirectory {
         MeshDirectory::new(
             self.status.site.zone(),
             MeshDirectory::KINDS.into_iter().flat_map(|kind| state.in_mesh(kind, mesh)),
@@ -59,15 +65,20 @@ impl TrafficCollector<'_> {
         series: SeriesFilter,
     ) -> Vec<(Arc<str>, PortSnapshot)> {
         self.clock = read_clock();
-        let query =
-            TrafficQuery { mesh: mesh.map(str::to_owned), services: services.cloned(), series, now: self.clock.now };
-        let Gathered { answers, mut unreachable } = self.status.collect_traffic(query).await;
+        let query = TrafficQuery {
+            mesh: mesh.map(str::to_owned),
+            services: services.cloned(),
+            changes: self.change_times.clone(),
+            ..TrafficQuery::new(series, self.clock.now)
+        };
+        let Gathered { answers, mut unreachable } = self.inspector.status.collect_traffic(query).await;
         unreachable.retain(|peer| !self.unreachable.contains(peer));
         self.unreachable.extend(unreachable);
         let (mut ports, mut coverage) = (Vec::new(), MeshCoverage::default());
         for (zone, mut snapshot) in answers {
             snapshot.ports.retain(|it| is_in_mesh(&it.port, mesh.unwrap_or(&it.port.mesh)));
             snapshot.lost.retain(|proxy| mesh.is_none_or(|mesh| *proxy.mesh == *mesh));
+            self.inspector.attach_baselines(&mut snapshot);
             let zone = Arc::<str>::from(zone);
             self.lost.extend(snapshot.lost.into_iter().map(|proxy| (Arc::clone(&zone), proxy)));
             coverage.add(&snapshot.coverage);
@@ -84,7 +95,7 @@ impl TrafficCollector<'_> {
         directory: &'a MeshDirectory,
         ports: Vec<(Arc<str>, PortSnapshot)>,
     ) -> TrafficFacts<'a> {
-        TrafficFacts::new(directory, self.thresholds, self.clock, ports)
+        TrafficFacts::new(directory, self.inspector.traffic_thresholds, self.clock, ports)
     }
 
     /// The proxies of a mesh, or of all.
@@ -104,8 +115,9 @@ impl TrafficCollector<'_> {
 
     /// Why calls of the last `window_s` seconds are missing, as sentences.
     pub(super) fn describe_gaps(&self, window_s: u32, proxies: ProxyCoverage) -> Vec<String> {
-        let of_zone =
-            |zone: &str| if self.status.site.zone().is_some() { String::new() } else { format!(" of zone {zone}") };
+        let of_zone = |zone: &str| {
+            if self.inspector.status.site.zone().is_some() { String::new() } else { format!(" of zone {zone}") }
+        };
         let mut notes = Vec::from_iter(self.unreachable.iter().map(|peer| match peer {
             UnreachablePeer::Zone { zone, why, .. } => format!("The calls of zone {zone} are missing: {why}."),
             UnreachablePeer::Replica { zone, address, why, .. } => {

@@ -6,7 +6,7 @@ use std::ops::Range;
 use analysis::explain::{ExplainError, find_dataplane};
 use analysis::preview::CallRates;
 use analysis::traffic::{MeshDirectory, TrafficFilter, is_about_other_requests};
-use api_types::{ObservedCalls, RequestExplanation, TrafficReport};
+use api_types::{ObservedCalls, ProblemScope, RequestExplanation, TrafficProblem, TrafficReport};
 use call_stats::{CURRENT_S, RETENTION_S, ReportedPort, SeriesFilter};
 use model::Kri;
 use model::registry::DATAPLANE;
@@ -45,10 +45,10 @@ impl Inspector {
     ) -> TrafficReport {
         let (directory, mut collector) = (self.read_directory(state, mesh), self.start_collecting());
         let (selected, window_s) = (directory.select(filter), options.window_s);
-        let ports = collector
-            .query(Some(mesh), Some(&selected), SeriesFilter::Sums { window_s, with_callers: options.with_edges })
-            .await;
-        let facts = collector.combine(&directory, ports);
+        let sums = SeriesFilter::Sums { window_s, with_callers: options.with_edges };
+        let (ports, problems) =
+            futures::join!(collector.query(Some(mesh), Some(&selected), sums), self.list_call_problems(state, mesh));
+        let facts = collector.combine(&directory, ports).with_problems(&problems);
         let (all, callers) = (facts.list_services(&selected, window_s), facts.list_callers(&selected, window_s));
         let (total, mut services) = (all.len(), Vec::from_iter(all.into_iter().take(page.end).skip(page.start)));
         if options.with_history {
@@ -57,8 +57,14 @@ impl Inspector {
             let facts = collector.combine(&directory, ports);
             services.iter_mut().for_each(|row| row.history = facts.list_minutes(&row.service.kri));
         }
-        let report =
-            TrafficReport { total, services, callers, ..self.describe_limits(state, mesh, collector, options) };
+        let problems = select_problems(&problems, |calls| selected.contains(&calls.port.service));
+        let report = TrafficReport {
+            total,
+            services,
+            callers,
+            problems,
+            ..self.describe_limits(state, mesh, collector, options)
+        };
         self.add_audit(state, mesh, (*filter != TrafficFilter::default()).then_some(selected), report).await
     }
 
@@ -76,12 +82,14 @@ impl Inspector {
         let (directory, mut collector) = (self.read_directory(state, mesh), self.start_collecting());
         let (selected, window_s) = (directory.find_services(name)?, options.window_s);
         let related = directory.add_related(&selected);
-        let ports = collector.query(Some(mesh), Some(&related), SeriesFilter::Details { with_outgoing: true }).await;
-        let facts = collector.combine(&directory, ports);
-        let changes = if options.with_history { Some(self.list_changes(state, mesh).await) } else { None };
-        let problems = self.diagnose(state, mesh, &facts, facts.find_problems(), changes.clone()).await;
-        let (mut services, mut changes) = (facts.list_services(&selected, window_s), changes.unwrap_or_default());
+        let details = SeriesFilter::Details { with_outgoing: true };
+        let (ports, problems) =
+            futures::join!(collector.query(Some(mesh), Some(&related), details), self.list_call_problems(state, mesh));
+        let facts = collector.combine(&directory, ports).with_problems(&problems);
+        let mut services = facts.list_services(&selected, window_s);
+        let mut changes = Vec::new();
         if options.with_history {
+            changes = self.list_changes(state, mesh).await;
             services.iter_mut().for_each(|row| row.history = facts.list_minutes(&row.service.kri));
             changes.extend(selected.iter().flat_map(|service| facts.list_new_instances(service)));
             changes.sort_by_key(|change| std::cmp::Reverse(change.time));
@@ -93,7 +101,8 @@ impl Inspector {
             callers: facts.list_callers(&related, window_s),
             outgoing: facts.list_outgoing(&selected, window_s),
             instances: facts.list_instances(&selected, window_s),
-            problems: problems.into_iter().map(|(_, problem)| problem).collect(),
+            routes: facts.list_routes(&selected, window_s),
+            problems: select_problems(&problems, |calls| calls.involves(&related)),
             failed_calls: facts.list_failed_calls(&related),
             changes,
             ..self.describe_limits(state, mesh, collector, options)
@@ -152,20 +161,20 @@ impl Inspector {
 
         let (directory, mut collector) = (self.read_directory(state, mesh), self.start_collecting());
         let related = directory.add_related(&ports.iter().map(|port| port.service.clone()).collect());
-        let reported = collector.query(Some(mesh), Some(&related), SeriesFilter::Details { with_outgoing: true }).await;
+        let details = SeriesFilter::Details { with_outgoing: true };
+        let (reported, problems) =
+            futures::join!(collector.query(Some(mesh), Some(&related), details), self.list_call_problems(state, mesh));
         let facts = collector.combine(&directory, reported);
-        let mut problems = facts.find_problems();
-        problems.retain(|problem| ports.contains(problem.port) && problem.affects(&from.zone, &caller));
+        let own = problems.iter().filter(|problem| {
+            problem
+                .scope
+                .as_ref()
+                .is_some_and(|calls| ports.contains(&calls.port) && calls.affects(&from.zone, &caller))
+        });
         Some(ObservedCalls {
             window_seconds: CURRENT_S,
             traffic: facts.sum_calls(&from.zone, &caller, &called, CURRENT_S),
-            problems: self
-                .diagnose(state, mesh, &facts, problems, None)
-                .await
-                .into_iter()
-                .map(|(_, problem)| problem)
-                .filter(|problem| !is_about_other_requests(problem, explanation))
-                .collect(),
+            problems: own.filter(|problem| !is_about_other_requests(problem, explanation)).cloned().collect(),
             notes: collector.describe_gaps(CURRENT_S, collector.count_proxies(state, Some(mesh))),
         })
     }
@@ -190,4 +199,12 @@ impl Inspector {
         }
         collector.is_complete(&self.status.store.snapshot(), mesh, PREVIEW_WINDOW_S).then_some(rates)
     }
+}
+
+/// The problems of some calls, and their root causes.
+fn select_problems(all: &[TrafficProblem], is_meant: impl Fn(&ProblemScope) -> bool) -> Vec<TrafficProblem> {
+    let meant = all.iter().filter_map(|problem| problem.scope.as_deref()).filter(|calls| is_meant(calls));
+    let roots = BTreeSet::from_iter(meant.filter_map(|calls| calls.root_cause.as_ref()));
+    let is_selected = |calls: &ProblemScope| is_meant(calls) || roots.contains(&calls.port.service);
+    all.iter().filter(|problem| problem.scope.as_deref().is_some_and(is_selected)).cloned().collect()
 }

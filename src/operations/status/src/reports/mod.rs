@@ -3,6 +3,7 @@
 pub(crate) mod callers;
 mod identity;
 pub(crate) mod ingress_replicas;
+pub(crate) mod monitors;
 pub(crate) mod proxy_health;
 pub(crate) mod readiness;
 mod redundancy;

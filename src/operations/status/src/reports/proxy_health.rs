@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::{PropagationTotal, ProxyHealth, UnappliedStatus, UnreachablePeer};
+use api_types::checks::CheckSeverity;
+use api_types::{PropagationTotal, ProxyHealth, TrafficProblem, UnappliedStatus, UnreachablePeer};
 use model::FaultReason;
 use model::kinds::dataplane::Dataplane;
 
@@ -23,6 +24,8 @@ pub struct StoredProxy<'a> {
 pub struct ProxyReports<'a> {
     /// The first error of each.
     pub faults: BTreeMap<&'a str, &'a UnappliedStatus>,
+    /// The first error of the calls to each.
+    failing: BTreeMap<&'a str, &'a str>,
     pending_ms: BTreeMap<&'a str, u64>,
     offline: BTreeSet<&'a str>,
     unreachable: &'a [UnreachablePeer],
@@ -40,11 +43,22 @@ impl<'a> ProxyReports<'a> {
         let pending = total.propagation.pending.iter().filter(|it| it.mesh == mesh);
         Self {
             faults: faults.into_iter().map(|it| (it.dataplane.as_str(), it)).collect(),
+            failing: BTreeMap::new(),
             pending_ms: pending.map(|it| (it.name.as_str(), it.for_ms)).collect(),
             offline: total.impact.offline.iter().filter(|it| it.mesh == mesh).map(|it| it.name.as_str()).collect(),
             unreachable: &total.unknown,
             is_behind: !total.propagation.folded,
         }
+    }
+
+    /// Adds the problems of the calls in the mesh.
+    #[must_use]
+    pub fn with_call_problems(mut self, problems: &'a [TrafficProblem]) -> Self {
+        for problem in problems.iter().rev().filter(|problem| problem.severity == CheckSeverity::Error) {
+            let dataplanes = problem.scope.iter().flat_map(|calls| &calls.dataplanes);
+            self.failing.extend(dataplanes.map(|name| (&**name, problem.message.as_str())));
+        }
+        self
     }
 
     /// The status, and its reason in words.
@@ -75,6 +89,8 @@ impl<'a> ProxyReports<'a> {
             (ProxyHealth::Unknown, "no connection is recorded yet".to_owned())
         } else if let Some(why) = proxy.spec.and_then(describe_unready) {
             (ProxyHealth::NotReady, why)
+        } else if let Some(message) = self.failing.get(proxy.name) {
+            (ProxyHealth::Failing, format!("{message:.500}"))
         } else if let Some(ms) = self.pending_ms.get(proxy.name) {
             (ProxyHealth::Pending, format!("it has not acknowledged the newest configuration for {} s", ms / 1000))
         } else if self.is_behind {

@@ -19,8 +19,25 @@ pub(super) const STATUS: MetricGroup = MetricGroup {
         gauge("mesh_dataplanes", "Dataplanes, by whether their proxy is connected to any replica.")
             .by(&[("mesh", ANY), ("status", &["online", "offline"])]),
         gauge(
+            "findings",
+            "The open findings of `kumactl get findings`. All replicas of a control plane have the same.",
+        )
+        .by(&[
+            ("code", ANY),
+            ("severity", &["error", "warning"]),
+            ("mesh", ANY),
+            ("service", ANY),
+            ("root_cause", ANY),
+        ]),
+        gauge("findings_evaluation_timestamp_seconds", "Unix time at which this replica last evaluated all findings."),
+        gauge("rollout_end_timestamp_seconds", "Unix time at which a rollout ended.").by(&[
+            ("mesh", ANY),
+            ("rollout", ANY),
+            ("result", &["completed", "reverted", "aborted", "superseded"]),
+        ]),
+        gauge(
             "unapplied_resources",
-            "Resources that `kumactl check` reports. Each replica counts the stored resources and its own proxies.",
+            "Resources that are not in effect on this replica or its proxies. Unlike `findings`, it needs no store.",
         )
         .by(&[("reason", ANY), ("severity", &["error", "warning"])]),
         gauge(

@@ -51,10 +51,20 @@ settings! {
     TRAFFIC_SLOW_FACTOR: u32 = 3, "traffic.slowFactor", "TRAFFIC_SLOW_FACTOR";
     /// See `traffic.slowFactor`.
     TRAFFIC_SLOW_MARGIN: Duration = "100ms", "traffic.slowMargin", "TRAFFIC_SLOW_MARGIN";
-    /// Services whose failed calls are only a warning in `kumactl check`, such as long polls that clients cancel. Name them as for `kumactl top service`.
+    /// Services whose failed calls are only a warning in `kumactl check`, and page nobody. Name them as for `kumactl top service`.
     TRAFFIC_TOLERATED_SERVICES: Strings = &[], "traffic.toleratedServices", "TRAFFIC_TOLERATED_SERVICES";
     /// For how many callers and instances of services a replica keeps the calls of the last hour, in about 3 KiB each. Further ones count only in the totals of their services, and answers say so.
     TRAFFIC_MAX_SERIES: usize = 150000, "traffic.maxSeries", "TRAFFIC_MAX_SERIES";
+    /// The Alertmanagers that get an alert for each finding, such as `http://alertmanager:9093`. List all members of a cluster. A URL may contain `user:password@`.
+    NOTIFICATIONS_ALERTMANAGER_URLS: Strings = &[], "notifications.alertmanagerUrls", "NOTIFICATIONS_ALERTMANAGER_URLS";
+    /// The URLs that get a POST with JSON when an incident starts and when it ends.
+    NOTIFICATIONS_WEBHOOK_URLS: Strings = &[], "notifications.webhookUrls", "NOTIFICATIONS_WEBHOOK_URLS";
+    /// The incoming webhooks of Slack or Mattermost that get a message when an incident starts and when it ends.
+    NOTIFICATIONS_SLACK_URLS: Strings = &[], "notifications.slackUrls", "NOTIFICATIONS_SLACK_URLS";
+    /// Whether receivers also get warnings. Otherwise they get only errors.
+    NOTIFICATIONS_INCLUDE_WARNINGS: bool = false, "notifications.includeWarnings", "NOTIFICATIONS_INCLUDE_WARNINGS";
+    /// File with the CAs that sign the certificates of the receivers. If empty, those of the system are trusted.
+    NOTIFICATIONS_CA_CERT_FILE: str = "", "notifications.caCertFile", "NOTIFICATIONS_CA_CERT_FILE";
     DNS_SERVER_DOMAIN: str = "mesh", "dnsServer.domain", "DNS_SERVER_DOMAIN";
     DNS_SERVER_SERVICE_VIP_PORT: u16 = 80, "dnsServer.serviceVipPort", "DNS_SERVER_SERVICE_VIP_PORT";
     REPORTS_ENABLED: bool = false, "reports.enabled", "REPORTS_ENABLED";

@@ -4,11 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use actors::{LiveStream, ProxyId};
 use api_types::UnappliedList;
+use api_types::checks::CheckSeverity;
+use diagnostics::Inspector;
+use findings::Ledger;
 use metric_catalog::MetricScrape;
 use model::kinds::config::Config;
 use model::kinds::dataplane_insight::DataplaneInsight;
+use model::kinds::mesh_rollout::RolloutStatus;
 use model::kinds::zone::Zone;
-use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, KINDS, MESH, ZONE};
+use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, KINDS, MESH, MESH_ROLLOUT, ZONE};
 use model::version::VERSION;
 use model::{FaultReason, Key};
 use status::StatusService;
@@ -17,7 +21,7 @@ use store::State;
 use crate::defaults::CLUSTER_ID;
 
 /// Adds the state of this replica. It also works while the store is unavailable.
-pub(crate) fn add(scrape: &mut MetricScrape, status: &StatusService) {
+pub(crate) fn add(scrape: &mut MetricScrape, Inspector { status, ledger, .. }: &Inspector) {
     let (state, instance_id) = (status.store.snapshot(), status.instance_id.as_str());
     let cluster_id = state.spec::<Config>(&Key::global(CONFIG, CLUSTER_ID)).map_or("", |id| id.config.as_str());
     scrape.sample("cp_info", &["Kuma", VERSION, instance_id, cluster_id], 1.0);
@@ -31,6 +35,33 @@ pub(crate) fn add(scrape: &mut MetricScrape, status: &StatusService) {
     let faults = status.own_faults();
     add_unapplied(scrape, &faults);
     add_expiries(scrape, &faults);
+    add_findings(scrape, &ledger.read(&state));
+    add_rollouts(scrape, &state);
+}
+
+/// Every replica has them, so that their alerts stay while the leader changes. The series without a code make a sum 0, not absent.
+fn add_findings(scrape: &mut MetricScrape, ledger: &Ledger) {
+    let mut counts =
+        BTreeMap::from([CheckSeverity::Error, CheckSeverity::Warning].map(|it| (["", it.name(), "", "", ""], 0.0)));
+    for finding in ledger.list_open() {
+        let service = finding.service.as_deref();
+        let root_cause = finding.root_cause.as_deref().or(service).unwrap_or(&finding.code);
+        let labels = [&finding.code, finding.severity.name(), &finding.mesh, service.unwrap_or_default(), root_cause];
+        *counts.entry(labels).or_default() += 1.0;
+    }
+    for (labels, count) in counts {
+        scrape.sample("findings", &labels, count);
+    }
+}
+
+/// The status of a rollout is not written after its end.
+fn add_rollouts(scrape: &mut MetricScrape, state: &State) {
+    for rollout in state.list_kind(MESH_ROLLOUT) {
+        let Some(status) = rollout.status::<RolloutStatus>().filter(|it| it.phase.has_ended()) else { continue };
+        let result = format!("{:?}", status.phase).to_lowercase();
+        let labels = [&*rollout.key.mesh, &*rollout.key.name, &result];
+        scrape.sample("rollout_end_timestamp_seconds", &labels, rollout.meta.modification_time.as_second() as f64);
+    }
 }
 
 fn add_proxies(scrape: &mut MetricScrape, state: &State, status: &StatusService) {

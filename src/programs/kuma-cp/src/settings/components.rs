@@ -86,6 +86,20 @@ impl Settings {
         self.tree.get(keys::TRAFFIC_TOLERATED_SERVICES)
     }
 
+    /// The receivers of notifications. Their links lead to this machine, unless the settings name a public address.
+    ///
+    /// # Errors
+    /// If a receiver is invalid.
+    pub(crate) fn notifier(&self, hostname: &str) -> Result<findings::Notifier, findings::NotifierError> {
+        let gui_path = self.tree.get(keys::GUI_BASE_PATH);
+        let gui_url = match [keys::GUI_ROOT_URL, keys::API_ROOT_URL].map(|setting| self.tree.get(setting)) {
+            ["", ""] => format!("https://{hostname}:{}{gui_path}", self.tree.get(keys::API_HTTPS_PORT)),
+            ["", api_url] => format!("{}{gui_path}", api_url.trim_end_matches('/')),
+            [gui_url, _] => gui_url.to_owned(),
+        };
+        findings::Notifier::from_settings(&self.tree, &gui_url)
+    }
+
     /// The quotas of namespaces and tokens.
     pub(crate) fn quotas(&self) -> store::QuotaTracker {
         let namespace = self.quota(&[

@@ -40,6 +40,7 @@ pub(super) fn all(tree: &SettingsTree) -> Messages {
     section("access", access(tree));
     section("clientLimits", client_limits::validate(tree));
     section("traffic", traffic(tree));
+    errors.extend(findings::Notifier::from_settings(tree, "").err().map(|error| error.to_string()));
     errors
 }
 

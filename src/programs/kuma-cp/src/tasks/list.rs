@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use actors::ControlPlane;
 use anyhow::Result;
-use diagnostics::Inspector;
+use diagnostics::{Inspector, OwnChecks};
 use futures::FutureExt;
 use logging::SystemdState;
 use status::StatusService;
@@ -21,6 +21,7 @@ use crate::readiness::{Part, Readiness};
 use crate::replica::store::OpenStore;
 use crate::replica::{gossip_payload, restored_state};
 use crate::server::ca_announcement;
+use crate::server::certificates::hostname;
 use crate::server::context::ServerContext;
 use crate::server::proxy_mover::ProxyMover;
 use crate::settings::{Settings, StoreSettings};
@@ -50,11 +51,12 @@ pub(crate) struct TaskInputs {
 /// Starts all tasks. They run until `context.drain` is cancelled.
 ///
 /// # Errors
-/// If the settings of the controllers are invalid.
+/// If the settings of the controllers or notifications are invalid.
 pub(crate) fn start(open: &OpenStore, mut context: ServerContext, inputs: TaskInputs) -> Result<Tasks> {
     let (settings, store) = (&open.settings, &open.store);
     let tasks = Tasks::new(store.leadership(), context.drain.clone());
     start_leader_tasks(&tasks, settings, &inputs)?;
+    start_monitor(&tasks, settings, &inputs)?;
     start_servers(&tasks, &mut context);
     start_replica_tasks(&tasks, open, &context, &inputs);
     start_zone_tasks(&tasks, settings, &context, &inputs);
@@ -127,6 +129,17 @@ fn start_leader_tasks(
     // Every hour.
     tasks.on_leader("expired members", Arc::clone(store), |store, _| async move {
         join_server::delete_expired(&*store).await;
+    });
+    Ok(())
+}
+
+/// Every 10 seconds. It runs on every replica, because one must stand in when there is no leader.
+fn start_monitor(tasks: &Tasks, settings: &Settings, inputs: &TaskInputs) -> Result<()> {
+    let notifier = settings.notifier(&hostname())?;
+    let checks = OwnChecks { inspector: Arc::clone(&inputs.inspector), oidc: Arc::clone(&inputs.oidc) };
+    tasks.always("findings", async move {
+        let StatusService { store, site, .. } = &*checks.inspector.status;
+        findings::Monitor::new(&**store, &checks, notifier, site.zone()).run().await;
     });
     Ok(())
 }

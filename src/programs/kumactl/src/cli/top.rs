@@ -1,4 +1,4 @@
-//! The arguments of `top`.
+//! The arguments of `top` and `check`.
 
 use clap::{Args, Subcommand};
 
@@ -46,4 +46,23 @@ pub(crate) struct TopFlags {
     /// output format
     #[arg(short = 'o', long, value_enum, default_value = "table")]
     pub(crate) output: Format,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CheckFlags {
+    /// only this service, its instances, and the calls to and from it
+    pub(crate) service: Option<String>,
+    /// only this mesh; the default is all meshes, or with SERVICE the mesh "default"
+    #[arg(short = 'm', long)]
+    pub(crate) mesh: Option<String>,
+    /// output format
+    #[arg(short = 'o', long, value_enum, default_value = "table")]
+    pub(crate) output: Format,
+}
+
+impl CheckFlags {
+    /// `None` for all meshes.
+    pub(crate) fn find_mesh(&self) -> Option<&str> {
+        self.mesh.as_deref().or(self.service.as_ref().map(|_| "default"))
+    }
 }

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::wait::SETTLE_TIME;
-use crate::cli::Format;
-use crate::client::{ApiError, Client, ClusterAddress};
+use crate::cli::{CheckFlags, Format};
+use crate::client::{ApiError, Client, ClusterAddress, query_string};
 use crate::config::ApiServer;
 use crate::output::clean;
 use crate::output::faults::{first_lines, format_problems};
@@ -47,18 +47,19 @@ struct Facts {
 ///
 /// # Errors
 /// If a check finds an error. Warnings are not errors.
-pub(crate) async fn run(server: &ApiServer, client: &Client, output: Format) -> Result<()> {
-    let (report, passed) = ask(server, client).await.unwrap_or_else(|error| {
+pub(crate) async fn run(server: &ApiServer, client: &Client, flags: &CheckFlags) -> Result<()> {
+    let (report, passed) = ask(server, client, flags).await.or_else(|error| {
         let code = match error.downcast_ref::<ApiError>().map(|error| error.status) {
+            Some(404) if flags.find_mesh().is_some() => return Err(error),
             Some(401) => codes::TOKEN_REFUSED,
             Some(403) => codes::ACCESS_DENIED,
             _ => codes::CONTROL_PLANE_UNREACHABLE,
         };
         let mut report = Report::default();
         report.add(code, Item::new(format!("{error:#}")));
-        (report, Vec::new())
-    });
-    match output {
+        Ok((report, Vec::new()))
+    })?;
+    match flags.output {
         Format::Json => println!("{}", serde_json::to_string_pretty(&report)?),
         Format::Yaml => print!("{}", model::yaml::to_string(&serde_json::to_value(&report)?)),
         Format::Table | Format::Wide => {
@@ -72,15 +73,15 @@ pub(crate) async fn run(server: &ApiServer, client: &Client, output: Format) -> 
 }
 
 /// The report, and what is known to work.
-async fn ask(server: &ApiServer, client: &Client) -> Result<(Report, Vec<String>)> {
+async fn ask(server: &ApiServer, client: &Client, flags: &CheckFlags) -> Result<(Report, Vec<String>)> {
     let (index, user) = (client.index().await?.clone(), client.fetch("/who-am-i").await?);
     // The other checks work without this permission.
     let facts =
         Facts { server: server.clone(), index, user, config: client.fetch("/config").await.unwrap_or_default() };
-    let mut report = read(client, &facts).await?;
+    let mut report = read(client, &facts, flags).await?;
     if report.has_errors() {
         tokio::time::sleep(SETTLE_TIME).await;
-        report = read(client, &facts).await?;
+        report = read(client, &facts, flags).await?;
     }
     check_client(&mut report, &facts);
     let mut passed = vec![
@@ -90,17 +91,22 @@ async fn ask(server: &ApiServer, client: &Client) -> Result<(Report, Vec<String>
     if api_types::checks::reads_are_open(&facts.config) == Some(false) {
         passed.push("anonymous clients can read no resources".to_owned());
     }
-    if !report.meshes.is_empty() {
+    if let Some(mesh) = flags.find_mesh() {
+        let service = flags.service.as_ref().map(|name| format!("service {name} in ")).unwrap_or_default();
+        passed.push(format!("this check covers only {service}mesh {mesh}"));
+    } else if !report.meshes.is_empty() {
         passed.push(format!(
             "this check covers the meshes that you may read: {}",
             model::printable(&report.meshes.join(", "))
         ));
     }
     if report.complete && !report.has_errors() {
-        passed.extend([
-            format!("connected proxies: {}", report.connected_proxies),
-            "all resources are applied".to_owned(),
-        ]);
+        if flags.service.is_some() {
+            passed.push("no error affects its calls or its instances".to_owned());
+        } else {
+            passed.push(format!("connected proxies: {}", report.connected_proxies));
+            passed.push("all resources are applied".to_owned());
+        }
         passed.extend(report.traffic.map(describe_traffic));
     }
     Ok((report, passed))
@@ -119,10 +125,11 @@ fn describe_traffic(
     format!("{seen}; {}% failed, but no service exceeds a threshold now", format_rate(100.0 * failures / calls))
 }
 
-async fn read(client: &Client, facts: &Facts) -> Result<Report> {
+async fn read(client: &Client, facts: &Facts, flags: &CheckFlags) -> Result<Report> {
     // Kuma has neither a release nor this path.
     if !facts.index.release.is_empty() {
-        return client.fetch("/check").await;
+        let limit = query_string(&[("mesh", flags.find_mesh()), ("service", flags.service.as_deref())]);
+        return client.fetch(format!("/check?{limit}").trim_end_matches('?')).await;
     }
     let mut report = Report::default();
     for code in [codes::NOT_CHECKED].into_iter().chain(api_types::checks::unsafe_settings(&facts.config)) {

@@ -3,6 +3,7 @@
 pub(crate) mod search;
 
 mod control_plane;
+mod findings;
 mod joins;
 mod policy;
 mod proxy;
@@ -57,7 +58,7 @@ pub(super) async fn report(
     query: &ListQuery<'_>,
     client: &Client,
 ) -> Result<String> {
-    if let Some(name) = name {
+    if let Some(name) = name.filter(|_| which != ReportType::Findings) {
         bail!("unexpected argument {name:?}: this type takes no NAME (see `kumactl inspect --help`)");
     }
     query.allow_only(&[])?;
@@ -70,6 +71,7 @@ pub(super) async fn report(
             let body = client.get_json(&format!("/meshes/{}/_identity", escaped(query.mesh))).await?;
             format_body(format, &body, |it| control_plane::identity(it, format))
         }
+        ReportType::Findings => findings::show(name, query, client).await,
         ReportType::JoinTokens => format_body(format, &client.get_json("/tokens/join").await?, |it| {
             joins::format_tokens(it, format, query.now)
         }),

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use api_types::checks::CheckSeverity;
 use api_types::{
-    EndpointRole, Excerpt, FailedCall, InstanceTraffic, SeenCall, TrafficEdge, TrafficRates, TrafficReport,
+    EndpointRole, Excerpt, FailedCall, InstanceTraffic, RouteTraffic, SeenCall, TrafficEdge, TrafficRates,
+    TrafficReport,
 };
 use jiff::Timestamp;
 use model::printable;
@@ -13,15 +15,20 @@ use crate::cli::{Format, TopFlags};
 use crate::client::{Client, Json, escaped, query_string};
 use crate::output::table::Fit::{self, Always, Below, Optional, Wide};
 use crate::output::table::table;
-use crate::output::traffic::{format_causes, format_latency, format_problem, format_rate, format_success};
+use crate::output::traffic::{
+    format_bytes, format_causes, format_latency, format_problem, format_rate, format_success,
+};
 use crate::output::{self, format_body, optional};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The columns after the names. Those that apply to no row are left out.
-const RATE_HEADERS: [(&str, Fit); 11] = [
+const RATE_HEADERS: [(&str, Fit); 14] = [
     ("REQ/S", Optional(9)),
     ("CONN/S", Optional(8)),
+    ("OPEN", Optional(7)),
+    ("SENT/S", Optional(1)),
+    ("RECEIVED/S", Optional(1)),
     ("SUCCESS", Always),
     ("ERRORS/S", Wide),
     ("DENIED/S", Wide),
@@ -78,7 +85,7 @@ pub(crate) async fn run(flags: &TopFlags, client: &Client) -> Result<()> {
 }
 
 fn render(report: &TrafficReport, page: Page, tables: &Tables, now: Timestamp) -> String {
-    let services = report.services.iter().map(|it| (row![it.service.display_name], &it.traffic));
+    let services = report.services.iter().map(|it| (row![it.service.display_name], it.severity, &it.traffic));
     let mut parts = match page {
         Page::Errors => vec![tables.list_failed_calls(&report.failed_calls, now)],
         Page::Services if report.services.is_empty() => vec!["No service matches.\n".to_owned()],
@@ -91,6 +98,7 @@ fn render(report: &TrafficReport, page: Page, tables: &Tables, now: Timestamp) -
             ("Callers", report.callers.len(), tables.list_edges(&report.callers)),
             ("Outgoing calls", report.outgoing.len(), tables.list_edges(&report.outgoing)),
         ];
+        parts.extend((!report.routes.is_empty()).then(|| format!("Routes:\n{}", tables.list_routes(&report.routes))));
         parts.extend(sections.map(
             |(title, rows, text)| if rows > 0 { format!("{title}:\n{text}") } else { format!("{title}: no calls\n") },
         ));
@@ -116,13 +124,15 @@ impl Tables {
     fn list_rates<'a>(
         &self,
         names: &[(&str, Fit)],
-        rows: impl Iterator<Item = (Vec<String>, &'a TrafficRates)>,
+        rows: impl Iterator<Item = (Vec<String>, Option<CheckSeverity>, &'a TrafficRates)>,
         total: usize,
     ) -> String {
-        let rows = rows.take(self.rows_max).map(|(names, traffic)| [names, to_cells(traffic)].concat());
+        let rows = rows.take(self.rows_max).map(|(names, severity, traffic)| {
+            [names, vec![optional(severity.map(CheckSeverity::name))], to_cells(traffic)].concat()
+        });
         let more = (total > self.rows_max)
             .then(|| format!("These are the first {} of {total}. Use --size for more.\n", self.rows_max));
-        table(self.format, &[names, &RATE_HEADERS].concat(), rows) + &optional(more)
+        table(self.format, &[names, &[("FINDING", Optional(10))], &RATE_HEADERS].concat(), rows) + &optional(more)
     }
 
     fn list_instances(&self, instances: &[InstanceTraffic]) -> String {
@@ -133,16 +143,21 @@ impl Tables {
                 EndpointRole::Address if it.plaintext => " (no sidecar, plaintext)",
                 EndpointRole::Instance | EndpointRole::Address => "",
             };
-            (row![it.name.clone() + role, it.zone], &it.traffic)
+            (row![it.name.clone() + role, it.zone], it.severity, &it.traffic)
         });
         self.list_rates(&[("INSTANCE", Always), ("ZONE", Optional(7))], rows, instances.len())
+    }
+
+    fn list_routes(&self, routes: &[RouteTraffic]) -> String {
+        let rows = routes.iter().map(|it| (row![it.route], it.severity, &it.traffic));
+        self.list_rates(&[("ROUTE", Always)], rows, routes.len())
     }
 
     fn list_edges(&self, edges: &[TrafficEdge]) -> String {
         let rows = edges.iter().map(|it| {
             let called = optional(it.routed_from.as_ref().map(|service| format!("{} > ", service.display_name)));
             let to = format!("{called}{}:{}", it.service.display_name, it.port);
-            (row![it.caller, it.zone, to.trim_end_matches(':')], &it.traffic)
+            (row![it.caller, it.zone, to.trim_end_matches(':')], it.severity, &it.traffic)
         });
         self.list_rates(&[("FROM", Always), ("ZONE", Optional(7)), ("TO", Always)], rows, edges.len())
     }
@@ -200,10 +215,17 @@ fn to_cells(traffic: &TrafficRates) -> Vec<String> {
     let [errors, denied] = [traffic.errors, traffic.denied].map(format_rate);
     let [p50, p95, p99] =
         traffic.latency.as_ref().map(|it| [it.p50_ms, it.p95_ms, it.p99_ms].map(format_latency)).unwrap_or_default();
+    let tcp = traffic.tcp.as_ref();
+    let [open, sent, received] = tcp
+        .map(|it| [format!("{:.0}", it.open), format_bytes(it.client_bytes), format_bytes(it.server_bytes)])
+        .unwrap_or_default();
     let (client_errors, retries) = (rate(traffic.client_errors), rate(traffic.retries));
     vec![
         requests,
         connections,
+        open,
+        sent,
+        received,
         format_success(traffic),
         errors,
         denied,
@@ -242,15 +264,19 @@ mod tests {
         let report = TrafficReport {
             window_seconds: 30,
             total: 700,
-            services: rows.map(|traffic| ServiceTraffic { service: service(), traffic, history: Vec::new() }).into(),
+            services: rows
+                .map(|traffic| ServiceTraffic { service: service(), severity: None, traffic, history: Vec::new() })
+                .into(),
             instances: vec![InstanceTraffic {
                 name,
                 role: EndpointRole::ZoneIngress,
                 zone: zone.clone(),
                 dataplane: None,
                 plaintext: false,
+                severity: Some(CheckSeverity::Error),
                 traffic: traffic.clone(),
             }],
+            routes: vec![RouteTraffic { route: "GET /orders/*".to_owned(), severity: None, traffic: traffic.clone() }],
             callers: vec![TrafficEdge { caller, zone, port, service: service(), traffic, ..TrafficEdge::default() }],
             ..TrafficReport::default()
         };

@@ -1,7 +1,7 @@
 //! Rates of calls, and their problems, as text.
 
 use api_types::checks::CheckSeverity;
-use api_types::{ProblemDetail, TrafficProblem, TrafficRates};
+use api_types::{ProblemDetail, StatusClass, TrafficProblem, TrafficRates};
 use jiff::Timestamp;
 
 use super::{ago, clean, date};
@@ -12,6 +12,15 @@ pub(crate) fn format_rate(rate: f64) -> String {
         ..=0.0 | 100.0.. => format!("{rate:.0}"),
         ..0.1 => "<0.1".to_owned(),
         _ => format!("{rate:.1}"),
+    }
+}
+
+/// Such as `950B` or `1.2MB`.
+pub(crate) fn format_bytes(bytes: f64) -> String {
+    match bytes {
+        ..1e3 => format!("{bytes:.0}B"),
+        ..1e6 => format!("{:.1}kB", bytes / 1e3),
+        _ => format!("{:.1}MB", bytes / 1e6),
     }
 }
 
@@ -28,12 +37,15 @@ pub(crate) fn format_latency(millis: u32) -> String {
     }
 }
 
-/// The two most frequent causes, and what has not failed a call yet.
+/// The two most frequent causes, the most frequent client error, and what has not failed a call yet.
 pub(crate) fn format_causes(traffic: &TrafficRates) -> String {
     let mut causes = Vec::from_iter(traffic.causes.iter().take(2).map(|cause| cause.label.clone()));
     causes.extend(
         (causes.is_empty() && traffic.failed_connects > 0.0).then(|| "connects fail and are retried".to_owned()),
     );
+    let client_error = traffic.statuses.iter().find(|status| status.class == StatusClass::ClientError);
+    causes.extend(client_error.map(|it| format!("status {}", it.status)));
+    causes.extend((traffic.stalled >= 0.5).then(|| format!("{:.0} stalled", traffic.stalled)));
     causes.extend((traffic.waiting >= 0.5).then(|| format!("{:.0} waiting", traffic.waiting)));
     causes.join(", ")
 }

@@ -56,7 +56,7 @@ pub(crate) async fn undrain(command: UndrainCommand, client: &Client) -> Result<
     println!("{name} {}", if outcome.revision.is_some() { "is no longer drained" } else { "was not drained" });
     let path = format!("/meshes/{}/_proxies/{}", escaped(&instance.mesh), escaped(name));
     let proxy = client.fetch::<ProxyDetails>(&path).await?.summary;
-    if !matches!(proxy.status, ProxyHealth::Online | ProxyHealth::Pending) {
+    if !matches!(proxy.status, ProxyHealth::Online | ProxyHealth::Pending | ProxyHealth::Failing) {
         let problem = match proxy.status {
             ProxyHealth::NotReady => "still gets no calls",
             ProxyHealth::Offline => "is offline",

@@ -1,0 +1,187 @@
+//! The open and the ended findings of one control plane.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use api_types::Finding;
+use api_types::checks::CheckSeverity;
+use call_stats::{PASSTHROUGH, PortSnapshot, RETENTION_S, ReportedPort, SeriesSubject, Timeline};
+use model::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::notify::Announcement;
+
+/// The limits apply to each severity, so that warnings never displace errors.
+pub(crate) const OPEN_MAX: usize = 100;
+const ENDED_MAX: usize = 150;
+/// The JSON must fit into a ConfigMap.
+const BYTES_MAX: usize = 800 << 10;
+const BASELINES_MAX: usize = 8;
+
+/// What a control plane stores about its findings. Replicas of different releases read its JSON.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Ledger {
+    pub(crate) open: Vec<OpenFinding>,
+    /// In the order of their ends.
+    pub(crate) ended: Vec<Finding>,
+    pub(crate) announcements: Vec<Announcement>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct OpenFinding {
+    pub(crate) finding: Finding,
+    pub(crate) source: FindingSource,
+    pub(crate) baselines: Option<PortBaselines>,
+}
+
+/// The evaluation that has started a finding. Only the same one can end it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum FindingSource {
+    Calls,
+    /// The checks of replicas, zones, proxies and resources.
+    Status,
+    Receivers,
+    /// The ledger of a zone that leaves its notifications to the global control plane.
+    Zone(String),
+}
+
+/// What the calls to a port were like before a finding. Without them, an outage would become the normal state after an hour or
+/// a restart.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct PortBaselines {
+    port: ReportedPort,
+    series: Vec<(SeriesSubject, Timeline)>,
+}
+
+impl PortBaselines {
+    pub(crate) fn new(port: ReportedPort, series: &[(SeriesSubject, Timeline)]) -> Self {
+        let mut baselines = Self { port, series: Vec::new() };
+        baselines.add(series);
+        baselines
+    }
+
+    pub(crate) fn add(&mut self, series: &[(SeriesSubject, Timeline)]) {
+        self.series.extend(series.iter().take(BASELINES_MAX.saturating_sub(self.series.len())).cloned());
+    }
+}
+
+impl Ledger {
+    /// The open findings that this control plane has found itself.
+    pub fn list_open(&self) -> impl Iterator<Item = &Finding> {
+        self.open.iter().filter(|open| !matches!(open.source, FindingSource::Zone(_))).map(|open| &open.finding)
+    }
+
+    /// The ended findings that the control plane of this zone has found itself. `zone` is empty for a global one.
+    pub fn list_ended<'a>(&'a self, zone: &'a str) -> impl Iterator<Item = &'a Finding> {
+        self.ended.iter().filter(move |finding| !zone.is_empty() || finding.zone.is_empty())
+    }
+
+    /// The open and the ended findings, including copies of those of zones.
+    pub(crate) fn list_all(&self) -> impl Iterator<Item = &Finding> {
+        self.open.iter().map(|open| &open.finding).chain(&self.ended)
+    }
+
+    /// Puts open findings first, and of those errors and root causes. Ended ones follow, newest first.
+    pub fn sort_for_readers(findings: &mut [Finding]) {
+        findings.sort_by_key(|it| {
+            (it.end.is_some(), it.end.is_none().then(|| (it.severity, it.is_effect())), Reverse(it.start))
+        });
+    }
+
+    /// Adds the baselines of open findings to the calls of their ports, and marks those as suspect. After an hour, the calls
+    /// with a warning are the new normal state.
+    pub fn attach_baselines(&self, ports: &mut [PortSnapshot], now: Timestamp) {
+        let is_current = |finding: &Finding| {
+            finding.severity == CheckSeverity::Error || now.as_second() - finding.start.as_second() < RETENTION_S.into()
+        };
+        let current = self.open.iter().filter(|open| is_current(&open.finding));
+        // Of two baselines for one series, the older one is attached last and wins.
+        for PortBaselines { port, series } in current.filter_map(|open| open.baselines.as_ref()).rev() {
+            if let Some(snapshot) = ports.iter_mut().find(|it| *it.port == *port) {
+                let reported =
+                    series.iter().filter(|(subject, _)| snapshot.series.iter().any(|(own, _)| own == subject));
+                snapshot.baselines.extend(Vec::from_iter(reported.cloned()));
+                snapshot.is_suspect = true;
+            }
+        }
+    }
+
+    pub(crate) fn is_open(&self, id: &str) -> bool {
+        self.open.iter().any(|open| open.finding.id == id)
+    }
+
+    pub(crate) fn has_room(&self, severity: CheckSeverity) -> bool {
+        self.open.iter().filter(|open| open.finding.severity == severity).count() < OPEN_MAX
+    }
+
+    /// Opens a finding. It joins the incident of an open finding about its root cause, or about its own service.
+    pub(crate) fn start(&mut self, mut new: OpenFinding) {
+        let own_service = new.finding.service.as_ref().filter(|service| *service != PASSTHROUGH);
+        let service = new.finding.root_cause.as_ref().or(own_service);
+        let root = self.open.iter().map(|open| &open.finding).find(|open| {
+            (&open.zone, &open.mesh) == (&new.finding.zone, &new.finding.mesh)
+                && open.severity <= new.finding.severity
+                && service.is_some()
+                && open.service.as_ref() == service
+        });
+        if let Some(root) = root.filter(|_| !matches!(new.source, FindingSource::Zone(_))) {
+            new.finding.incident.clone_from(&root.incident);
+        }
+        self.open.push(new);
+    }
+
+    pub(crate) fn end(&mut self, id: &str, time: Timestamp) {
+        let ended = self.open.extract_if(.., |open| open.finding.id == id);
+        self.ended.extend(ended.map(|open| Finding { end: Some(time.max(open.finding.start)), ..open.finding }));
+    }
+
+    /// Drops the oldest ended findings until it is within its limits, and if that is not enough the baselines.
+    pub(crate) fn shrink(&mut self) {
+        for severity in [CheckSeverity::Warning, CheckSeverity::Error] {
+            let excess = self.ended.iter().filter(|it| it.severity == severity).count().saturating_sub(ENDED_MAX);
+            self.ended.extract_if(.., |it| it.severity == severity).take(excess).for_each(drop);
+        }
+        let mut bytes = measure_json(self);
+        for severity in [CheckSeverity::Warning, CheckSeverity::Error] {
+            self.ended.retain(|finding| {
+                let is_dropped = bytes > BYTES_MAX && finding.severity == severity;
+                bytes -= if is_dropped { measure_json(finding) } else { 0 };
+                !is_dropped
+            });
+        }
+        if bytes > BYTES_MAX {
+            self.open.iter_mut().for_each(|open| open.baselines = None);
+        }
+    }
+
+    /// Applies the changes from `base` to this ledger to the one that another replica has stored in the meantime.
+    #[must_use]
+    pub(crate) fn rebase(&self, base: &Self, stored: &Self) -> Self {
+        let mut merged = Self {
+            open: rebase_items(&self.open, &base.open, &stored.open),
+            ended: rebase_items(&self.ended, &base.ended, &stored.ended),
+            announcements: rebase_items(&self.announcements, &base.announcements, &stored.announcements),
+        };
+        // Both replicas may have started, ended or announced the same problem.
+        let mut ended = BTreeSet::new();
+        merged.ended.retain(|finding| ended.insert((finding.id.clone(), finding.start)));
+        let mut open = BTreeSet::new();
+        merged.open.retain(|it| open.insert(it.finding.id.clone()));
+        let mut announced = BTreeSet::new();
+        merged.announcements.sort_by_key(|it| !it.is_delivered);
+        merged.announcements.retain(|it| announced.insert((it.receiver, it.incident.clone())));
+        merged
+    }
+}
+
+fn rebase_items<T: Clone + PartialEq>(own: &[T], base: &[T], stored: &[T]) -> Vec<T> {
+    let kept = stored.iter().filter(|item| own.contains(item) || !base.contains(item));
+    let added = own.iter().filter(|item| !base.contains(item) && !stored.contains(item));
+    kept.chain(added).cloned().collect()
+}
+
+fn measure_json(value: &impl Serialize) -> usize {
+    serde_json::to_vec(value).map_or(0, |json| json.len())
+}
