@@ -8,6 +8,7 @@
     info: `${CIRCLE}M12 11v5M12 8v.1`,
     neutral: `${CIRCLE}M8 12h8`,
     now: "M2 12h5l3-8 4 16 3-8h5",
+    findings: "M6 17V11a6 6 0 0 1 12 0v6l2 2H4zM10 22h4",
     changes: `${CIRCLE}M12 7v5l3 2`,
     services: "M3 9h6v6H3zM15 3h6v6h-6zM15 15h6v6h-6zM9 11l6-5M9 13l6 5",
     proxies: "M12 2l9 5v10l-9 5-9-5V7zM3 7l9 5 9-5M12 12v10",

@@ -9,7 +9,7 @@
   import { count } from "../text/format";
   import Prose from "../text/Prose.svelte";
   import Problems from "../traffic/Problems.svelte";
-  import { SEVERITY, latency, outcome, severity, symptoms, trafficTone } from "../traffic/rates";
+  import { SEVERITY, latency, outcome, symptoms, trafficTone, worstSeverity } from "../traffic/rates";
   import Caveats from "./Caveats.svelte";
   import PolicyLink from "./PolicyLink.svelte";
   import ValueTable from "./ValueTable.svelte";
@@ -32,13 +32,13 @@
     if (observed) {
       const { traffic, problems } = observed;
       const alarm =
-        severity(traffic) === SEVERITY.failing || problems.some((it) => it.severity === "error") ? "bad" : "warn";
+        worstSeverity(problems) === SEVERITY.error ? "bad" : "warn";
       if (traffic.errors) return [alarm, `${result}, but ${traffic.successPercent ? "some " : ""}calls fail`];
       if (traffic.denied) return [alarm, `${result}, but recent calls were denied`];
       if (problems.length) return [alarm, `${result}, but calls have problems`];
     }
     // A permission does not prove that calls succeed.
-    const works = observed && !observed.notes.length && trafficTone(observed.traffic) === "ok";
+    const works = observed && !observed.notes.length && trafficTone(worstSeverity(observed.problems), observed.traffic) === "ok";
     return [caveats.length ? "warn" : works ? "ok" : "info", result];
   });
   const share = (percent: number) => (percent < 100 ? `${Number(percent.toFixed(1))}%: ` : "");

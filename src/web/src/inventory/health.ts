@@ -7,6 +7,7 @@ import { count } from "../text/format";
 /** The worst first. */
 export const SERVICE_STATUS: Record<Schema<"ServiceHealth">, Status> = {
   Unavailable: { tone: "bad", label: "Unavailable" },
+  Failing: { tone: "bad", label: "Failing" },
   Degraded: { tone: "warn", label: "Degraded" },
   Unknown: { tone: "warn", label: "Unknown" },
   Empty: { tone: "warn", label: "Without instances" },
@@ -19,6 +20,7 @@ export const PROXY_STATUS: Record<Schema<"ProxyHealth">, Status> = {
   Rejecting: { tone: "bad", label: "Rejecting configuration" },
   LockedOut: { tone: "bad", label: "Locked out" },
   Faulty: { tone: "bad", label: "Faulty" },
+  Failing: { tone: "bad", label: "Failing" },
   Offline: { tone: "warn", label: "Offline" },
   Unknown: { tone: "warn", label: "Unknown" },
   NotReady: { tone: "warn", label: "Not ready" },

@@ -13,6 +13,7 @@ const inMesh = (page: string) => (search?: Search) => address([page], { mesh: se
 
 export const links = {
   now: (search?: Search) => address([], search),
+  findings: () => address(["findings"]),
   changes: (search?: Search) => address(["changes"], search),
   change: (revision: number | string, search?: Search) => address(["changes", String(revision)], search),
   services: inMesh("services"),

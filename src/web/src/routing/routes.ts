@@ -6,6 +6,7 @@ const modules = import.meta.glob<Component>("../pages/*/*Page.svelte", { import:
 
 const ROUTES = {
   "": "now/NowPage",
+  findings: "findings/FindingsPage",
   changes: "changes/ChangesPage",
   "changes/:revision": "changes/ChangePage",
   services: "services/ServicesPage",

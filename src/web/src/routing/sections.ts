@@ -4,6 +4,7 @@ import { links } from "./links";
 
 export const OVERVIEW = [
   { id: "now", label: "Now", link: links.now },
+  { id: "findings", label: "Findings", link: links.findings },
   { id: "changes", label: "Changes", link: links.changes },
 ] as const;
 export const MESH = [

@@ -9,7 +9,7 @@
 <dl class="facts">
   {#each lines as { label, text }}
     <dt>{label}</dt>
-    <dd><Prose {text} /></dd>
+    <dd>{#if label === "Command"}<code>{text}</code>{:else}<Prose {text} />{/if}</dd>
   {/each}
 </dl>
 

@@ -1,12 +1,12 @@
 <!-- @component What `kumactl check` reports about some calls. -->
 <script lang="ts">
   import type { Schema } from "../api/client";
-  import Badge from "../components/Badge.svelte";
   import Card from "../components/Card.svelte";
   import Prose from "../text/Prose.svelte";
   import Time from "../text/Time.svelte";
   import Details from "./Details.svelte";
   import { serviceLink } from "./report";
+  import SeverityBadge from "./SeverityBadge.svelte";
 
   let { problems }: { problems: Schema<"TrafficProblem">[] } = $props();
 </script>
@@ -18,10 +18,7 @@
         <li class="stack tight">
           <div class="row spread">
             <p class="row">
-              {#if severity === "error"}<Badge tone="bad" label="Error" />{:else}<Badge
-                  tone="warn"
-                  label="Warning"
-                />{/if}
+              <SeverityBadge {severity} />
               <a href={serviceLink(service)}><strong>{service.displayName}</strong></a>
               <code class="muted">{code}</code>
             </p>

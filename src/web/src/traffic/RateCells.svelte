@@ -6,17 +6,18 @@
 <script lang="ts">
   import type { Schema } from "../api/client";
   import { lastHour } from "./minutes";
-  import { calls, latency, percent, severity, severityTone, volume } from "./rates";
+  import { calls, latency, percent, severity, severityTone, volume, type Judged } from "./rates";
   import Sparkline from "./Sparkline.svelte";
 
-  let { traffic, history }: { traffic?: Schema<"TrafficRates">; history?: Schema<"TrafficPoint">[] } = $props();
+  let { row, history }: { row?: Judged & { traffic: Schema<"TrafficRates"> }; history?: Schema<"TrafficPoint">[] } = $props();
+  const traffic = $derived(row?.traffic);
   const minutes = $derived(history && lastHour(history).map((it) => it.traffic));
-  const tone = $derived(traffic && severity(traffic) ? severityTone(severity(traffic)) : undefined);
+  const tone = $derived(row && severity(row) ? severityTone(severity(row)) : undefined);
 </script>
 
 <td class="number">
   {(traffic && volume(traffic)) || "–"}
-  {#if minutes}<Sparkline values={minutes.map((it) => it && calls(it))} />{/if}
+  {#if minutes}<Sparkline values={minutes.map((it) => it && (it.requests ? calls(it) : it.tcp?.open || calls(it)))} />{/if}
 </td>
 <td class="number" data-tone={tone}>
   {percent(traffic?.successPercent)}

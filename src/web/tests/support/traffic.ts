@@ -6,6 +6,8 @@ const SERVICES = 1000;
 /** Each calls the next, and half of these calls fail. All other calls have 1% of errors. */
 const CHAIN = [40, 341, 742];
 
+const judge = (index: number) => (CHAIN.includes(index) ? ("error" as const) : undefined);
+
 function rates(requests: number, failing: number): Schema<"TrafficRates"> {
   const errors = requests * failing;
   return {
@@ -34,7 +36,7 @@ export function largeMesh({ zones = 1, namespaces = 0 }): Schema<"TrafficReport"
   function edge(from: number, to: number, requests: number): Schema<"TrafficEdge"> {
     const { name, zone, kri } = service(from);
     const traffic = rates(requests, CHAIN.includes(to) ? 0.5 : 0.01);
-    return { caller: name, zone, callerServices: [kri], service: service(to), port: "http", traffic };
+    return { caller: name, zone, callerServices: [kri], service: service(to), port: "http", severity: judge(to), traffic };
   }
   const callers = CHAIN.map((to, index) => edge(CHAIN[index - 1] ?? 0, to, 4));
   let seed = 1;
@@ -49,9 +51,14 @@ export function largeMesh({ zones = 1, namespaces = 0 }): Schema<"TrafficReport"
   const services = Array.from({ length: SERVICES }, (_, index) => ({
     service: service(index),
     traffic: rates(incoming.get(service(index).kri) ?? 0, CHAIN.includes(index) ? 0.5 : 0.01),
+    severity: judge(index),
     history: [],
   }));
+  const problems = CHAIN.toReversed().map((index) => {
+    const texts = { code: "CallTimeout", message: "calls fail", remedy: "", since: new Date().toISOString() };
+    return { ...texts, severity: "error" as const, service: service(index), details: [] };
+  });
   const proxies = { reporting: SERVICES, unsupported: 0, offline: 0 };
-  const empty = { notes: [], outgoing: [], instances: [], problems: [], failedCalls: [], changes: [], unknown: [] };
-  return { windowSeconds: 30, total: SERVICES, partial: false, proxies, services, callers, ...empty };
+  const empty = { notes: [], outgoing: [], instances: [], failedCalls: [], changes: [], unknown: [] };
+  return { windowSeconds: 30, total: SERVICES, partial: false, proxies, services, callers, problems, ...empty };
 }

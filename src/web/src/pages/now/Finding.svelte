@@ -1,10 +1,10 @@
 <!-- @component All problems with one code, and their remedy. -->
 <script lang="ts">
   import type { Schema } from "../../api/client";
-  import Badge from "../../components/Badge.svelte";
   import Card from "../../components/Card.svelte";
   import { capitalize, count } from "../../text/format";
   import Prose from "../../text/Prose.svelte";
+  import SeverityBadge from "../../traffic/SeverityBadge.svelte";
   import Occurrence from "./Occurrence.svelte";
 
   let { finding, changes }: { finding: Schema<"CheckFinding">; changes: Schema<"HistoryEntry">[] } = $props();
@@ -15,7 +15,7 @@
 <Card title={capitalize(meaning).replaceAll("`", "")} flush>
   {#snippet actions()}
     <code class="muted" title="In the manual: {finding.manual}">{code}</code>
-    {#if severity === "error"}<Badge tone="bad" label="Error" />{:else}<Badge tone="warn" label="Warning" />{/if}
+    <SeverityBadge {severity} />
   {/snippet}
   <ul class="items">
     {#each items as item}

@@ -10,6 +10,7 @@
   import { session } from "../../session/session.svelte";
   import RateCells, { RATE_COLUMNS } from "../../traffic/RateCells.svelte";
   import { symptoms } from "../../traffic/rates";
+  import SeverityBadge from "../../traffic/SeverityBadge.svelte";
 
   let { instances }: { instances: Schema<"InstanceTraffic">[] } = $props();
 
@@ -23,9 +24,10 @@
     columns={["Name", "Zone", ...RATE_COLUMNS, "Failures"]}
     rows={pageOf(instances, "instances", ROWS)}
   >
-    {#snippet row({ name, role, zone, dataplane, plaintext, traffic })}
+    {#snippet row({ name, role, zone, dataplane, plaintext, severity, traffic })}
       <td class="nowrap">
         {#if dataplane}<a href={links.proxy(session.mesh, dataplane)}>{name}</a>{:else}{name}{/if}
+        <SeverityBadge {severity} />
         {#if plaintext}
           <Badge tone="warn" label="No sidecar, plaintext" />
         {:else if role !== "instance"}
@@ -33,7 +35,7 @@
         {/if}
       </td>
       <td class="nowrap">{zone}</td>
-      <RateCells {traffic} />
+      <RateCells row={{ severity, traffic }} />
       <td>{symptoms(traffic) || "–"}</td>
     {/snippet}
   </Table>

@@ -9,7 +9,7 @@
   import type { Series } from "../../traffic/Chart.svelte";
   import { clockTime, lastHour, MINUTE_MS } from "../../traffic/minutes";
   import RateCells, { RATE_COLUMNS } from "../../traffic/RateCells.svelte";
-  import { calls, latency, rate, symptoms } from "../../traffic/rates";
+  import { calls, latency, rate, symptoms, throughput } from "../../traffic/rates";
 
   let { history, changes }: { history: Schema<"TrafficPoint">[]; changes: Schema<"RecentChange">[] } = $props();
 
@@ -23,6 +23,21 @@
   const FAILURES: Series[] = [
     { label: "Denied", tone: "warn", value: (it) => it.denied },
     { label: "Errors", tone: "bad", value: (it) => it.errors },
+  ];
+  const ofClass = (wanted: Schema<"StatusClass">) => (traffic: Schema<"TrafficRates">) =>
+    (traffic.statuses ?? []).reduce((total, it) => total + (it.class === wanted ? it.rate : 0), 0);
+  const STATUSES: Series[] = [
+    { label: "3xx", tone: "neutral", value: ofClass("redirect") },
+    { label: "4xx", tone: "warn", value: ofClass("clientError") },
+    { label: "5xx", tone: "bad", value: ofClass("serverError") },
+  ];
+  const CONNECTIONS: Series[] = [
+    { label: "Open", tone: "info", value: (it) => it.tcp?.open },
+    { label: "Stalled", tone: "warn", value: (it) => it.stalled },
+  ];
+  const BYTES: Series[] = [
+    { label: "From clients", tone: "neutral", value: (it) => it.tcp?.clientBytes },
+    { label: "From the service", tone: "info", value: (it) => it.tcp?.serverBytes },
   ];
   const LATENCY: Series[] = [
     { label: "p50", tone: "neutral", value: (it) => it.latency?.p50Ms },
@@ -62,7 +77,7 @@
     <Table label="Calls by minute" columns={["Minute", ...RATE_COLUMNS, "Failures"]} rows={history.toReversed()}>
       {#snippet row({ time, traffic })}
         <td>{clockTime(Date.parse(time))}</td>
-        <RateCells {traffic} />
+        <RateCells row={{ traffic }} />
         <td>{symptoms(traffic)}</td>
       {/snippet}
     </Table>
@@ -73,6 +88,13 @@
       {:then { default: Chart }}
         <Chart title="Calls per second" series={RATE} format={rate} {minutes} {marks} />
         <Chart title="Failures per second" series={FAILURES} format={rate} {minutes} {marks} />
+        {#if history.some((it) => it.traffic.statuses?.length)}
+          <Chart title="Statuses per second" series={STATUSES} format={rate} {minutes} {marks} />
+        {/if}
+        {#if history.some((it) => it.traffic.tcp)}
+          <Chart title="TCP connections" series={CONNECTIONS} format={rate} {minutes} {marks} />
+          <Chart title="Bytes" series={BYTES} format={throughput} {minutes} {marks} />
+        {/if}
         {#if history.some((it) => it.traffic.latency)}
           <Chart title="Latency" series={LATENCY} format={latency} {minutes} {marks} />
         {/if}

@@ -1,11 +1,10 @@
-<!-- @component Names the services whose calls fail, on whichever page of the list they are. -->
+<!-- @component Names the services whose calls have a problem, root causes first, on whichever page of the list they are. -->
 <script lang="ts">
   import type { Schema } from "../../api/client";
   import Answer from "../../components/Answer.svelte";
   import type { Verdict } from "../../design/tone";
-  import { links } from "../../routing/links";
   import { count } from "../../text/format";
-  import { SEVERITY, severity, severityTone, sum, trafficTone } from "../../traffic/rates";
+  import { describeTrouble, severity, severityTone, sum, trafficTone, worstSeverity } from "../../traffic/rates";
   import { serviceLink } from "../../traffic/report";
 
   /** `otherwise` is the answer if no calls fail. */
@@ -14,20 +13,18 @@
   const NAMED = 5;
 
   const services = $derived(report?.services ?? []);
-  const all = $derived([...services, ...(report?.callers ?? [])]);
-  const level = $derived(all.reduce((worst, it) => Math.max(worst, severity(it.traffic)), 0));
-  const failing = $derived([
-    ...new Map(
-      all.filter((it) => level && severity(it.traffic) === level).map(({ service }) => [service.kri, service]),
-    ).values(),
-  ]);
-  const works = $derived(!report?.partial && trafficTone(sum(services.map((it) => it.traffic))) === "ok");
+  // Problems come with errors first, and of those the root causes.
+  const level = $derived(worstSeverity(report?.problems ?? []));
+  const worst = $derived((report?.problems ?? []).filter((it) => severity(it) === level));
+  const failing = $derived([...new Map(worst.map(({ service }) => [service.kri, service])).values()]);
+  const affected = $derived(sum(services.filter((it) => severity(it) === level).map((it) => it.traffic)));
+  const works = $derived(!report?.partial && trafficTone(level, sum(services.map((it) => it.traffic))) === "ok");
 </script>
 
 {#if level}
   <Answer
     tone={otherwise.tone === "bad" ? "bad" : severityTone(level)}
-    title="Calls to {count(failing.length, 'service')} {level === SEVERITY.failing ? 'fail' : 'are denied'}"
+    title="Calls to {count(failing.length, 'service')} {describeTrouble(level, affected)}"
   >
     {#each failing.slice(0, NAMED) as service, index}{index ? ", " : ""}<a href={serviceLink(service)}>
         {service.displayName}
@@ -36,7 +33,5 @@
     {#if otherwise.tone !== "ok"}· {otherwise.title}{/if}
   </Answer>
 {:else}
-  <Answer tone={otherwise.tone === "ok" && !works ? "neutral" : otherwise.tone} title={otherwise.title}>
-    <a href={links.now()}>Now</a> also checks for slow calls, and for single instances that fail.
-  </Answer>
+  <Answer tone={otherwise.tone === "ok" && !works ? "neutral" : otherwise.tone} title={otherwise.title} />
 {/if}

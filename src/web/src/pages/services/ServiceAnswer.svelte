@@ -5,8 +5,7 @@
   import type { Tone } from "../../design/tone";
   import { SERVICE_STATUS } from "../../inventory/health";
   import { links } from "../../routing/links";
-  import { count } from "../../text/format";
-  import { SEVERITY, calls, latency, percent, severity, severityTone, trafficTone, volume } from "../../traffic/rates";
+  import { describeTrouble, isInUse, latency, percent, severity, severityTone, sum, trafficTone, volume, worstSeverity } from "../../traffic/rates";
   import { fullName, shortName } from "./names";
   import { explainEdge } from "./neighbors/calls";
 
@@ -15,34 +14,24 @@
   const status = $derived(SERVICE_STATUS[service.status]);
   const own = $derived(report?.services.find((it) => it.service.kri === service.kri)?.traffic);
   const problems = $derived(report?.problems ?? []);
-  const [worst, ...others] = $derived(
-    [...(report?.callers ?? []), ...(report?.outgoing ?? [])]
-      .filter((edge) => severity(edge.traffic))
-      .sort((a, b) => severity(b.traffic) - severity(a.traffic)),
-  );
+  const edges = $derived([...(report?.callers ?? []), ...(report?.outgoing ?? [])].filter(severity));
+  const worst = $derived(edges.toSorted((a, b) => severity(b) - severity(a))[0]);
   const why = $derived(worst && explainEdge(worst));
 
   const [tone, title] = $derived.by((): [Tone, string] => {
-    const failing = worst?.traffic ?? own;
-    const level = failing ? severity(failing) : 0;
-    const isError = problems.some((it) => it.severity === "error");
-    if (status.tone !== "bad" && level) {
-      const shared = others.some((it) => it.service.kri === worst?.service.kri && severity(it.traffic) === level);
-      const which =
-        worst && !shared
-          ? `from ${worst.caller}${worst.zone === service.zone ? "" : ` in ${worst.zone}`} to ${worst.service.displayName}`
-          : `to ${worst?.service.displayName ?? name}`;
-      return [
-        isError ? "bad" : severityTone(level),
-        `Calls ${which} ${level === SEVERITY.failing ? "fail" : "are denied"}`,
-      ];
+    const level = worstSeverity(problems);
+    if (service.status !== "Unavailable" && level) {
+      const [first] = problems;
+      const isCalled = (it: { service: { kri: string } }) => it.service.kri === first?.service.kri;
+      const [edge, ...others] = edges.filter(isCalled);
+      const from = edge && !others.length ? `from ${edge.caller}${edge.zone === service.zone ? "" : ` in ${edge.zone}`} ` : "";
+      const traffic = edge?.traffic ?? report?.services.find(isCalled)?.traffic ?? sum([]);
+      return [severityTone(level), `Calls ${from}to ${first?.service.displayName} ${describeTrouble(level, traffic)}`];
     }
-    if (status.tone !== "bad" && problems.length)
-      return [isError ? "bad" : "warn", `The calls of ${name} have ${count(problems.length, "problem")}`];
     if (service.status === "Unknown") return [status.tone, `The state of ${name} is unknown`];
     const state = service.status === "External" ? "outside the mesh" : status.label.toLowerCase();
     // Ready instances do not prove that calls succeed.
-    const works = own && !report?.partial && trafficTone(own) === "ok";
+    const works = own && !report?.partial && trafficTone(level, own) === "ok";
     return [status.tone === "ok" && !works ? "neutral" : status.tone, `${name} is ${state}`];
   });
 </script>
@@ -54,8 +43,9 @@
   {:else}
     <a href={links.proxies({ service: fullName(service.kri) })}>Proxies</a>: {service.message}
   {/if}
-  {#if own && calls(own)}
-    · {volume(own)} · {percent(own.successPercent)} succeed
+  {#if own && isInUse(own)}
+    · {volume(own)}
+    {#if typeof own.successPercent === "number"}· {percent(own.successPercent)} succeed{/if}
     {#if own.latency}· p95 {latency(own.latency.p95Ms)}{/if}
   {/if}
 </Answer>

@@ -1,4 +1,4 @@
-<!-- @component The services of a mesh with their traffic. Those that lack instances are first. -->
+<!-- @component The services of a mesh with their traffic. The worst are first. -->
 <script lang="ts">
   import { api, data } from "../../api/client";
   import { query } from "../../api/query.svelte";
@@ -14,7 +14,7 @@
   import { session } from "../../session/session.svelte";
   import Coverage from "../../traffic/Coverage.svelte";
   import RateCells, { RATE_COLUMNS } from "../../traffic/RateCells.svelte";
-  import { SEVERITY, severity, severityTone } from "../../traffic/rates";
+  import { severity, severityTone } from "../../traffic/rates";
   import { current, MAX_SERVICES, trafficQuery } from "../../traffic/report";
   import MeshAnswer from "./MeshAnswer.svelte";
   import { KIND_LABELS, portList, shortName } from "./names";
@@ -56,25 +56,17 @@
         key={(it) => `${it.type} ${it.name}`}
       >
         {#snippet row(service)}
-          {const { traffic, history = [] } = $derived({ ...measured.get(service.kri) })}
-          {const level = $derived(traffic ? severity(traffic) : 0)}
+          {const row = $derived(measured.get(service.kri))}
           <td class="name">
             <a href={links.service(session.mesh, service.name, service.type)}>{shortName(service)}</a>
             <small class="muted">{service.addresses[0]}</small>
           </td>
           <td class="details">
-            {#if level}<Badge
-                tone={severityTone(level)}
-                label={level === SEVERITY.failing ? "Calls fail" : "Calls denied"}
-              />{/if}
-            {#if !level || (service.status !== "Available" && service.status !== "External")}<Badge
-                {...SERVICE_STATUS[service.status]}
-              />{/if}
-            <small class="muted">
-              {level === SEVERITY.failing ? traffic?.causes.map((it) => it.label).join(", ") : service.message}
-            </small>
+            <Badge {...SERVICE_STATUS[service.status]} />
+            {#if row?.severity && row.traffic.denied}<Badge tone={severityTone(severity(row))} label="Calls denied" />{/if}
+            <small class="muted">{service.message}</small>
           </td>
-          {#if session.access.viewStats}<RateCells {traffic} {history} />{/if}
+          {#if session.access.viewStats}<RateCells {row} history={row?.history ?? []} />{/if}
           <td class="nowrap">{service.type === "MeshService" ? service.zone : KIND_LABELS[service.type]}</td>
           <td>{portList(service)}</td>
         {/snippet}

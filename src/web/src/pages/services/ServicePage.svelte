@@ -21,6 +21,7 @@
   import Instances from "./Instances.svelte";
   import LastHour from "./LastHour.svelte";
   import { fullName, portList, shortName } from "./names";
+  import Routes from "./Routes.svelte";
   import ServiceAnswer from "./ServiceAnswer.svelte";
   import ServiceCalls from "./neighbors/ServiceCalls.svelte";
 
@@ -72,6 +73,7 @@
         changes={report.changes}
       />
       {#if report.instances.length}<Instances instances={report.instances} />{/if}
+      {#if report.routes?.length}<Routes routes={report.routes} />{/if}
       {#if report.failedCalls.length}<FailedCalls calls={report.failedCalls} />{/if}
     {/if}
     <ServiceCalls {service} {report} />

@@ -26,7 +26,7 @@
     for (const side of ["callers", "callees"] as const) {
       const [edges, former] = [edgesOf(side, report), untrack(() => [...active[side]])];
       const keys = (some: typeof edges) => some.map((edge) => edgeKey(side, edge));
-      const failing = keys(edges.filter(({ traffic }) => severity(traffic)));
+      const failing = keys(edges.filter(severity));
       const kept = [...new Set([...failing, ...former, ...keys(edges)])].slice(0, ACTIVE_MAX);
       const added = failing.filter((key) => !former.includes(key));
       const next = [...new Set([...added, ...former, ...kept])].filter((key) => kept.includes(key));

@@ -5,7 +5,7 @@ import type { Status, Tone } from "../../../design/tone";
 import { explainHref } from "../../../explain/address";
 import { links } from "../../../routing/links";
 import { session } from "../../../session/session.svelte";
-import { outcome, severity, sum, trafficTone, type Totals } from "../../../traffic/rates";
+import { outcome, severity, sum, trafficTone, worstSeverity, type Totals } from "../../../traffic/rates";
 import { fullName } from "../names";
 
 export type Side = "callers" | "callees";
@@ -26,13 +26,15 @@ export interface Call {
   neighbor: Schema<"Neighbor">;
   /** Absent if no call was seen. */
   traffic?: Totals;
+  /** A value of `SEVERITY`. */
+  severity: number;
   /** The explanation, or else the rule. */
   href?: string;
 }
 
 export function edgesOf(side: Side, report?: Schema<"TrafficReport">): Edge[] {
   const edges = [...((side === "callers" ? report?.callers : report?.outgoing) ?? [])];
-  return edges.sort((a, b) => severity(b.traffic) - severity(a.traffic));
+  return edges.sort((a, b) => severity(b) - severity(a));
 }
 
 export function edgeKey(side: Side, edge: Edge): string {
@@ -61,6 +63,7 @@ export function callOf(side: Side, neighbor: Schema<"Neighbor">, all: Edge[], wo
     key,
     neighbor,
     traffic: edges.length ? sum(edges.map((edge) => edge.traffic)) : undefined,
+    severity: worstSeverity(edges),
     href: explanation || (rule ? links.kri(rule.kri) : undefined),
   };
 }
@@ -83,7 +86,7 @@ export function describe(call: Call): { tone: Tone; traffic: string; rule: strin
   const rule =
     policy && access !== "Mixed" ? `${label} by ${policy}` : access === "Unknown" ? "permission unknown" : label;
   if (!call.traffic) return { tone: "neutral", traffic: "", rule };
-  const tone = trafficTone(call.traffic);
+  const tone = trafficTone(call.severity, call.traffic);
   return {
     tone: tone === "ok" && (audited || access !== "Allowed") ? "neutral" : tone,
     traffic: outcome(call.traffic),

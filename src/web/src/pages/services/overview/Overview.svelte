@@ -12,7 +12,7 @@
   import { capitalize, count } from "../../../text/format";
   import Coverage from "../../../traffic/Coverage.svelte";
   import RateCells, { RATE_COLUMNS } from "../../../traffic/RateCells.svelte";
-  import { calls, symptoms } from "../../../traffic/rates";
+  import { isInUse, symptoms } from "../../../traffic/rates";
   import { current, MAX_SERVICES, serviceLink, trafficQuery } from "../../../traffic/report";
   import MeshAnswer from "../MeshAnswer.svelte";
   import { explainEdge } from "../neighbors/calls";
@@ -32,7 +32,7 @@
   );
   const topology = $derived(readTopology(report ?? { services: [], callers: [] }, by));
   const groups = $derived([...new Set(topology.members.map((it) => it.group))].sort());
-  const called = $derived(topology.members.filter((it) => calls(it.traffic)).length);
+  const called = $derived(topology.members.filter((it) => isInUse(it.traffic)).length);
   const selected = $derived(select(topology, route.get("group"), route.get("name")));
   const condensed = $derived(condense(selected));
 </script>
@@ -69,7 +69,7 @@
           <Failure {error} />
         {/await}
         <small class="muted">
-          Arrows point from the caller to the service. Red calls fail, and amber calls are denied.
+          Arrows point from the caller to the service. Red calls have an error, and amber calls a warning.
           {#if condensed.boxes.some((it) => it.members.length > 1)}To see other services, select a group or filter by
             name.{/if}
           {#if condensed.omittedArrows}{count(condensed.omittedArrows, "arrow is", "arrows are")} not drawn; the table has
@@ -92,7 +92,7 @@
           {#if zone !== service.zone}<span class="muted">in {zone}</span>{/if}
         </td>
         <td><a href={serviceLink(service)}>{service.displayName}{port && `:${port}`}</a></td>
-        <RateCells {traffic} />
+        <RateCells row={edge} />
         <td>{symptoms(traffic) || "–"}</td>
         <td>
           {#if why}<a href={why}>Why<span class="sr-only">: {caller} to {service.displayName}</span>?</a>{/if}

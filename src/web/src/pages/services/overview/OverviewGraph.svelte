@@ -34,7 +34,7 @@
       name: group || count(new Set(members.map((it) => it.group)).size, `other ${by}`),
       place: services ? count(services, `${more}service`) : count(members.length, `${more}client`),
       state: severity
-        ? `${count(affected)} with ${severity === SEVERITY.failing ? "failing" : "denied"} calls`
+        ? `${count(affected)} with ${severity === SEVERITY.error ? "failing calls" : "a warning"}`
         : volume(traffic),
       href: opens ? route.with({ group, name: "", offset: "" }) : undefined,
     };

@@ -72,9 +72,9 @@ function chooseSingles({ members, flows }: Topology): Set<Member> {
     few || new Set(members.filter((it) => it.id.startsWith("kri_msvc_")).map((it) => it.group)).size <= 1;
   const selected = new Set(members);
   // In a large outage, the services at the end of the chains must not be left out.
-  const dependent = new Set(flows.filter((it) => it.severity === SEVERITY.failing).map((it) => it.from));
+  const dependent = new Set(flows.filter((it) => it.severity === SEVERITY.error).map((it) => it.from));
   const candidates = new Set([
-    ...members.filter((it) => it.severity === SEVERITY.failing && !dependent.has(it)),
+    ...members.filter((it) => it.severity === SEVERITY.error && !dependent.has(it)),
     ...(few ? members : members.filter((it) => it.severity)),
     ...failing.keys(),
     // When many callers fail, none of them is special.

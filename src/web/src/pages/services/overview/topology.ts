@@ -69,14 +69,14 @@ export function readTopology(
   }
   const flows = callers.map((edge): Flow => {
     const [from, to, { traffic }] = [addCaller(edge), addService(edge.service), edge];
-    return { id: `${to.id} ${from.id} ${edge.port}`, from, to, edge, traffic, severity: severity(traffic) };
+    return { id: `${to.id} ${from.id} ${edge.port}`, from, to, edge, traffic, severity: severity(edge) };
   });
 
   for (const [member, incoming] of Map.groupBy(flows, (flow) => flow.to)) Object.assign(member, combine(incoming));
   // These totals include the calls of clients without a proxy.
-  for (const { service, traffic } of services) {
-    const member = addService(service);
-    Object.assign(member, { traffic, severity: Math.max(member.severity, severity(traffic)) });
+  for (const row of services) {
+    const member = addService(row.service);
+    Object.assign(member, { traffic: row.traffic, severity: Math.max(member.severity, severity(row)) });
   }
   return { members: [...members.values()].sort(byImportance), flows: flows.sort(byImportance) };
 }
