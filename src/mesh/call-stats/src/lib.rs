@@ -32,7 +32,6 @@ mod table;
 mod tally;
 mod timeline;
 
-pub use agent::UptimeSeconds;
 pub use agent::callers::CallerLog;
 pub use agent::collector::CallCollector;
 pub use agent::connections::ConnectionSample;
@@ -59,4 +58,4 @@ pub use table::query::{LostProxy, MeshCoverage, PortSnapshot, SeriesFilter, Traf
 pub use table::stage::{CallViewpoint, ComparedCalls, ProxyActivity, StageQuery, StageTraffic};
 pub use table::storage::{TrafficGap, TrafficTable};
 pub use tally::{CallTally, FailureCount};
-pub use timeline::{RETENTION_S, TimeBucket, Timeline, UnixSeconds, bucket_length_s, window_start};
+pub use timeline::{RETENTION_S, TimeBucket, Timeline, UnixSeconds, UptimeSeconds, bucket_length_s, window_start};

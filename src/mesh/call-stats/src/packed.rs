@@ -11,12 +11,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::cause::FailureCause;
 use crate::status::ResponseStatus;
-use crate::tally::CallTally;
+use crate::tally::{CallTally, STATUS_BITS};
 
 /// The bytes below it are the indexes of `CallTally::counters`.
 const STATUS: u8 = 31;
-/// The varint after [`STATUS`] has the status in so many low bits, and the count above them.
-pub(crate) const STATUS_BITS: u32 = 10;
 const FIRST_CAUSE: u8 = 32;
 const FIRST_LATENCY_CLASS: u8 = 128;
 

@@ -7,8 +7,9 @@ use crate::status::{ResponseStatus, StatusClass};
 const LATENCY_CLASSES: u32 = 80;
 /// Room for responses whose latencies differ by a factor of 60.
 const USUAL_CLASSES: usize = 24;
-/// The packed form has so many bits for the count of a status.
-const STATUS_COUNT_MAX: u64 = u64::MAX >> crate::packed::STATUS_BITS;
+/// The packed form has a status in so many low bits of a varint, and its count above them.
+pub(crate) const STATUS_BITS: u32 = 10;
+const STATUS_COUNT_MAX: u64 = u64::MAX >> STATUS_BITS;
 const COUNTERS: usize = 14;
 
 /// What happened to some calls. It may come from a proxy, so no method relies on consistent values.

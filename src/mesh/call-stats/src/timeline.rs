@@ -9,6 +9,8 @@ use crate::tally::CallTally;
 
 /// A point in time, in seconds since 1970. Durations are plain numbers whose names end in `_s`.
 pub type UnixSeconds = u32;
+/// A point in time, in seconds since `kuma-dp` started to collect calls.
+pub type UptimeSeconds = u32;
 
 /// How long calls are kept.
 pub const RETENTION_S: u32 = 3600;

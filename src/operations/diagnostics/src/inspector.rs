@@ -1,7 +1,10 @@
 //! The input of all inspections: the store, the views of meshes, and the proxies.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
+use api_types::TrafficProblem;
 use call_stats::TrafficThresholds;
 use controllers::{ControllerSettings, IndexCache};
 use findings::LedgerReader;
@@ -14,7 +17,6 @@ use xds::view::Mode;
 use xds::{MeshView, ViewSettings};
 
 use crate::envoy_admin::client::EnvoyAdmin;
-use crate::traffic::problem_cache::ProblemCache;
 
 /// Why the answer of a zone lacks the other zones.
 pub const ONLY_GLOBAL: &str = "only the global control plane can ask other zones; use it for the whole answer";
@@ -86,5 +88,23 @@ impl Inspector {
     fn build_view(&self, state: &State, mesh: &str) -> Arc<MeshView> {
         let resources = state.iter().filter(|resource| MeshView::holds(mesh, &resource.key));
         Arc::new(MeshView::build(mesh, resources, &self.view_settings))
+    }
+}
+
+type CachedProblems = BTreeMap<String, (Instant, Arc<[TrafficProblem]>)>;
+
+/// The problems of the calls in each mesh, and when they were found. Their evaluation reads the tables of all replicas, so
+/// requests that follow each other share one result. Clones share it too.
+#[derive(Clone, Default)]
+pub(crate) struct ProblemCache(Arc<Mutex<CachedProblems>>);
+
+impl ProblemCache {
+    const LIFETIME: Duration = Duration::from_secs(2);
+
+    /// Drops the results that have expired.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, CachedProblems> {
+        let mut meshes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        meshes.retain(|_, (time, _)| time.elapsed() < Self::LIFETIME);
+        meshes
     }
 }

@@ -6,9 +6,7 @@
 //!
 //! | module | what it contains |
 //! |---|---|
-//! | `check` | the list of the checks that `kumactl check` runs |
-//! | `check_limit` | limits a check to one mesh or service |
-//! | `monitoring` | runs the checks for the crate `findings`, and lists the findings of all zones |
+//! | `check` | the list of the checks that `kumactl check` runs, and their continuous evaluation for findings |
 //! | `inspector` | [`Inspector`], and the views of meshes that the other modules use |
 //! | `zone_answers` | the list of questions that a zone answers, each with its handler |
 //! | `envoy_admin` | the client for Envoy's own admin API, and the masking of secrets in its dumps |
@@ -27,14 +25,12 @@
 
 mod admin_pages;
 mod check;
-mod check_limit;
 mod config;
 mod connections;
 mod envoy_admin;
 mod explain;
 mod history_questions;
 mod inspector;
-mod monitoring;
 mod neighbors;
 mod preview;
 mod proxy_clocks;
@@ -45,15 +41,15 @@ mod traffic;
 mod zone_answers;
 
 pub use admin_pages::AdminPageError;
-pub use check::CheckRequest;
-pub use check_limit::CheckLimit;
+pub use check::limit::CheckLimit;
+pub use check::monitoring::OwnChecks;
+pub use check::run::CheckRequest;
 pub use config::{ConfigOptions, ProxyConfigError};
 pub use envoy_admin::client::{AdminAnswer, EnvoyAdmin, EnvoyAdminError};
 pub use envoy_admin::direct_admin::DirectAdmin;
 pub use explain::ExplainFailure;
 pub use history_questions::{ChangeQuestion, HistoryQuestion};
 pub use inspector::{Inspector, ONLY_GLOBAL};
-pub use monitoring::OwnChecks;
 pub use neighbors::CollectedNeighbors;
 pub use preview::{EffectsError, PreviewQuestion};
 pub use proxy_in_zone::ProxyInZone;

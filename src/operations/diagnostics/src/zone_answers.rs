@@ -16,11 +16,11 @@ use status::{
 use zones::zone::{LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
 
 use crate::admin_pages::AdminPageError;
+use crate::check::monitoring::FindingsQuestion;
 use crate::config::{ConfigOptions, ProxyConfigError};
 use crate::explain::{ArrivalTopic, DataplaneTopic, ExplainQuestion, RequestTopic};
 use crate::history_questions::{ChangeQuestion, HistoryQuestion};
 use crate::inspector::Inspector;
-use crate::monitoring::FindingsQuestion;
 use crate::neighbors::{DecisionsQuestion, ParticipantsQuestion};
 use crate::preview::PreviewQuestion;
 use crate::rollouts::{CandidatesQuestion, StageQuestion};

@@ -9,8 +9,6 @@ use call_stats::{PASSTHROUGH, PortSnapshot, RETENTION_S, ReportedPort, SeriesSub
 use model::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::notify::Announcement;
-
 /// The limits apply to each severity, so that warnings never displace errors.
 pub(crate) const OPEN_MAX: usize = 100;
 const ENDED_MAX: usize = 150;
@@ -45,6 +43,19 @@ pub(crate) enum FindingSource {
     Receivers,
     /// The ledger of a zone that leaves its notifications to the global control plane.
     Zone(String),
+}
+
+/// An incident whose end one receiver has not been told yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Announcement {
+    /// The fingerprint of the receiver.
+    pub(crate) receiver: u64,
+    pub(crate) incident: String,
+    /// Findings that started before this time belong to an earlier incident with the same ID.
+    pub(crate) start: Timestamp,
+    /// Whether the receiver knows the start.
+    pub(crate) is_delivered: bool,
 }
 
 /// What the calls to a port were like before a finding. Without them, an outage would become the normal state after an hour or

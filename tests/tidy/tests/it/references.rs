@@ -46,6 +46,7 @@ fn the_control_plane_has_only_known_http_clients() {
         [
             "src/operations/acme/src/transport.rs",
             admin,
+            "src/operations/findings/src/notify/receiver.rs",
             import,
             "src/programs/kuma-cp/src/peers/tls.rs",
             "src/security/oidc/src/provider.rs",

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::UptimeSeconds;
 use super::line::{CallLine, Event};
 use crate::caller_history::has_identity;
 use crate::report::{CallSide, ReportedCaller};
+use crate::timeline::UptimeSeconds;
 
 /// A known caller is reported at most this often.
 const REFRESH_S: u32 = 60;

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use super::UptimeSeconds;
 use super::connections::{ConnectionSample, OpenConnections, ProtocolScore};
 use super::hosts::{LookupResult, OutsideHosts};
 use super::line::{CallLine, Event, GATEWAY_PORT_PREFIX};
@@ -14,6 +13,7 @@ use crate::cause::FailureCause;
 use crate::report::{CallSide, FailureSample, TargetCalls};
 use crate::tally::CallTally;
 use crate::timeline::RETENTION_S;
+use crate::timeline::UptimeSeconds;
 
 /// Calls to further endpoints are reported without their address.
 const PEERS_MAX: usize = 2000;

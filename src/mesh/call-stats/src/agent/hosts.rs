@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::net::{IpAddr, SocketAddr};
 
-use super::UptimeSeconds;
+use crate::timeline::UptimeSeconds;
 
 /// Calls to further hosts are reported together.
 const REPORTED_MAX: usize = 32;

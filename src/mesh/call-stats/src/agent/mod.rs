@@ -10,6 +10,3 @@ mod responses;
 mod routes;
 #[cfg(test)]
 mod tests;
-
-/// A point in time, in seconds since `kuma-dp` started to collect calls.
-pub type UptimeSeconds = u32;

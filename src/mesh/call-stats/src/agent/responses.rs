@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use super::UptimeSeconds;
 use super::line::{CallLine, PENDING_INTERVAL_S};
 use crate::tally::CallTally;
+use crate::timeline::UptimeSeconds;
 
 /// A response is overdue after this many times the 95th percentile.
 const OVERDUE_FACTOR: f64 = 1.5;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::UptimeSeconds;
 use super::line::CallLine;
 use crate::series::OTHER_ROUTES;
 use crate::tally::CallTally;
+use crate::timeline::UptimeSeconds;
 
 const ROUTES_MAX: usize = 50;
 /// When so many routes share a parent, further segments below it are taken for names, and become `*`.

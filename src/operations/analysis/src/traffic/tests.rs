@@ -57,7 +57,11 @@ fn report(flows: &[Flow]) -> Vec<(Arc<str>, PortSnapshot)> {
             let calls = [(None, halves[usize::from(NOW - now < 30)].clone())];
             let (table, port) = (
                 tables.entry(zone).or_insert_with(|| TrafficTable::new(0, 99)),
-                ReportedPort { service, section: "80".into(), mesh: "m".into() },
+                ReportedPort {
+                    service,
+                    section: if to == PASSTHROUGH { "bank.example" } else { "80" }.into(),
+                    mesh: "m".into(),
+                },
             );
             table.record(
                 now,
@@ -74,7 +78,8 @@ fn report(flows: &[Flow]) -> Vec<(Arc<str>, PortSnapshot)> {
 }
 
 fn instance(name: &str, address: &str) -> Arc<Resource> {
-    let labels = json!({"kuma.io/zone": "east", "app": name.split('-').next()});
+    let app = name.split('-').next();
+    let labels = json!({"kuma.io/zone": "east", "app": app, "kuma.io/workload": app});
     let spec = json!({"networking": {"address": address, "inbound": [{"port": 80}]}});
     resource(&json!({"type": "Dataplane", "name": name, "labels": labels, "spec": spec}))
 }
@@ -215,7 +220,7 @@ fn what_may_be_normal_is_at_most_a_warning() {
         a client that only writes
           CallsDenied | 100% of the calls to orders:80 at instance orders-1 fail (120 of the last 120): the server denies them
         404
-          ClientErrors | most calls from web to orders:80 now get a client error from the application
+          ClientErrors | 100% of the calls from web to orders:80 now get a client error from the application
         tolerated
           FailuresTolerated | 100% of the calls from web to polls:80 fail (240 of the last 240): clients wait for a response, or give up without one
         a scanner
@@ -225,8 +230,8 @@ fn what_may_be_normal_is_at_most_a_warning() {
         streams without a first message
           CallsWaiting | calls from web to orders:80 have been waiting for a response for over 10s
         outside
-          CallsNewlyDenied | 100% of the calls from web to addresses that are no service fail (120 of the last 120): the MeshScope or MeshPassthrough of the caller does not allow the destination
-          PassthroughFailing | 40% of the calls from crawler to addresses that are no service fail (96 of the last 240): the destination is unreachable
+          CallsNewlyDenied | 100% of the calls from web to bank.example fail (120 of the last 120): the MeshScope or MeshPassthrough of the caller does not allow the destination
+          PassthroughFailing | 40% of the calls from crawler to bank.example fail (96 of the last 240): the destination is unreachable
     "#]].assert_eq(&found);
 }
 
@@ -339,7 +344,23 @@ fn quiet_failures_are_errors_only_if_a_working_application_cannot_cause_them() {
         ("blocking queries", vec![("web-1>orders", [pool(5, 0, 50), pool(0, 5, 0)])]),
         ("a hanging database", vec![("web-1>orders", [pool(5, 0, 50), pool(0, 5, 50)])]),
     ]);
-    expect_test::expect![[r#""#]].assert_eq(&found);
+    expect_test::expect![[r#"
+        only 401
+          RequestsRejected | 100% of the calls from web to orders:80 now get the status 401 from the application
+        a scanner at night
+          ClientErrors | 100% of the calls from web to orders:80 now get the status 404 from the application
+        users cancel some requests
+        users cancel most requests
+          CallsCancelled | most calls from web to orders:80 are now cancelled by their clients before the response
+        all clients give up
+          NoResponse | most calls from web to orders:80 are now cancelled by their clients before the response
+        an idle pool
+        blocking queries
+          CallsStalled | calls from web to orders:80 have had no byte from the server for over 10s
+        a hanging database
+          ServerStalled | calls from web to orders:80 have had no byte from the server for over 10s
+    "#]]
+    .assert_eq(&found);
 }
 
 #[test]

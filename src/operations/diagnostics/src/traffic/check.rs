@@ -1,6 +1,8 @@
 //! The part of `/check` about calls. Replicas first name the services that may have a problem, and only those are read in full.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Instant;
 
 use api_types::checks::{CheckCode, CheckReport, CheckedTraffic, codes};
 use api_types::{CheckItem, ProxyCoverage, TrafficProblem};
@@ -15,8 +17,8 @@ use crate::inspector::Inspector;
 const SERVICES_PER_QUERY: usize = 50;
 
 /// The result of evaluating calls.
-pub(super) struct TrafficVerdict {
-    pub(super) problems: Vec<(CheckCode, TrafficProblem)>,
+struct TrafficVerdict {
+    problems: Vec<(CheckCode, TrafficProblem)>,
     /// Lost proxies, and why calls may be missing.
     others: Vec<(CheckCode, CheckItem)>,
     rates: CheckedTraffic,
@@ -37,7 +39,8 @@ impl Inspector {
         };
         let (mut report, mut sum) =
             (CheckReport::default(), CheckedTraffic { calls_per_second: 0.0, failures_per_second: 0.0 });
-        self.problem_cache.clear();
+        // After a check, no page shows an older result.
+        self.problem_cache.lock().clear();
         for mesh in selections {
             let TrafficVerdict { problems, others, rates, .. } = self.evaluate_traffic(state, mesh).await;
             let problems = problems.into_iter().map(|(code, problem)| (code, to_item(problem)));
@@ -62,8 +65,19 @@ impl Inspector {
         (proxies.reporting > 0 || state.count(registry::DATAPLANE) == proxies.unsupported).then_some(report)
     }
 
+    /// The problems of the calls in a mesh, for lists, `top` and explanations. Errors come first, and of those the root causes.
+    pub async fn list_call_problems(&self, state: &State, mesh: &str) -> Arc<[TrafficProblem]> {
+        if let Some((_, problems)) = self.problem_cache.lock().get(mesh) {
+            return Arc::clone(problems);
+        }
+        let problems = Box::pin(self.evaluate_traffic(state, Some(mesh))).await.problems;
+        let problems = Arc::from_iter(problems.into_iter().map(|(_, problem)| problem));
+        self.problem_cache.lock().insert(mesh.to_owned(), (Instant::now(), Arc::clone(&problems)));
+        problems
+    }
+
     /// The one evaluation of calls, in a mesh or in all.
-    pub(super) async fn evaluate_traffic(&self, state: &State, mesh: Option<&str>) -> TrafficVerdict {
+    async fn evaluate_traffic(&self, state: &State, mesh: Option<&str>) -> TrafficVerdict {
         let mut collector = self.start_collecting();
         collector.change_times = self.list_change_times(state, mesh, collector.clock);
         let mut suspects = BTreeMap::<_, BTreeSet<_>>::new();

@@ -6,5 +6,4 @@ mod check;
 mod collect;
 mod diagnosis;
 pub(crate) mod plaintext;
-pub(crate) mod problem_cache;
 pub(crate) mod report;

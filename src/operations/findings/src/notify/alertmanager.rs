@@ -8,7 +8,7 @@ use api_types::checks::CheckSeverity;
 use model::Timestamp;
 use serde::Serialize;
 
-use super::MessageFormat;
+use super::format::MessageFormat;
 use crate::ledger::Ledger;
 
 /// Alertmanager resolves an alert that is not repeated within this time. It is long, because a control plane that is down has not

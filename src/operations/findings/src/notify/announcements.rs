@@ -2,24 +2,10 @@
 //! starts, and once when its last finding ends.
 
 use api_types::Finding;
-use model::Timestamp;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
-use super::MessageFormat;
-use crate::ledger::Ledger;
-
-/// An incident whose end one receiver has not been told yet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Announcement {
-    /// The fingerprint of the receiver.
-    pub(crate) receiver: u64,
-    pub(crate) incident: String,
-    /// Findings that started before this time belong to an earlier incident with the same ID.
-    start: Timestamp,
-    /// Whether the receiver knows the start.
-    pub(crate) is_delivered: bool,
-}
+use super::format::MessageFormat;
+use crate::ledger::{Announcement, Ledger};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]

@@ -4,8 +4,8 @@ use api_types::Finding;
 use api_types::checks::CheckSeverity;
 use serde::Serialize;
 
-use super::MessageFormat;
 use super::announcements::{Incident, IncidentState};
+use super::format::MessageFormat;
 
 /// A message for people lists so many incidents, and so many effects of each.
 const INCIDENTS_MAX: usize = 10;

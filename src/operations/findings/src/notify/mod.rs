@@ -1,5 +1,6 @@
 //! Tells receivers when a problem starts and when it ends.
 //!
+//! - `notifier` decides what is due, and `format` has what all notifications share.
 //! - `receiver` reads the receivers from the settings, and sends requests to them.
 //! - `alertmanager` repeats all open findings, as Prometheus does. So it needs no stored state.
 //! - `announcements` stores what each webhook has been told, so that a new leader neither repeats nor loses a message.
@@ -7,167 +8,10 @@
 
 mod alertmanager;
 mod announcements;
+mod format;
 mod messages;
+mod notifier;
 mod receiver;
 
-use std::time::Duration;
-
-use api_types::Finding;
-use api_types::checks::CheckSeverity;
-use futures::future::join_all;
-use model::Timestamp;
-use settings::{SettingsTree, keys};
-use tokio::time::Instant;
-
-use self::alertmanager::PostedAlerts;
-pub(crate) use self::announcements::Announcement;
-use self::announcements::{IncidentState, list_due};
-pub use self::receiver::NotifierError;
-use self::receiver::{DeliveryError, Receiver, ReceiverKind};
-use crate::ledger::Ledger;
-
-/// A receiver that gets no notifications is probed this often, so that its failure is known before it is needed.
-const PROBE_INTERVAL: Duration = Duration::from_mins(1);
-
-/// The receivers of a replica.
-pub struct Notifier {
-    channels: Vec<Channel>,
-    format: MessageFormat,
-}
-
-/// What all notifications share.
-struct MessageFormat {
-    /// The lowest severity that is notified.
-    severity: CheckSeverity,
-    /// The address of the web interface, without a slash at its end.
-    gui_url: String,
-}
-
-impl MessageFormat {
-    fn includes(&self, finding: &Finding) -> bool {
-        finding.severity <= self.severity
-    }
-
-    fn link(&self) -> String {
-        format!("{}/findings", self.gui_url)
-    }
-}
-
-/// A receiver, and the state of the requests to it.
-struct Channel {
-    receiver: Receiver,
-    posted: PostedAlerts,
-    /// `None` after a failure.
-    last_success: Option<Instant>,
-}
-
-/// The incidents that a webhook has accepted.
-type Delivered = Vec<(IncidentState, Vec<String>)>;
-
-impl Notifier {
-    /// Reads the settings `notifications`. Links lead to `gui_url`.
-    ///
-    /// # Errors
-    /// If a URL is invalid, or the CA file is unreadable.
-    pub fn from_settings(tree: &SettingsTree, gui_url: &str) -> Result<Self, NotifierError> {
-        let to_channel = |receiver| Channel { receiver, posted: PostedAlerts::default(), last_success: None };
-        let has_warnings = tree.get(keys::NOTIFICATIONS_INCLUDE_WARNINGS);
-        let severity = if has_warnings { CheckSeverity::Warning } else { CheckSeverity::Error };
-        Ok(Self {
-            channels: Receiver::read_all(tree)?.into_iter().map(to_channel).collect(),
-            format: MessageFormat { severity, gui_url: gui_url.trim_end_matches('/').to_owned() },
-        })
-    }
-
-    /// Whether it notifies anybody.
-    pub fn has_receivers(&self) -> bool {
-        !self.channels.is_empty()
-    }
-
-    pub(crate) fn is_notified(&self, finding: &Finding) -> bool {
-        self.has_receivers() && self.format.includes(finding)
-    }
-
-    /// Notes in the ledger which incidents each webhook must be told about.
-    pub(crate) fn plan(&self, ledger: &mut Ledger) {
-        let webhooks = self.channels.iter().map(|it| &it.receiver).filter(|it| it.kind != ReceiverKind::Alertmanager);
-        if self.has_receivers() {
-            announcements::plan(ledger, &Vec::from_iter(webhooks.map(|it| it.fingerprint)), &self.format);
-        }
-    }
-
-    /// Sends what is due to all receivers at the same time, and returns a sentence for each that fails. The next call retries.
-    pub(crate) async fn deliver(&mut self, ledger: &mut Ledger, now: Timestamp) -> Vec<String> {
-        let attempts = self.channels.iter_mut().map(|channel| channel.deliver(ledger, &self.format, now));
-        let results = join_all(attempts).await;
-        let mut failures = Vec::new();
-        for (channel, (delivered, result)) in self.channels.iter_mut().zip(results) {
-            for (state, incidents) in delivered {
-                announcements::confirm(ledger, channel.receiver.fingerprint, state, &incidents);
-            }
-            if let Err(error) = result {
-                channel.last_success = None;
-                tracing::warn!(receiver = %channel.receiver, %error, "could not reach a receiver of notifications");
-                failures.push(format!("{} {error}", channel.receiver));
-            }
-        }
-        failures
-    }
-}
-
-impl Channel {
-    async fn deliver(
-        &mut self,
-        ledger: &Ledger,
-        format: &MessageFormat,
-        now: Timestamp,
-    ) -> (Delivered, Result<(), DeliveryError>) {
-        let mut delivered = Delivered::new();
-        let mut result = match self.receiver.kind {
-            ReceiverKind::Alertmanager => self.post_alerts(ledger, format, now).await,
-            ReceiverKind::Webhook | ReceiverKind::Slack => self.post_messages(ledger, format, &mut delivered).await,
-        };
-        if result.is_ok() && self.last_success.is_none_or(|time| time.elapsed() >= PROBE_INTERVAL) {
-            result = self.receiver.probe().await;
-            self.last_success = Some(Instant::now());
-        }
-        (delivered, result)
-    }
-
-    async fn post_alerts(
-        &mut self,
-        ledger: &Ledger,
-        format: &MessageFormat,
-        now: Timestamp,
-    ) -> Result<(), DeliveryError> {
-        let due = self.posted.list_due(ledger, format, now);
-        if !due.is_empty() {
-            self.receiver.post(&Vec::from_iter(due.iter().map(|it| alertmanager::to_alert(it, format, now)))).await?;
-            self.posted.confirm(ledger, now);
-            self.last_success = Some(Instant::now());
-        }
-        Ok(())
-    }
-
-    async fn post_messages(
-        &mut self,
-        ledger: &Ledger,
-        format: &MessageFormat,
-        delivered: &mut Delivered,
-    ) -> Result<(), DeliveryError> {
-        for state in [IncidentState::Firing, IncidentState::Resolved] {
-            let incidents = list_due(ledger, self.receiver.fingerprint, state, format);
-            if incidents.is_empty() {
-                continue;
-            }
-            if self.receiver.kind == ReceiverKind::Slack {
-                self.receiver.post(&messages::to_slack(state, &incidents, format)).await?;
-            } else {
-                self.receiver.post(&messages::to_webhook(state, &incidents, format)).await?;
-            }
-            delivered.push((state, incidents.iter().map(|incident| incident.id.to_owned()).collect()));
-            self.last_success = Some(Instant::now());
-        }
-        Ok(())
-    }
-}
+pub use notifier::Notifier;
+pub use receiver::NotifierError;

@@ -15,7 +15,7 @@ use status::{Gathered, MonitorQuestion, Question, run_blocking};
 use store::State;
 use tokio::runtime::Handle;
 
-use crate::check::CheckRequest;
+use super::run::CheckRequest;
 use crate::inspector::Inspector;
 
 /// A replica or zone that hangs must not delay the evaluation of the others for long.
