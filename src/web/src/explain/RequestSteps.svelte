@@ -31,14 +31,14 @@
     if (tone !== "ok") return [tone, result];
     if (observed) {
       const { traffic, problems } = observed;
-      const alarm =
-        worstSeverity(problems) === SEVERITY.error ? "bad" : "warn";
+      const alarm = worstSeverity(problems) === SEVERITY.error ? "bad" : "warn";
       if (traffic.errors) return [alarm, `${result}, but ${traffic.successPercent ? "some " : ""}calls fail`];
       if (traffic.denied) return [alarm, `${result}, but recent calls were denied`];
       if (problems.length) return [alarm, `${result}, but calls have problems`];
     }
     // A permission does not prove that calls succeed.
-    const works = observed && !observed.notes.length && trafficTone(worstSeverity(observed.problems), observed.traffic) === "ok";
+    const works =
+      observed && !observed.notes.length && trafficTone(worstSeverity(observed.problems), observed.traffic) === "ok";
     return [caveats.length ? "warn" : works ? "ok" : "info", result];
   });
   const share = (percent: number) => (percent < 100 ? `${Number(percent.toFixed(1))}%: ` : "");

@@ -9,7 +9,9 @@
 <dl class="facts">
   {#each lines as { label, text }}
     <dt>{label}</dt>
-    <dd>{#if label === "Command"}<code>{text}</code>{:else}<Prose {text} />{/if}</dd>
+    <dd>
+      {#if label === "Command"}<code>{text}</code>{:else}<Prose {text} />{/if}
+    </dd>
   {/each}
 </dl>
 

@@ -9,7 +9,8 @@
   import { calls, latency, percent, severity, severityTone, volume, type Judged } from "./rates";
   import Sparkline from "./Sparkline.svelte";
 
-  let { row, history }: { row?: Judged & { traffic: Schema<"TrafficRates"> }; history?: Schema<"TrafficPoint">[] } = $props();
+  let { row, history }: { row?: Judged & { traffic: Schema<"TrafficRates"> }; history?: Schema<"TrafficPoint">[] } =
+    $props();
   const traffic = $derived(row?.traffic);
   const minutes = $derived(history && lastHour(history).map((it) => it.traffic));
   const tone = $derived(row && severity(row) ? severityTone(severity(row)) : undefined);
@@ -17,7 +18,9 @@
 
 <td class="number">
   {(traffic && volume(traffic)) || "–"}
-  {#if minutes}<Sparkline values={minutes.map((it) => it && (it.requests ? calls(it) : it.tcp?.open || calls(it)))} />{/if}
+  {#if minutes}<Sparkline
+      values={minutes.map((it) => it && (it.requests ? calls(it) : it.tcp?.open || calls(it)))}
+    />{/if}
 </td>
 <td class="number" data-tone={tone}>
   {percent(traffic?.successPercent)}

@@ -6,4 +6,7 @@
   let { severity }: Judged = $props();
 </script>
 
-{#if severity === "error"}<Badge tone="bad" label="Error" />{:else if severity}<Badge tone="warn" label="Warning" />{/if}
+{#if severity === "error"}<Badge tone="bad" label="Error" />{:else if severity}<Badge
+    tone="warn"
+    label="Warning"
+  />{/if}

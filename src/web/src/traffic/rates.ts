@@ -24,7 +24,8 @@ export const failures = ({ errors, denied }: Totals) => errors + denied;
 export const isInUse = (traffic: Totals) => calls(traffic) > 0 || Boolean(traffic.tcp?.open);
 
 export function sum(all: Totals[]): Totals {
-  const add = (read: (it: Totals) => number | null | undefined) => all.reduce((total, it) => total + (read(it) ?? 0), 0);
+  const add = (read: (it: Totals) => number | null | undefined) =>
+    all.reduce((total, it) => total + (read(it) ?? 0), 0);
   return {
     requests: add((it) => it.requests),
     connections: add((it) => it.connections),
@@ -56,7 +57,8 @@ export function describeTrouble(level: number, traffic: Totals): string {
 
 /** Green only if there are calls, and they succeed. */
 export function trafficTone(level: number, traffic: Totals): Tone {
-  const works = isInUse(traffic) && !failures(traffic) && !traffic.waiting && traffic.clientErrors <= calls(traffic) / 2;
+  const works =
+    isInUse(traffic) && !failures(traffic) && !traffic.waiting && traffic.clientErrors <= calls(traffic) / 2;
   return works && !level ? "ok" : severityTone(level);
 }
 
@@ -74,7 +76,8 @@ export function throughput(bytes?: number | null): string {
 /** "12 req/s", for open TCP connections "5 open, 2 kB/s", or "" without calls. */
 export function volume(traffic: Totals): string {
   const { tcp, requests } = traffic;
-  if (tcp?.open && !requests) return `${count(Math.ceil(tcp.open))} open, ${throughput(tcp.clientBytes + tcp.serverBytes)}`;
+  if (tcp?.open && !requests)
+    return `${count(Math.ceil(tcp.open))} open, ${throughput(tcp.clientBytes + tcp.serverBytes)}`;
   return callRate(traffic);
 }
 
@@ -105,10 +108,13 @@ export function latency(milliseconds?: number | null): string {
 }
 
 /** The causes of failures, and the trouble that callers do not see as a failure. */
-export function symptoms({ causes, statuses = [], waiting, stalled, failedConnects, retries }: Rates): string {
+export function symptoms({ causes, statuses, waiting, stalled, failedConnects, retries }: Rates): string {
   return [
     ...causes.map((it) => `${it.label} (${rate(it.rate)}/s)`),
-    ...statuses.filter((it) => it.class === "clientError").slice(0, 2).map((it) => `status ${it.status} (${rate(it.rate)}/s)`),
+    ...statuses
+      .filter((it) => it.class === "clientError")
+      .slice(0, 2)
+      .map((it) => `status ${it.status} (${rate(it.rate)}/s)`),
     stalled && `${count(Math.ceil(stalled))} without a byte from the server for over 10 s`,
     waiting && `${count(Math.ceil(waiting), "request")} waiting for over 10 s`,
     failedConnects && `failed connection attempts (${rate(failedConnects)}/s)`,

@@ -16,6 +16,9 @@ function rates(requests: number, failing: number): Schema<"TrafficRates"> {
     denied: 0,
     errorThreshold: requests / 20,
     clientErrors: 0,
+    cancelled: 0,
+    stalled: 0,
+    statuses: [],
     retries: 0,
     failedConnects: 0,
     waiting: 0,
@@ -36,7 +39,15 @@ export function largeMesh({ zones = 1, namespaces = 0 }): Schema<"TrafficReport"
   function edge(from: number, to: number, requests: number): Schema<"TrafficEdge"> {
     const { name, zone, kri } = service(from);
     const traffic = rates(requests, CHAIN.includes(to) ? 0.5 : 0.01);
-    return { caller: name, zone, callerServices: [kri], service: service(to), port: "http", severity: judge(to), traffic };
+    return {
+      caller: name,
+      zone,
+      callerServices: [kri],
+      service: service(to),
+      port: "http",
+      severity: judge(to),
+      traffic,
+    };
   }
   const callers = CHAIN.map((to, index) => edge(CHAIN[index - 1] ?? 0, to, 4));
   let seed = 1;
@@ -59,6 +70,6 @@ export function largeMesh({ zones = 1, namespaces = 0 }): Schema<"TrafficReport"
     return { ...texts, severity: "error" as const, service: service(index), details: [] };
   });
   const proxies = { reporting: SERVICES, unsupported: 0, offline: 0 };
-  const empty = { notes: [], outgoing: [], instances: [], failedCalls: [], changes: [], unknown: [] };
+  const empty = { notes: [], outgoing: [], instances: [], routes: [], failedCalls: [], changes: [], unknown: [] };
   return { windowSeconds: 30, total: SERVICES, partial: false, proxies, services, callers, problems, ...empty };
 }

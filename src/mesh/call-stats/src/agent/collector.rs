@@ -235,10 +235,14 @@ impl CallCollector {
         let Some(host) = self.hosts.add_lookup(now, name, result) else { return };
         let target = name_outside_target(&host);
         let cause = FailureCause::NameNotResolved;
+        let is_found = matches!(result, LookupResult::Found(_));
         self.count_at(&target, CallSide::Passthrough, "", |tally| {
             tally.connections += 1;
-            tally.add_failures(cause, 1);
+            tally.add_failures(cause, (!is_found).into());
         });
+        if is_found {
+            return;
+        }
         let detail = if *result == LookupResult::NotFound { "the name does not exist" } else { "the resolver fails" };
         self.keep_sample(&target, cause, || FailureSample {
             cause: cause.into(),

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::net::{IpAddr, SocketAddr};
 
+use crate::symptoms::CURRENT_S;
 use crate::timeline::UptimeSeconds;
 
 /// Calls to further hosts are reported together.
@@ -30,14 +31,17 @@ pub(super) struct OutsideHosts {
     resolved: HashMap<String, UptimeSeconds>,
     /// The last name that had each address, and when.
     names: HashMap<IpAddr, (UptimeSeconds, String)>,
+    /// When the query for each name that has resolved before last failed.
+    failed: HashMap<String, UptimeSeconds>,
     /// When each host that is reported by name was last called.
     reported: HashMap<String, UptimeSeconds>,
 }
 
 impl OutsideHosts {
-    /// Notes a query. If it stands for a failed call, returns the host for which that is reported.
+    /// Notes a query. If it counts as a call, returns the host for which that is reported.
     ///
     /// A resolver tries each search domain, so most names that do not exist are no failure. Only those count that existed.
+    /// A successful query counts only after recent failures. It shows their end even if the calls themselves bypass the proxy.
     pub(super) fn add_lookup(&mut self, now: UptimeSeconds, name: &str, result: &LookupResult) -> Option<String> {
         match result {
             LookupResult::Found(addresses) if addresses.is_empty() => None,
@@ -46,9 +50,14 @@ impl OutsideHosts {
                 self.names.extend(addresses.iter().map(|address| (*address, (now, name.to_owned()))));
                 forget_oldest(&mut self.resolved, |time| *time);
                 forget_oldest(&mut self.names, |(time, _)| *time);
-                None
+                let has_failed = self.failed.get(name).is_some_and(|time| now < time + CURRENT_S);
+                has_failed.then(|| self.admit(now, name.to_owned()))
             }
-            _ if self.resolved.contains_key(name) => Some(self.admit(now, name.to_owned())),
+            _ if self.resolved.contains_key(name) => {
+                self.failed.insert(name.to_owned(), now);
+                forget_oldest(&mut self.failed, |time| *time);
+                Some(self.admit(now, name.to_owned()))
+            }
             LookupResult::NotFound => None,
             LookupResult::Failed => Some(String::new()),
         }

@@ -230,4 +230,9 @@ fn outside_calls_count_by_host_and_so_does_a_name_that_is_gone() {
     let find = |host: &str| targets.iter().find(|it| it.port == host).unwrap().read_total();
     assert_eq!((targets.len(), find("").connections, find("192.0.2.2").connections), (33, 68, 1));
     assert_eq!((total.failed(|_| true), find("bank.example").main_cause(|_| true)), (1.0, Some(NameNotResolved)));
+    for (now, calls) in [(10, 1.0), (100, 0.0)] {
+        collector.add_lookup(now, "bank.example", &LookupResult::Found(vec![[192, 0, 2, 1].into()]));
+        let (total, _) = take_total(&mut collector);
+        assert_eq!((total.calls(), total.failed(|_| true)), (calls, 0.0), "after {now} s");
+    }
 }

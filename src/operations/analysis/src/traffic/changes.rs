@@ -10,8 +10,9 @@ use call_stats::FailureCause::{self, *};
 use call_stats::{PASSTHROUGH, REPORT_INTERVAL_MAX_S, ReportedPort, SeriesSubject, Symptom, UnixSeconds};
 use model::kinds::target_ref::TargetRef;
 use model::registry::{
-    self, DATAPLANE, KINDS, MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE,
-    MESH_FAULT_INJECTION, MESH_PASSTHROUGH, MESH_RATE_LIMIT, MESH_SCOPE, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION, ROUTES,
+    self, DATAPLANE, KINDS, MESH, MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE,
+    MESH_FAULT_INJECTION, MESH_IDENTITY, MESH_PASSTHROUGH, MESH_RATE_LIMIT, MESH_SCOPE, MESH_TIMEOUT,
+    MESH_TRAFFIC_PERMISSION, ROUTES,
 };
 use model::{Kind, Kri, Resource};
 use policy::selection::matches_labels;
@@ -74,7 +75,11 @@ impl TrafficFacts<'_> {
         let mut changes = Vec::from_iter(candidates.filter(|change| path.is_reached_by(change)));
         problem.remove_fixes(&mut changes, since);
         let instances = self.list_new_instances(&problem.port.service);
-        changes.extend(instances.iter().filter(|change| is_in_time(change)));
+        let failing = problem.endpoints.iter().filter(|(_, has_symptom)| **has_symptom);
+        let failing = Vec::from_iter(failing.filter_map(|(it, _)| self.directory.find_dataplane(&it.zone, &it.name)));
+        let is_failing =
+            |change: &RecentChange| failing.is_empty() || failing.iter().any(|it| change.resource.is(&it.key));
+        changes.extend(instances.iter().filter(|change| is_in_time(change) && is_failing(change)));
         let cite = |change: &RecentChange| CitedChange {
             change: change.clone(),
             lead_s: measure_lead_s(change.time),
@@ -155,6 +160,9 @@ impl CallPath<'_> {
         } else if kind == DATAPLANE {
             let mut dataplanes = self.callers.iter().chain(&self.servers).map(|it| it.dataplane);
             dataplanes.any(|it| *it.key.name == resource.name || model::kri::display_name(it) == resource.name)
+        } else if !kind.is_policy || kind == MESH_IDENTITY {
+            // Calls outside the mesh use no certificates or Secrets.
+            self.port.service != PASSTHROUGH || kind == MESH
         } else {
             versions.is_empty()
                 || versions.iter().any(|it| Policy::read(it).map_or(true, |policy| self.applies(&policy)))

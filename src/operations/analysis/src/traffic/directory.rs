@@ -222,11 +222,6 @@ impl MeshDirectory {
         self.services.get(service).map(|it| &**it)
     }
 
-    /// Whether the first label of a host name is the name of a service, as in `orders.svc.mesh.local`.
-    pub(super) fn is_service_host(&self, host: &str) -> bool {
-        host.split('.').next().is_some_and(|label| self.services.values().any(|it| *it.kri.name == *label))
-    }
-
     /// The endpoints of an external service that have a host name, and not an IP address.
     pub(super) fn list_external_hosts(&self, service: &str) -> Vec<String> {
         let Some(Details::External(spec)) = self.find_destination(service).map(|it| &it.details) else {

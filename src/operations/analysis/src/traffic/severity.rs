@@ -71,7 +71,8 @@ impl Search<'_> {
         match episode.symptom {
             Symptom::Failing(Denied) if self.is_cut_off_gateway(series) => codes::GATEWAY_DENIED,
             Symptom::Failing(cause) if cause.is_denial() && !has_broken => codes::CALLS_DENIED,
-            Symptom::Failing(NameNotResolved) if directory.is_service_host(&port.section) => codes::NAME_NOT_RESOLVED,
+            // A proxy reports the name only if it has resolved before.
+            Symptom::Failing(NameNotResolved) if !is_mixed => codes::NAME_NOT_RESOLVED,
             Symptom::Failing(_) if is_outside && !has_broken => codes::PASSTHROUGH_FAILING,
             Symptom::Failing(NoInstance) if self.facts.ports[port].series.iter().any(is_unready) => {
                 codes::HEALTH_CHECK_FAILED

@@ -18,7 +18,11 @@
   const findings = query((signal) => data(api.GET("/findings", { signal })), { everyMs: 10_000 });
 </script>
 
-<PageHeader title="Findings" question="What has been wrong, from when to when, and why?" command="kumactl get findings" />
+<PageHeader
+  title="Findings"
+  question="What has been wrong, from when to when, and why?"
+  command="kumactl get findings"
+/>
 <Loaded query={findings}>
   {#snippet children({ items, unknown })}
     {const incidents = $derived(groupIncidents(items))}

@@ -9,7 +9,9 @@
   import type { Incident } from "./incidents";
 
   let { incident }: { incident: Incident } = $props();
-  const { code, severity, resource, service, mesh, zone, message, details, remedy, start, end } = $derived(incident.root);
+  const { code, severity, resource, service, mesh, zone, message, details, remedy, start, end } = $derived(
+    incident.root,
+  );
   const lines = $derived([
     ...details,
     ...incident.effects.map((effect) => ({ label: "Effect", text: effect.message })),

@@ -16,7 +16,9 @@ export function groupIncidents(findings: Finding[]): Incident[] {
   const incidents = findings.filter((it) => it.id === it.incident).map(toIncident);
   for (const effect of findings.filter((it) => it.id !== it.incident)) {
     const distance = ({ root }: Incident) => Math.abs(Date.parse(root.start) - Date.parse(effect.start));
-    const [nearest] = incidents.filter(({ root }) => root.id === effect.incident).sort((a, b) => distance(a) - distance(b));
+    const [nearest] = incidents
+      .filter(({ root }) => root.id === effect.incident)
+      .sort((a, b) => distance(a) - distance(b));
     if (nearest) {
       nearest.effects.push(effect);
       nearest.isOpen ||= !effect.end;

@@ -25,7 +25,7 @@
     { label: "Errors", tone: "bad", value: (it) => it.errors },
   ];
   const ofClass = (wanted: Schema<"StatusClass">) => (traffic: Schema<"TrafficRates">) =>
-    (traffic.statuses ?? []).reduce((total, it) => total + (it.class === wanted ? it.rate : 0), 0);
+    traffic.statuses.reduce((total, it) => total + (it.class === wanted ? it.rate : 0), 0);
   const STATUSES: Series[] = [
     { label: "3xx", tone: "neutral", value: ofClass("redirect") },
     { label: "4xx", tone: "warn", value: ofClass("clientError") },
@@ -88,7 +88,7 @@
       {:then { default: Chart }}
         <Chart title="Calls per second" series={RATE} format={rate} {minutes} {marks} />
         <Chart title="Failures per second" series={FAILURES} format={rate} {minutes} {marks} />
-        {#if history.some((it) => it.traffic.statuses?.length)}
+        {#if history.some((it) => it.traffic.statuses.length)}
           <Chart title="Statuses per second" series={STATUSES} format={rate} {minutes} {marks} />
         {/if}
         {#if history.some((it) => it.traffic.tcp)}

@@ -5,7 +5,18 @@
   import type { Tone } from "../../design/tone";
   import { SERVICE_STATUS } from "../../inventory/health";
   import { links } from "../../routing/links";
-  import { describeTrouble, isInUse, latency, percent, severity, severityTone, sum, trafficTone, volume, worstSeverity } from "../../traffic/rates";
+  import {
+    describeTrouble,
+    isInUse,
+    latency,
+    percent,
+    severity,
+    severityTone,
+    sum,
+    trafficTone,
+    volume,
+    worstSeverity,
+  } from "../../traffic/rates";
   import { fullName, shortName } from "./names";
   import { explainEdge } from "./neighbors/calls";
 
@@ -24,7 +35,8 @@
       const [first] = problems;
       const isCalled = (it: { service: { kri: string } }) => it.service.kri === first?.service.kri;
       const [edge, ...others] = edges.filter(isCalled);
-      const from = edge && !others.length ? `from ${edge.caller}${edge.zone === service.zone ? "" : ` in ${edge.zone}`} ` : "";
+      const from =
+        edge && !others.length ? `from ${edge.caller}${edge.zone === service.zone ? "" : ` in ${edge.zone}`} ` : "";
       const traffic = edge?.traffic ?? report?.services.find(isCalled)?.traffic ?? sum([]);
       return [severityTone(level), `Calls ${from}to ${first?.service.displayName} ${describeTrouble(level, traffic)}`];
     }

@@ -63,7 +63,10 @@
           </td>
           <td class="details">
             <Badge {...SERVICE_STATUS[service.status]} />
-            {#if row?.severity && row.traffic.denied}<Badge tone={severityTone(severity(row))} label="Calls denied" />{/if}
+            {#if row?.severity && row.traffic.denied}<Badge
+                tone={severityTone(severity(row))}
+                label="Calls denied"
+              />{/if}
             <small class="muted">{service.message}</small>
           </td>
           {#if session.access.viewStats}<RateCells {row} history={row?.history ?? []} />{/if}

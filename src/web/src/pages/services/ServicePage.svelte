@@ -73,7 +73,7 @@
         changes={report.changes}
       />
       {#if report.instances.length}<Instances instances={report.instances} />{/if}
-      {#if report.routes?.length}<Routes routes={report.routes} />{/if}
+      {#if report.routes.length}<Routes routes={report.routes} />{/if}
       {#if report.failedCalls.length}<FailedCalls calls={report.failedCalls} />{/if}
     {/if}
     <ServiceCalls {service} {report} />
