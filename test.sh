@@ -87,12 +87,14 @@ install_packages() {
             DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-upgrade --no-install-recommends "$@" >/dev/null; }
 }
 
-# unpack_program PACKAGE PATH: takes one program from a Debian package whose installation would start a server.
+# unpack_program PACKAGE PATH [DIRECTORY]: takes one program from a Debian package whose installation would start a server. DIRECTORY has
+# data that the program reads from a fixed place.
 unpack_program() (
     ! command -v "${2##*/}" >/dev/null && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return 0
     mkdir -p "$target/tools/bin" && cd "$target/tools/bin" &&
         apt-get update -qq && apt-get download -qq -o APT::Sandbox::User=root "$1" &&
         dpkg-deb --fsys-tarfile "$1"_*.deb | tar --extract --strip-components=3 ".$2" &&
+        { [ $# -lt 3 ] || dpkg-deb --fsys-tarfile "$1"_*.deb | tar --extract --directory=/ ".$3"; } &&
         rm "$1"_*.deb
 )
 
@@ -111,7 +113,7 @@ install_tools() {
     install_packages chromium curl faketime firefox-esr fonts-inter iproute2 iptables libnss3-tools nftables openssl pebble \
         procps python3-aiohttp python3-grpcio python3-websockets strace ufw &&
         unpack_program prometheus /usr/bin/promtool && unpack_program nginx /usr/sbin/nginx &&
-        unpack_program prometheus-alertmanager /usr/bin/prometheus-alertmanager
+        unpack_program prometheus-alertmanager /usr/bin/prometheus-alertmanager /usr/share/prometheus/alertmanager
 }
 
 # The tests are built first, because Cargo may have to download crates.

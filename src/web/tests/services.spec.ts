@@ -90,6 +90,30 @@ test("audit mode names the callers that would be denied", async ({ page, api, ex
   await expectAccessible();
 });
 
+test("findings are grouped by their root cause, also after their end", async ({ page, expectAccessible }) => {
+  const finding = (id: string, message: string): Schema<"Finding"> => ({
+    ...{
+      id,
+      message,
+      incident: "root",
+      code: "NoInstance",
+      severity: "error",
+      zone: "east",
+      mesh: "default",
+      count: 1,
+    },
+    ...{ details: [], remedy: "start it", manual: "", start: "2027-01-01T03:00:00Z", end: "2027-01-01T03:05:00Z" },
+  });
+  await page.goto("findings");
+  await expect(page.getByRole("region", { name: "Open" })).toBeVisible();
+  const items = [finding("effect", "calls to orders fail"), finding("root", "calls to db fail")];
+  await page.route(/:\d+\/findings$/, (route) => route.fulfill({ json: { items, unknown: [] } }));
+  await page.reload();
+  const ended = page.getByRole("region", { name: "Ended" }).getByRole("listitem");
+  await expect(ended).toHaveText([/lasted 5 minutes.*calls to db fail.*Effect.*calls to orders fail/s]);
+  await expectAccessible();
+});
+
 // This test is the last one, because calls fail while the instance is drained, and the others would see these errors.
 test("the last instance of a service is drained only when the user insists", async ({
   page,

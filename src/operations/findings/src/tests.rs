@@ -228,7 +228,7 @@ async fn the_number_of_findings_is_bounded_and_the_rest_is_reported() {
         scene.run(&mut monitor, 14).await;
         let ledger = scene.read_ledger();
         assert_eq!(ledger.list_open().count(), OPEN_MAX + 1);
-        assert!(ledger.list_open().any(|finding| finding.message.starts_with("600 further findings")));
+        assert!(ledger.list_open().any(|it| it.code == "FindingsOmitted" && it.message.starts_with("600 further")));
         assert!(ledger.ended.len() < 2 * OPEN_MAX && serde_json::to_vec(&*ledger).unwrap().len() < 1 << 20);
     }
 }

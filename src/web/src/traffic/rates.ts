@@ -77,7 +77,7 @@ export function throughput(bytes?: number | null): string {
 export function volume(traffic: Totals): string {
   const { tcp, requests } = traffic;
   if (tcp?.open && !requests)
-    return `${count(Math.ceil(tcp.open))} open, ${throughput(tcp.clientBytes + tcp.serverBytes)}`;
+    return `${count(Math.max(1, Math.round(tcp.open)))} open, ${throughput(tcp.clientBytes + tcp.serverBytes)}`;
   return callRate(traffic);
 }
 

@@ -185,7 +185,7 @@ batch > db: {connections: 5, errors: 0, denied: 5}";
         prints(kumactl, "services --name gone --size 1", 0, "first 1 of 2"),
         prints(kumactl, "service shop", 0, "\nAverages of the last 30s. Reporting proxies: 5."),
         prints(kumactl, "service web", 0, "alias > web:80"),
-        prints(kumactl, "service cart:80 --errors", 0, "gRPC status 2"),
+        prints(kumactl, "service cart:80 --errors", 0, "gRPC status UNKNOWN"),
         prints(kumactl, "services --window 2h", 1, "window: expected a time from 1s to 1h"),
         prints(kumactl, "service shpo", 1, r#"did you mean "shop"?"#),
     )

@@ -4,13 +4,14 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::net::{IpAddr, SocketAddr};
 
-use crate::symptoms::CURRENT_S;
 use crate::timeline::UptimeSeconds;
 
 /// Calls to further hosts are reported together.
 const REPORTED_MAX: usize = 32;
 /// A host without calls makes room for others after this time.
 const IDLE_S: u32 = 600;
+/// For this long after a failed query, successful ones count too.
+const RECOVERY_S: u32 = 60;
 /// The limit for remembered names, and for their addresses.
 const REMEMBERED_MAX: usize = 4096;
 
@@ -50,7 +51,7 @@ impl OutsideHosts {
                 self.names.extend(addresses.iter().map(|address| (*address, (now, name.to_owned()))));
                 forget_oldest(&mut self.resolved, |time| *time);
                 forget_oldest(&mut self.names, |(time, _)| *time);
-                let has_failed = self.failed.get(name).is_some_and(|time| now < time + CURRENT_S);
+                let has_failed = self.failed.get(name).is_some_and(|time| now < time + RECOVERY_S);
                 has_failed.then(|| self.admit(now, name.to_owned()))
             }
             _ if self.resolved.contains_key(name) => {

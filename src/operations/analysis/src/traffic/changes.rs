@@ -12,7 +12,7 @@ use model::kinds::target_ref::TargetRef;
 use model::registry::{
     self, DATAPLANE, KINDS, MESH, MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE,
     MESH_FAULT_INJECTION, MESH_IDENTITY, MESH_PASSTHROUGH, MESH_RATE_LIMIT, MESH_SCOPE, MESH_TIMEOUT,
-    MESH_TRAFFIC_PERMISSION, ROUTES,
+    MESH_TRAFFIC_PERMISSION, MESH_TRUST, ROUTES,
 };
 use model::{Kind, Kri, Resource};
 use policy::selection::matches_labels;
@@ -208,13 +208,21 @@ fn list_deciding_kinds(symptom: Symptom) -> Vec<Kind> {
 
 /// Whether a change of this kind of resource can have the symptom. Some policies fail calls only in their own way.
 fn can_cause(kind: &str, symptom: Symptom) -> bool {
-    let causes: [(Kind, &[FailureCause]); 5] = [
+    const OF_MTLS: &[FailureCause] = &[Tls, Denied, ConnectionReset, NoConnection, NoInstance];
+    let causes: [(Kind, &[FailureCause]); 7] = [
+        (MESH_IDENTITY, OF_MTLS),
+        (MESH_TRUST, OF_MTLS),
         (MESH_TRAFFIC_PERMISSION, &[Denied, Blocked, Tls]),
         (MESH_TIMEOUT, &[Timeout, NoConnection, NoResponse, ConnectionReset]),
         (MESH_CIRCUIT_BREAKER, &[CircuitBreaker, NoInstance]),
         (MESH_RATE_LIMIT, &[RateLimit]),
         (MESH_FAULT_INJECTION, &[InjectedFault, Timeout, NoResponse]),
     ];
-    let Symptom::Failing(cause) = symptom else { return true };
+    let cause = match symptom {
+        Symptom::Failing(cause) => cause,
+        Symptom::ClientErrors => ClientError,
+        Symptom::Waiting | Symptom::Cancelled | Symptom::Stalled | Symptom::Slow => NoResponse,
+        Symptom::Unreachable | Symptom::Unanswered | Symptom::Stopped => return true,
+    };
     causes.iter().all(|(policy, causes)| policy.name != kind || causes.contains(&cause))
 }

@@ -35,8 +35,8 @@ pub struct CallProblem<'a> {
     pub(super) series: Vec<&'a ZoneSeries>,
     /// The endpoints that get calls, and whether they have the symptom.
     pub(super) endpoints: BTreeMap<CalledEndpoint, bool>,
-    /// The routes that have the symptom, unless all have it.
-    pub(super) routes: BTreeSet<Arc<str>>,
+    /// The same for routes.
+    pub(super) routes: BTreeMap<Arc<str>, bool>,
     pub(super) baselines: Vec<(SeriesSubject, Timeline)>,
     /// The service whose failure causes this one.
     pub(super) root: Option<&'a str>,
@@ -260,7 +260,7 @@ impl<'a> Search<'a> {
                 episode: episode.clone(),
                 series: vec![series],
                 endpoints: self.locate(port, episode.symptom),
-                routes: self.list_routes(port, series, episode.symptom),
+                routes: self.list_routes(port, episode.symptom),
                 baselines: vec![baseline()],
                 root: None,
                 has_effects: false,
@@ -273,16 +273,20 @@ impl<'a> Search<'a> {
         problems.into_values().collect()
     }
 
-    /// The routes with the symptom of a series. None if all have it, unless the series is itself that of a route.
-    fn list_routes(&self, port: &ReportedPort, series: &ZoneSeries, symptom: Symptom) -> BTreeSet<Arc<str>> {
-        let serving = self.facts.list_serving(port);
-        let alike = serving.iter().flat_map(|(port, _)| &self.symptoms[port]).filter(|(_, it)| it.symptom == symptom);
-        let failing = BTreeSet::from_iter(alike.filter_map(|(series, _)| series.subject.route().cloned()));
-        let mut others = serving.iter().flat_map(|(_, facts)| &facts.series);
-        let has_working = others.any(|it| {
-            it.subject.route().is_some_and(|route| !failing.contains(route)) && self.facts.sum_current(it).calls() > 0.0
-        });
-        if has_working || series.subject.route().is_some() { failing } else { BTreeSet::new() }
+    /// The routes that get requests, and whether they have the symptom.
+    fn list_routes(&self, port: &ReportedPort, symptom: Symptom) -> BTreeMap<Arc<str>, bool> {
+        let mut routes = BTreeMap::new();
+        for (port, facts) in self.facts.list_serving(port) {
+            for series in &facts.series {
+                let Some(route) = series.subject.route() else { continue };
+                let has_symptom =
+                    self.symptoms[port].iter().any(|(own, it)| std::ptr::eq(*own, series) && it.symptom == symptom);
+                if has_symptom || self.facts.sum_current(series).calls() > 0.0 {
+                    *routes.entry(Arc::clone(route)).or_default() |= has_symptom;
+                }
+            }
+        }
+        routes
     }
 
     /// Endpoints with too few calls to tell are left out.

@@ -40,9 +40,9 @@ fn bad(cause: FailureCause) -> CallTally {
 /// and `@west` another zone than `east`. Only instances with the numbers 1 and 2 still exist.
 type Flow = (&'static str, [CallTally; 2]);
 
-fn report(flows: &[Flow]) -> Vec<(Arc<str>, PortSnapshot)> {
+fn report(flows: &[Flow], end: u32) -> Vec<(Arc<str>, PortSnapshot)> {
     let mut tables = BTreeMap::new();
-    for now in (NOW - 59..NOW).step_by(5) {
+    for now in (end - 59..end).step_by(5) {
         for (name, halves) in flows {
             let (name, zone) = name.split_once('@').unwrap_or((name, "east"));
             let own = name.split('-').next().unwrap();
@@ -54,7 +54,7 @@ fn report(flows: &[Flow]) -> Vec<(Arc<str>, PortSnapshot)> {
                 services: vec![service(own, if own == "forger" { "east" } else { zone })],
             });
             let service = if to == PASSTHROUGH { to.to_owned() } else { service(to, "east") };
-            let calls = [(None, halves[usize::from(NOW - now < 30)].clone())];
+            let calls = [(None, halves[usize::from(end - now < 30)].clone())];
             let (table, port) = (
                 tables.entry(zone).or_insert_with(|| TrafficTable::new(0, 99)),
                 ReportedPort {
@@ -96,6 +96,10 @@ fn deny_at(app: &str) -> Arc<Resource> {
 
 /// Asks a global control plane.
 fn ask<T>(flows: &[Flow], question: impl Fn(&TrafficFacts<'_>) -> T) -> T {
+    ask_about(report(flows, NOW), question)
+}
+
+fn ask_about<T>(reported: Vec<(Arc<str>, PortSnapshot)>, question: impl Fn(&TrafficFacts<'_>) -> T) -> T {
     let resources = [
         instance("orders-1", "10.0.0.1"),
         instance("orders-2", "10.0.0.2"),
@@ -107,7 +111,7 @@ fn ask<T>(flows: &[Flow], question: impl Fn(&TrafficFacts<'_>) -> T) -> T {
     ];
     let directory = MeshDirectory::new(None, resources.iter());
     let clock = TrafficClock { now: NOW, system: Timestamp::from_second(NOW.into()).unwrap() };
-    question(&TrafficFacts::new(&directory, TrafficThresholds::default(), clock, report(flows)))
+    question(&TrafficFacts::new(&directory, TrafficThresholds::default(), clock, reported))
 }
 
 fn diagnose(facts: &TrafficFacts<'_>) -> String {
@@ -361,6 +365,28 @@ fn quiet_failures_are_errors_only_if_a_working_application_cannot_cause_them() {
           ServerStalled | calls from web to orders:80 have had no byte from the server for over 10s
     "#]]
     .assert_eq(&found);
+}
+
+#[test]
+fn steady_calls_that_stop_are_a_warning_only_after_a_change_that_reached_their_caller() {
+    let scope = |app: &str| {
+        let spec = json!({"targetRef": {"kind": "Dataplane", "labels": {"app": app}}, "default": {}});
+        resource(&json!({"type": "MeshScope", "name": "scope", "spec": spec}))
+    };
+    for (changes, expected) in [
+        (vec![change_at(45, vec![scope("web")])], vec!["CallsStopped"]),
+        (vec![change_at(45, vec![scope("batch")])], vec![]),
+        (vec![change_at(200, vec![scope("web")])], vec![]),
+    ] {
+        let flows = [stays("web-1>orders", good())];
+        let (mut reported, later) = (report(&flows, NOW - 100), report(&flows, NOW - 40));
+        for ((_, timeline), (_, rest)) in reported[0].1.series.iter_mut().zip(&later[0].1.series) {
+            *timeline = rest.with_past(timeline);
+        }
+        let codes =
+            ask_about(reported, |facts| Vec::from_iter(facts.find_problems(&changes).iter().map(|it| it.code.name)));
+        assert_eq!(codes, expected);
+    }
 }
 
 #[test]

@@ -38,12 +38,13 @@ impl TrafficFacts<'_> {
         let root_cause = problem.root.map(|root| self.directory.describe(root));
         let hosts = self.directory.list_external_hosts(&service.kri);
         // The message of a problem that only routes have names them.
-        let has_routes_in_message = problem.series.iter().any(|it| it.subject.route().is_some());
+        let shows_routes = problem.routes.values().any(|has_symptom| !has_symptom)
+            && problem.series.iter().all(|it| it.subject.route().is_none());
         let facts = [
             ("Cause", root_cause.as_ref().map(|root| format!("it depends on {}", root.display_name))),
             ("Where", self.describe_place(problem)),
             ("Host", join(hosts.into_iter()).filter(|_| problem.code == codes::NAME_NOT_RESOLVED)),
-            ("Routes", join(problem.routes.iter().map(ToString::to_string)).filter(|_| !has_routes_in_message)),
+            ("Routes", join(list_failing_routes(problem).map(ToString::to_string)).filter(|_| shows_routes)),
             ("Example", self.find_sample(problem).and_then(|it| describe_sample(it, service.kri == PASSTHROUGH))),
         ];
         let mut details =
@@ -163,6 +164,10 @@ impl TrafficFacts<'_> {
     }
 }
 
+fn list_failing_routes<'a>(problem: &'a CallProblem<'_>) -> impl Iterator<Item = &'a Arc<str>> {
+    problem.routes.iter().filter(|(_, has_symptom)| **has_symptom).map(|(route, _)| route)
+}
+
 fn describe_change(CitedChange { change, lead_s, .. }: &CitedChange) -> ProblemDetail {
     let revision = change.revision.map(|revision| format!(" (revision {revision})")).unwrap_or_default();
     let when = if *lead_s > 1 { format!("{lead_s}s earlier") } else { "at that time".to_owned() };
@@ -206,7 +211,7 @@ fn describe_scope(directory: &MeshDirectory, problem: &CallProblem<'_>, now: Uni
         endpoints: endpoints.iter().map(|endpoint| (endpoint.zone.clone(), endpoint.name.clone())).collect(),
         dataplanes: dataplanes.map(|dataplane| Arc::clone(&dataplane.key.name)).collect(),
         services: services.map(str::to_owned).collect(),
-        routes: problem.routes.iter().cloned().collect(),
+        routes: list_failing_routes(problem).cloned().collect(),
         baselines: problem.baselines.clone(),
     }
 }

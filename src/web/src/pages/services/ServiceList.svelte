@@ -90,7 +90,7 @@
 <style>
   .name,
   .details {
-    min-width: 170px;
+    min-width: 200px;
     overflow-wrap: anywhere;
   }
   small {
