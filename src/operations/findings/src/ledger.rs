@@ -11,6 +11,12 @@ use serde::{Deserialize, Serialize};
 
 /// The limits apply to each severity, so that warnings never displace errors.
 pub(crate) const OPEN_MAX: usize = 100;
+/// The share of one zone at its global control plane, and of the outside hosts of one mesh.
+const OPEN_UNTRUSTED_MAX: usize = 20;
+/// Each mesh and zone, and the control plane itself, may have so many even beyond [`OPEN_MAX`].
+const OPEN_RESERVED: usize = 3;
+/// An end may not have been delivered yet, so it is kept for this long whatever the size of the ledger is.
+const ENDED_KEPT_S: i64 = 600;
 const ENDED_MAX: usize = 150;
 /// The JSON must fit into a ConfigMap.
 const BYTES_MAX: usize = 800 << 10;
@@ -43,6 +49,13 @@ pub(crate) enum FindingSource {
     Receivers,
     /// The ledger of a zone that leaves its notifications to the global control plane.
     Zone(String),
+}
+
+impl FindingSource {
+    /// Whether a finding of this source comes from a zone, and is not about the limits of the global control plane.
+    pub(crate) fn has_copied(&self, finding: &Finding) -> bool {
+        matches!(self, Self::Zone(zone) if *zone == finding.zone)
+    }
 }
 
 /// An incident whose end one receiver has not been told yet.
@@ -81,7 +94,7 @@ impl PortBaselines {
 impl Ledger {
     /// The open findings that this control plane has found itself.
     pub fn list_open(&self) -> impl Iterator<Item = &Finding> {
-        self.open.iter().filter(|open| !matches!(open.source, FindingSource::Zone(_))).map(|open| &open.finding)
+        self.open.iter().filter(|open| !open.source.has_copied(&open.finding)).map(|open| &open.finding)
     }
 
     /// The ended findings that the control plane of this zone has found itself. `zone` is empty for a global one.
@@ -123,8 +136,18 @@ impl Ledger {
         self.open.iter().any(|open| open.finding.id == id)
     }
 
-    pub(crate) fn has_room(&self, severity: CheckSeverity) -> bool {
-        self.open.iter().filter(|open| open.finding.severity == severity).count() < OPEN_MAX
+    /// Whether a finding may start. One mesh or zone, and the outside hosts that a proxy names, cannot displace the others.
+    pub(crate) fn has_room(&self, source: &FindingSource, new: &Finding) -> bool {
+        let is_outside = |finding: &Finding| finding.service.as_deref() == Some(PASSTHROUGH);
+        let is_copy = matches!(source, FindingSource::Zone(_));
+        let alike = Vec::from_iter(self.open.iter().filter(|open| open.finding.severity == new.severity));
+        let of_group = alike.iter().filter(|open| {
+            open.source == *source
+                && (is_copy || (&open.finding.mesh, is_outside(&open.finding)) == (&new.mesh, is_outside(new)))
+        });
+        let group_max = if is_copy || is_outside(new) { OPEN_UNTRUSTED_MAX } else { OPEN_MAX };
+        let count = of_group.count();
+        count < OPEN_RESERVED || (count < group_max && alike.len() < OPEN_MAX)
     }
 
     /// Opens a finding. It joins the incident of an open finding about its root cause, or about its own service.
@@ -155,9 +178,12 @@ impl Ledger {
             self.ended.extract_if(.., |it| it.severity == severity).take(excess).for_each(drop);
         }
         let mut bytes = measure_json(self);
+        let last_end = self.ended.iter().filter_map(|it| it.end).max().unwrap_or_default();
+        let is_old =
+            |finding: &Finding| finding.end.is_some_and(|end| last_end.as_second() - end.as_second() > ENDED_KEPT_S);
         for severity in [CheckSeverity::Warning, CheckSeverity::Error] {
             self.ended.retain(|finding| {
-                let is_dropped = bytes > BYTES_MAX && finding.severity == severity;
+                let is_dropped = bytes > BYTES_MAX && finding.severity == severity && is_old(finding);
                 bytes -= if is_dropped { measure_json(finding) } else { 0 };
                 !is_dropped
             });

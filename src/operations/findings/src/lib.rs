@@ -28,4 +28,5 @@ mod tracker;
 pub use ledger::Ledger;
 pub use monitor::{Evaluator, Monitor, PeerMonitor, ZoneFindings};
 pub use notify::{Notifier, NotifierError};
+pub use observation::confine_to_zone;
 pub use stored::LedgerReader;

@@ -2,10 +2,12 @@
 //! the lowest ID among those with receivers stands in, so that the loss of a quorum pages somebody too.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use api_types::checks::{CheckReport, codes};
 use api_types::{CheckItem, Finding};
+use futures::FutureExt;
 use model::Timestamp;
 use serde::{Deserialize, Serialize};
 use store::Store;
@@ -13,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::ledger::FindingSource;
 use crate::notify::Notifier;
-use crate::observation::{Observation, observe};
+use crate::observation::{Observation, confine_to_zone, observe};
 use crate::stored::WorkingLedger;
 use crate::tracker::{Evaluation, Tracker};
 
@@ -109,7 +111,11 @@ impl<'a, E: Evaluator> Monitor<'a, E> {
             sleep_until(next_round).await;
             let started = Instant::now();
             let now = Timestamp::now();
-            self.run_round(Timestamp::from_second(now.as_second()).unwrap_or(now)).await;
+            let round = self.run_round(Timestamp::from_second(now.as_second()).unwrap_or(now));
+            if AssertUnwindSafe(round).catch_unwind().await.is_err() {
+                tracing::error!("the evaluation of findings has panicked; retrying in ten seconds");
+                metrics::counter!("actor_panics_total", "actor" => "task").increment(1);
+            }
             next_round = (started + INTERVAL).max(Instant::now() + INTERVAL / 5);
         }
     }
@@ -117,9 +123,11 @@ impl<'a, E: Evaluator> Monitor<'a, E> {
     pub(crate) async fn run_round(&mut self, now: Timestamp) {
         self.ledger.refresh(&self.store.snapshot());
         let leads = self.store.leadership().borrow().leads;
-        let duties = self.choose_duties(leads).await;
+        let peers = self.list_relevant_peers(leads).await;
+        let duties = Duties::choose(leads, self.notifier.has_receivers(), &peers);
         if duties.evaluates {
-            self.evaluate(leads, now).await;
+            let is_anybody_notified = self.notifier.has_receivers() || peers.iter().any(|peer| peer.has_receivers);
+            self.evaluate(leads, is_anybody_notified, now).await;
         } else {
             self.rounds = 0;
         }
@@ -136,18 +144,16 @@ impl<'a, E: Evaluator> Monitor<'a, E> {
         }
     }
 
-    async fn choose_duties(&self, leads: bool) -> Duties {
+    /// Asks the other replicas only if their answers can change the duties of this one.
+    async fn list_relevant_peers(&self, leads: bool) -> Vec<PeerMonitor> {
         let has_receivers = self.notifier.has_receivers();
-        let depends_on_peers = if leads {
-            !has_receivers && self.ledger.current.open.iter().any(|open| open.source == FindingSource::Receivers)
-        } else {
-            has_receivers
-        };
-        let peers = if depends_on_peers { self.evaluator.list_peers().await } else { Vec::new() };
-        Duties::choose(leads, has_receivers, &peers)
+        let has_failed_receiver = self.ledger.current.open.iter().any(|open| open.source == FindingSource::Receivers);
+        let are_relevant =
+            if leads { !has_receivers && (self.zone.is_empty() || has_failed_receiver) } else { has_receivers };
+        if are_relevant { self.evaluator.list_peers().await } else { Vec::new() }
     }
 
-    async fn evaluate(&mut self, leads: bool, now: Timestamp) {
+    async fn evaluate(&mut self, leads: bool, is_anybody_notified: bool, now: Timestamp) {
         let is_settled = self.rounds >= TAKEOVER_ROUNDS;
         let is_status_due = self.rounds.is_multiple_of(STATUS_ROUNDS);
         self.rounds += 1;
@@ -155,7 +161,7 @@ impl<'a, E: Evaluator> Monitor<'a, E> {
         let (calls, status, zones) = futures::join!(
             evaluator.evaluate_calls(),
             async { if is_status_due { evaluator.evaluate_status().await } else { None } },
-            self.copy_zones(now),
+            self.copy_zones(is_anybody_notified, now),
         );
         if status.is_some() {
             metrics::gauge!("findings_evaluation_timestamp_seconds").set(now.as_second() as f64);
@@ -173,13 +179,13 @@ impl<'a, E: Evaluator> Monitor<'a, E> {
     }
 
     /// A global control plane notifies for the zones that have no receivers. The copies of a zone that does not answer stay open.
-    async fn copy_zones(&self, now: Timestamp) -> Vec<Evaluation> {
+    async fn copy_zones(&self, is_anybody_notified: bool, now: Timestamp) -> Vec<Evaluation> {
         let copied = self.ledger.current.open.iter().filter_map(|open| match &open.source {
             FindingSource::Zone(zone) => Some(zone.clone()),
             _ => None,
         });
         let copied = BTreeSet::from_iter(copied);
-        if !self.notifier.has_receivers() && copied.is_empty() {
+        if !is_anybody_notified && copied.is_empty() {
             return Vec::new();
         }
         let mut zones = self.evaluator.list_zone_findings().await;
@@ -188,9 +194,12 @@ impl<'a, E: Evaluator> Monitor<'a, E> {
         }
         let to_evaluation = |(zone, answer): (String, Option<ZoneFindings>)| {
             let ZoneFindings { items, has_receivers } = answer?;
-            let wanted =
-                items.into_iter().filter(|it| it.end.is_none() && !has_receivers && self.notifier.is_notified(it));
-            let observations = wanted.map(|finding| Observation::from_zone(&zone, finding)).collect();
+            let wanted = items
+                .into_iter()
+                .filter(|it| it.end.is_none() && is_anybody_notified && !has_receivers && self.notifier.includes(it));
+            let observations = wanted
+                .map(|it| Observation { finding: confine_to_zone(&zone, it), baselines: None, is_brief: false })
+                .collect();
             Some(Evaluation { source: FindingSource::Zone(zone), observations, time: now })
         };
         zones.into_iter().filter_map(to_evaluation).collect()

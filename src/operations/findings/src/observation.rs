@@ -36,30 +36,6 @@ impl Observation {
         observe(&report, zone, &State::default(), now)
     }
 
-    /// A copy of the finding of a zone. The zone cannot speak for another one, or fill the store of its global control plane.
-    pub(crate) fn from_zone(zone: &str, finding: Finding) -> Self {
-        let name = |text: &str| shorten(text, DETAIL_LEN_MAX);
-        let qualify = |id: &str| hash(&format!("{zone} {id}"));
-        let resource =
-            |it: NamedResource| NamedResource { kind: name(&it.kind), mesh: name(&it.mesh), name: name(&it.name) };
-        let finding = Finding {
-            id: qualify(&finding.id),
-            incident: qualify(&finding.incident),
-            code: name(&finding.code),
-            zone: zone.to_owned(),
-            mesh: name(&finding.mesh),
-            resource: finding.resource.map(resource),
-            service: finding.service.as_deref().map(name),
-            root_cause: finding.root_cause.as_deref().map(name),
-            message: shorten(&finding.message, MESSAGE_LEN_MAX),
-            details: shorten_details(finding.details),
-            remedy: name(&finding.remedy),
-            manual: name(&finding.manual),
-            ..finding
-        };
-        Self { finding, baselines: None, is_brief: false }
-    }
-
     fn add(&mut self, item: &CheckItem) {
         self.finding.count += 1;
         if let (Some(baselines), Some(calls)) = (&mut self.baselines, &item.calls) {
@@ -85,6 +61,36 @@ pub(crate) fn observe(report: &CheckReport<CheckItem>, zone: &str, state: &State
         }
     }
     observations
+}
+
+/// The finding of a zone as its global control plane shows it. A zone cannot speak for another one, fill the store, send a time
+/// that receivers refuse, or suggest a command that changes anything there.
+pub fn confine_to_zone(zone: &str, finding: Finding) -> Finding {
+    let name = |text: &str| shorten(text, DETAIL_LEN_MAX);
+    let qualify = |id: &str| hash(&format!("{zone} {id}"));
+    let resource =
+        |it: NamedResource| NamedResource { kind: name(&it.kind), mesh: name(&it.mesh), name: name(&it.name) };
+    let is_safe = |detail: &ProblemDetail| {
+        let arguments = detail.text.strip_prefix("kumactl top service ");
+        detail.label != ProblemDetail::COMMAND
+            || arguments.is_some_and(|text| text.split(' ').all(ProblemDetail::is_safe_argument))
+    };
+    Finding {
+        id: qualify(&finding.id),
+        incident: qualify(&finding.incident),
+        code: name(&finding.code),
+        zone: zone.to_owned(),
+        mesh: name(&finding.mesh),
+        resource: finding.resource.map(resource),
+        service: finding.service.as_deref().map(name),
+        root_cause: finding.root_cause.as_deref().map(name),
+        message: shorten(&finding.message, MESSAGE_LEN_MAX),
+        details: shorten_details(finding.details).into_iter().filter(is_safe).collect(),
+        remedy: name(&finding.remedy),
+        manual: name(&finding.manual),
+        start: finding.start.max(Timestamp::UNIX_EPOCH),
+        ..finding
+    }
 }
 
 /// The cause of an outage can change while it lasts, so the identity of calls has their port and not their code. Proxies come and

@@ -3,11 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use api_types::checks::codes;
+use api_types::checks::{CheckCode, codes};
 use model::Timestamp;
 
 use crate::ledger::{FindingSource, Ledger, OpenFinding};
 use crate::observation::Observation;
+
+const OVERFLOW_CODES: [CheckCode; 2] = [codes::ERRORS_OMITTED, codes::WARNINGS_OMITTED];
 
 /// For how many seconds a problem must be seen before it starts, and be absent before it ends.
 struct Delays {
@@ -47,12 +49,7 @@ impl Tracker {
     /// Starts and ends the findings of a source. `may_end` tells whether the absence of a finding proves anything.
     pub(crate) fn advance(&mut self, ledger: &mut Ledger, evaluation: Evaluation, may_end: impl Fn(&str) -> bool) {
         let Evaluation { source, mut observations, time } = evaluation;
-        let omitted = observations.iter().map(|it| &it.finding);
-        let omitted = Vec::from_iter(omitted.filter(|it| !ledger.is_open(&it.id) && !ledger.has_room(it.severity)));
-        if let Some(first) = omitted.first() {
-            let message = format!("{} further findings are not recorded, such as {}", omitted.len(), first.code);
-            observations.extend(Observation::from_code(codes::FINDINGS_OMITTED, &first.zone, message, time));
-        }
+        observations.extend(describe_omitted(ledger, &source, &observations, time));
         self.end_absent(ledger, &source, &observations, time, may_end);
 
         let earlier = self.first_seen.remove(&source).unwrap_or_default();
@@ -63,7 +60,9 @@ impl Tracker {
             }
             let first_seen = earlier.get(&finding.id).copied().unwrap_or(time);
             let has_lasted = !is_brief && time.as_second() - first_seen.as_second() >= source.delays().start_s;
-            if has_lasted && (ledger.has_room(finding.severity) || finding.code == codes::FINDINGS_OMITTED.name) {
+            let is_overflow =
+                OVERFLOW_CODES.iter().any(|code| code.name == finding.code) && !source.has_copied(&finding);
+            if has_lasted && (is_overflow || ledger.has_room(&source, &finding)) {
                 finding.start = finding.start.min(first_seen);
                 ledger.start(OpenFinding { finding, source: source.clone(), baselines });
             } else {
@@ -94,4 +93,27 @@ impl Tracker {
         }
         self.absent_since.retain(|id, _| ledger.is_open(id));
     }
+}
+
+/// One problem for each severity of which there is no room for all.
+fn describe_omitted(
+    ledger: &Ledger,
+    source: &FindingSource,
+    observations: &[Observation],
+    now: Timestamp,
+) -> Vec<Observation> {
+    let describe = |code: CheckCode| {
+        let alike = observations.iter().map(|it| &it.finding).filter(|it| it.severity == code.severity);
+        let omitted = Vec::from_iter(alike.filter(|it| !ledger.is_open(&it.id) && !ledger.has_room(source, it)));
+        let first = omitted.first()?;
+        let message = format!(
+            "{} further findings are not recorded, such as {}: {}",
+            omitted.len(),
+            first.code,
+            first.summarize()
+        );
+        let own_zone = if source.has_copied(first) { "" } else { &first.zone };
+        Some(Observation::from_code(code, own_zone, message, now))
+    };
+    OVERFLOW_CODES.into_iter().filter_map(describe).flatten().collect()
 }

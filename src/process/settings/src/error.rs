@@ -42,8 +42,21 @@ pub enum SettingsError {
 }
 
 impl SettingsError {
-    /// A setting has a value of the wrong type.
+    /// A setting has a value of the wrong type. The URL of a receiver is a secret, and is not repeated.
     pub fn kind(path: &str, expected: &'static str, got: &Value) -> Self {
-        Self::Kind { path: path.to_owned(), expected, got: got.to_string() }
+        let is_secret = path.to_ascii_lowercase().starts_with("notifications");
+        let got = if is_secret { "another type of value".to_owned() } else { got.to_string() };
+        Self::Kind { path: path.to_owned(), expected, got }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_url_of_a_receiver_is_not_repeated() {
+        let error = SettingsError::kind("notifications.slackUrls", "a list", &"https://hooks.example/secret".into());
+        assert!(!error.to_string().contains("secret"), "{error}");
     }
 }

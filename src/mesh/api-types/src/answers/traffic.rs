@@ -330,6 +330,14 @@ pub struct ProblemDetail {
 }
 
 impl ProblemDetail {
+    /// The label of a command that users copy into a shell.
+    pub const COMMAND: &str = "Command";
+
+    /// Whether a shell takes a text literally. Names can come from other zones.
+    pub fn is_safe_argument(text: &str) -> bool {
+        text.bytes().all(|letter| letter.is_ascii_alphanumeric() || b"._@-".contains(&letter))
+    }
+
     pub fn new(label: &str, text: impl Into<String>) -> Self {
         Self { label: label.to_owned(), text: text.into() }
     }

@@ -160,9 +160,12 @@ codes! {
         "a receiver of notifications is unreachable or refuses them, so nobody may be paged",
         "check the receiver, the network to it, and its URL in the settings `notifications`; the control plane keeps retrying",
         "operate/notifications.md";
-    FINDINGS_OMITTED = Warning "FindingsOmitted":
-        "there are too many findings to record and notify them all",
+    ERRORS_OMITTED = Error "ErrorsOmitted":
+        "there are too many errors to record and notify them all",
         "run `kumactl check` for the whole list, and fix the first errors";
+    WARNINGS_OMITTED = Warning "WarningsOmitted":
+        "there are too many warnings to record and notify them all",
+        "run `kumactl check` for the whole list";
     CONTROL_PLANE_UNREACHABLE = Error "ControlPlaneUnreachable":
         "`kumactl` cannot read from the control plane",
         "check that it runs, and its address in `kumactl config control-planes list`";

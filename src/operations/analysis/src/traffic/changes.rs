@@ -177,11 +177,12 @@ impl CallPath<'_> {
         let at_servers = self.port.service != PASSTHROUGH && selects(&self.servers);
         // A zone egress applies `to` for an external service, and a gateway applies `rules` to the requests that it passes on.
         let is_external = Kri::parse(&self.port.service).is_some_and(|kri| kri.kind == MESH_EXTERNAL_SERVICE);
+        let is_for_callers = [MESH_SCOPE, MESH_PASSTHROUGH].contains(&policy.resource.key.kind);
         let spec = &policy.spec;
         let has_destination = spec.to.iter().any(|item| self.leads_to(&item.target_ref));
         (has_destination && (at_callers || (is_external && at_servers)))
             || (!spec.rules.is_empty() && (at_servers || (self.is_from_gateway && at_callers)))
-            || (spec.default.is_some() && (at_callers || at_servers))
+            || (spec.default.is_some() && (at_callers || (at_servers && !is_for_callers)))
     }
 
     fn leads_to(&self, target: &TargetRef) -> bool {

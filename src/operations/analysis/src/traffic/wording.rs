@@ -53,7 +53,7 @@ impl TrafficFacts<'_> {
         if root_cause.is_none() {
             let cited = self.cite_changes(problem, changes);
             details.extend(cited.iter().map(describe_change));
-            details.push(ProblemDetail::new("Command", suggest_command(&problem.port.mesh, &service, &cited)));
+            details.extend(suggest_command(&problem.port.mesh, &service, &cited));
         }
         TrafficProblem {
             code: problem.code.name.to_owned(),
@@ -175,15 +175,19 @@ fn describe_change(CitedChange { change, lead_s, .. }: &CitedChange) -> ProblemD
 }
 
 /// The command that undoes a decisive change of this control plane, or else the one that shows the failed calls.
-fn suggest_command(mesh: &str, service: &TrafficService, cited: &[CitedChange]) -> String {
-    let mesh = if mesh == "default" { String::new() } else { format!(" --mesh {mesh}") };
+fn suggest_command(mesh: &str, service: &TrafficService, cited: &[CitedChange]) -> Option<ProblemDetail> {
     let decisive = cited.first().filter(|it| it.is_decisive).map(|it| &it.change);
-    match decisive.filter(|change| change.revision.is_some() && change.zone.is_none()) {
-        Some(RecentChange { resource, .. }) => {
-            format!("kumactl rollback {} {}{mesh}", resource.kind.to_lowercase(), resource.name)
-        }
-        None => format!("kumactl top service {} --errors{mesh}", service.display_name),
+    let undone = decisive.filter(|change| change.revision.is_some() && change.zone.is_none());
+    let undone = undone.map(|change| (change.resource.kind.to_lowercase(), &change.resource.name));
+    let mut words = match &undone {
+        Some((kind, name)) => vec!["kumactl", "rollback", kind, name],
+        None => vec!["kumactl", "top", "service", &service.display_name, "--errors"],
+    };
+    if mesh != "default" {
+        words.extend(["--mesh", mesh]);
     }
+    let is_safe = words.iter().all(|word| ProblemDetail::is_safe_argument(word));
+    is_safe.then(|| ProblemDetail::new(ProblemDetail::COMMAND, words.join(" ")))
 }
 
 fn describe_scope(directory: &MeshDirectory, problem: &CallProblem<'_>, now: UnixSeconds) -> ProblemScope {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use api_types::checks::{CheckReport, codes};
 use api_types::{CheckItem, Finding, FindingList};
-use findings::{Evaluator, Ledger, PeerMonitor, ZoneFindings};
+use findings::{Evaluator, Ledger, PeerMonitor, ZoneFindings, confine_to_zone};
 use model::registry::DATAPLANE;
 use oidc::OidcAuthenticator;
 use rbac::MeshFilter;
@@ -41,7 +41,7 @@ impl Inspector {
         let Gathered { answers, unreachable } = self.status.ask_zones(self.status.zone_names(state), &question).await;
         let mut items = self.list_own_findings(state, with_ended);
         for (zone, answer) in answers {
-            items.extend(answer.items.into_iter().map(|finding| Finding { zone: zone.clone(), ..finding }));
+            items.extend(answer.items.into_iter().map(|finding| confine_to_zone(&zone, finding)));
         }
         Ledger::sort_for_readers(&mut items);
         FindingList { items, unknown: unreachable }

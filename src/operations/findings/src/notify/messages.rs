@@ -69,10 +69,11 @@ fn describe_incident(state: IncidentState, Incident { findings, .. }: &Incident<
             .extend((effects.len() > EFFECTS_MAX).then(|| format!("Further effects: {}", effects.len() - EFFECTS_MAX)));
         if root.severity == CheckSeverity::Error { ":red_circle: *Error" } else { ":large_yellow_circle: *Warning" }
     };
-    Some(escape(&format!("{title}: {}* in {place}\n{}", root.code, lines.join("\n"))))
+    let code = String::from_iter(root.code.chars().filter(char::is_ascii_alphanumeric));
+    Some(format!("{title}: {code}*\n```\n{}\n{}\n```", escape(&format!("In {place}:")), escape(&lines.join("\n"))))
 }
 
-/// Paths and names come from clients, and must not become links or mentions such as `<!channel>`.
+/// Paths and names come from clients, and must not become links or mentions such as `<!channel>`, or end their code block.
 fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('`', "'")
 }

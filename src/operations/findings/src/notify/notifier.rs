@@ -56,8 +56,9 @@ impl Notifier {
         !self.channels.is_empty()
     }
 
-    pub(crate) fn is_notified(&self, finding: &Finding) -> bool {
-        self.has_receivers() && self.format.includes(finding)
+    /// Whether the severity of a finding is notified.
+    pub(crate) fn includes(&self, finding: &Finding) -> bool {
+        self.format.includes(finding)
     }
 
     /// Notes in the ledger which incidents each webhook must be told about.
