@@ -47,7 +47,7 @@ impl Measure {
             Self::Cancelled => (tally.cancelled as f64, tally.calls()),
             Self::Stalled => (tally.stalled as f64, tally.stalled as f64 + tally.activity()),
             Self::Unreachable => (tally.failed_connects as f64, tally.failed_connects as f64 + tally.calls()),
-            Self::Unanswered => (tally.unanswered as f64, tally.calls()),
+            Self::Unanswered => (tally.unanswered as f64, tally.activity()),
             Self::ClientError => (tally.client_errors as f64, tally.calls()),
             Self::Slow(limit_ms) => (tally.responses_after(limit_ms), tally.responses()),
         };

@@ -228,18 +228,32 @@ impl Judge<'_> {
     /// An instance is also compared with a `typical` one for its latency, and with an `accepting` one for its client errors.
     fn judge_series(&self, typical: Option<&CallTally>, accepting: Option<&CallTally>) -> Vec<Episode> {
         let share = self.thresholds.failure_share();
+        let intervals = self.group_by_interval();
+        let sampled = Judge { timeline: &intervals, ..*self };
         let episodes = [
             self.find_failing(false, share),
             self.find_failing(true, share),
             self.find_waiting(),
             self.find_jump(Symptom::Cancelled, Measure::Cancelled),
-            self.find_stalled(),
+            sampled.find_stalled(),
             self.find_client_errors(accepting),
             self.find(Symptom::Unreachable, Measure::Unreachable, share),
             typical.and_then(|usual| self.find_slow(usual)).or_else(|| self.find_slow(&self.sum_oldest()?)),
-            self.find_jump(Symptom::Unanswered, Measure::Unanswered),
+            sampled.find_jump(Symptom::Unanswered, Measure::Unanswered),
         ];
         episodes.into_iter().flatten().collect()
+    }
+
+    /// Open connections are sampled once in an interval. A bucket between two samples would look like a recovery, so this joins
+    /// the buckets of each interval, and leaves out the current one until it has a stalled or unanswered call.
+    fn group_by_interval(&self) -> Timeline {
+        let has_sample = |bucket: &TimeBucket| bucket.tally.stalled > 0 || bucket.tally.unanswered > 0;
+        if !self.timeline.0.iter().any(has_sample) {
+            return Timeline::default();
+        }
+        let mut grouped = Timeline::regroup(&self.timeline.0, |start| start - start % PENDING_INTERVAL_S);
+        grouped.0.pop_if(|last| self.now < last.start + PENDING_INTERVAL_S && !has_sample(last));
+        grouped
     }
 
     /// The background errors of a port may all belong to one route, so a route counts only if most of its requests fail.

@@ -18,6 +18,8 @@ const ENTRY_LEN: usize = 72;
 const DATAGRAM_LEN_MAX: usize = 32 << 10;
 const INET_DIAG_INFO: u16 = 2;
 const INET_DIAG_SKV6ONLY: u16 = 11;
+/// The state of a socket whose peer has closed its side.
+const TCP_CLOSE_WAIT: u8 = 8;
 /// The states `TCP_ESTABLISHED` and `TCP_LISTEN`, as bit masks.
 const CONNECTED: u32 = 1 << 1;
 const LISTENING: u32 = 1 << 10;
@@ -49,6 +51,8 @@ pub struct SocketTransfer {
     pub last_sent_ms: u32,
     /// The same for received data.
     pub last_received_ms: u32,
+    /// Whether the peer has closed its side. Its FIN counts as a received byte.
+    pub has_peer_closed: bool,
 }
 
 impl SocketEntry {
@@ -76,12 +80,12 @@ pub fn list_connections(port: u16) -> io::Result<Vec<SocketEntry>> {
     list(libc::IPPROTO_TCP, CONNECTED, port, 0)
 }
 
-/// All established TCP connections, with their transfers.
+/// All TCP connections that are established or that only the peer has closed, with their transfers.
 ///
 /// # Errors
 /// If the kernel lacks `inet_diag`.
 pub fn list_transfers() -> io::Result<Vec<SocketEntry>> {
-    list(libc::IPPROTO_TCP, CONNECTED, 0, 1 << (INET_DIAG_INFO - 1))
+    list(libc::IPPROTO_TCP, CONNECTED | 1 << TCP_CLOSE_WAIT, 0, 1 << (INET_DIAG_INFO - 1))
 }
 
 /// The connected UDP sockets with this local port.
@@ -160,6 +164,7 @@ fn read_entry(message: &[u8]) -> Option<SocketEntry> {
 /// Reads a `tcp_info`.
 fn read_transfer(info: &[u8]) -> Option<SocketTransfer> {
     Some(SocketTransfer {
+        has_peer_closed: info.first() == Some(&TCP_CLOSE_WAIT),
         last_sent_ms: u32::from_ne_bytes(field(info, 44)?),
         last_received_ms: u32::from_ne_bytes(field(info, 52)?),
         sent_bytes: u64::from_ne_bytes(field(info, 120)?),

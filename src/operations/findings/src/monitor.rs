@@ -208,10 +208,11 @@ impl<'a, E: Evaluator> Monitor<'a, E> {
     async fn notify(&mut self, now: Timestamp) {
         let before = self.ledger.current.clone();
         let failures = self.notifier.deliver(&mut self.ledger.current, now).await;
-        let message = (!failures.is_empty()).then(|| failures.join("; "));
-        let observations = message.map(|it| Observation::from_code(codes::RECEIVER_UNREACHABLE, &self.zone, it, now));
+        let observations = failures.into_iter().map(|(receiver, message)| {
+            Observation::from_code(codes::RECEIVER_UNREACHABLE, &self.zone, &receiver.to_string(), message, now)
+        });
         let evaluation =
-            Evaluation { source: FindingSource::Receivers, observations: observations.unwrap_or_default(), time: now };
+            Evaluation { source: FindingSource::Receivers, observations: observations.collect(), time: now };
         self.tracker.advance(&mut self.ledger.current, evaluation, |_| true);
         if self.ledger.current != before {
             self.save().await;

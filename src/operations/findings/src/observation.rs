@@ -17,6 +17,7 @@ const MESSAGE_LEN_MAX: usize = 500;
 const DETAIL_LEN_MAX: usize = 250;
 const LABEL_LEN_MAX: usize = 20;
 const DETAILS_MAX: usize = 8;
+const ID_PREFIX_LEN: usize = 12;
 
 /// A problem that one evaluation has seen.
 #[derive(Clone, Debug)]
@@ -29,11 +30,10 @@ pub(crate) struct Observation {
 }
 
 impl Observation {
-    /// A problem of the monitor itself.
-    pub(crate) fn from_code(code: CheckCode, zone: &str, message: String, now: Timestamp) -> Vec<Self> {
-        let mut report = CheckReport::default();
-        report.add(code, CheckItem::new("", message));
-        observe(&report, zone, &State::default(), now)
+    /// A problem of the monitor itself. `subject` tells it apart from others with its code.
+    pub(crate) fn from_code(code: CheckCode, zone: &str, subject: &str, message: String, now: Timestamp) -> Self {
+        let id = derive_id(zone, &format!("{} {subject}", code.name));
+        describe(id, &CheckFinding::new(code), &CheckItem::new("", message), zone, &State::default(), now)
     }
 
     fn add(&mut self, item: &CheckItem) {
@@ -67,7 +67,6 @@ pub(crate) fn observe(report: &CheckReport<CheckItem>, zone: &str, state: &State
 /// that receivers refuse, or suggest a command that changes anything there.
 pub fn confine_to_zone(zone: &str, finding: Finding) -> Finding {
     let name = |text: &str| shorten(text, DETAIL_LEN_MAX);
-    let qualify = |id: &str| hash(&format!("{zone} {id}"));
     let resource =
         |it: NamedResource| NamedResource { kind: name(&it.kind), mesh: name(&it.mesh), name: name(&it.name) };
     let is_safe = |detail: &ProblemDetail| {
@@ -76,8 +75,8 @@ pub fn confine_to_zone(zone: &str, finding: Finding) -> Finding {
             || arguments.is_some_and(|text| text.split(' ').all(ProblemDetail::is_safe_argument))
     };
     Finding {
-        id: qualify(&finding.id),
-        incident: qualify(&finding.incident),
+        id: bind_to_zone(zone, &finding.id),
+        incident: bind_to_zone(zone, &finding.incident),
         code: name(&finding.code),
         zone: zone.to_owned(),
         mesh: name(&finding.mesh),
@@ -102,11 +101,17 @@ fn identify(group: &CheckFinding<CheckItem>, item: &CheckItem, zone: &str) -> St
         let resources = item.origins.iter().filter(|origin| origin.kind != DATAPLANE.name);
         resources.fold(group.code.clone(), |text, origin| format!("{text} {} {}", origin.kind, origin.name))
     };
-    hash(&format!("{zone} {} {subject}", item.find_mesh()))
+    derive_id(zone, &format!("{} {subject}", item.find_mesh()))
 }
 
-fn hash(text: &str) -> String {
-    format!("{:016x}", xxh3_64(text.as_bytes()))
+fn derive_id(zone: &str, subject: &str) -> String {
+    bind_to_zone(zone, &format!("{:016x}", xxh3_64(format!("{zone} {subject}").as_bytes())))
+}
+
+/// An ID ends with a hash of its zone. So a zone cannot use the IDs of another, and its own stay the same at the global control plane.
+fn bind_to_zone(zone: &str, id: &str) -> String {
+    let own = String::from_iter(id.chars().filter(char::is_ascii_hexdigit).take(ID_PREFIX_LEN));
+    format!("{own}{:08x}", xxh3_64(zone.as_bytes()) as u32)
 }
 
 fn describe(

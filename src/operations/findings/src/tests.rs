@@ -168,6 +168,20 @@ async fn an_incident_is_announced_once_and_resolved_once_across_a_change_of_lead
 }
 
 #[tokio::test]
+async fn a_problem_that_keeps_returning_stays_open() {
+    let scene = Scene::new(keys::NOTIFICATIONS_WEBHOOK_URLS).await;
+    let mut monitor = scene.start_monitor(Some("east"));
+    let mut messages = 0;
+    for _ in 0..10 {
+        for (items, rounds) in [(vec![failing("db", None, 20)], 3), (Vec::new(), 5)] {
+            scene.set_calls(items);
+            messages += scene.run(&mut monitor, rounds).await.len();
+        }
+    }
+    assert_eq!((messages, scene.run(&mut monitor, 30).await.len()), (5, 1));
+}
+
+#[tokio::test]
 async fn a_failing_receiver_is_a_finding_and_gets_its_messages_later() {
     let scene = Scene::new(keys::NOTIFICATIONS_SLACK_URLS).await;
     let mut monitor = scene.start_monitor(Some("east"));
@@ -205,15 +219,16 @@ async fn alerts_keep_their_labels_while_the_cause_changes_and_are_repeated() {
 async fn a_global_control_plane_notifies_for_a_zone_and_keeps_its_findings_while_it_is_offline() {
     let zone = Scene::new(keys::NOTIFICATIONS_WEBHOOK_URLS).await;
     zone.set_calls(vec![failing("db", None, 20)]);
-    zone.run(&mut zone.start_monitor(Some("forged")), 2).await;
+    zone.run(&mut zone.start_monitor(Some("east")), 2).await;
     let global = Scene::new(keys::NOTIFICATIONS_WEBHOOK_URLS).await;
     let mut monitor = global.start_monitor(None);
     let open = Vec::from_iter(zone.read_ledger().list_open().cloned());
+    let id = open[0].id.clone();
     for (answer, expected) in [(Some(open), Some("firing")), (None, None), (Some(Vec::new()), Some("resolved"))] {
         global.checks.zones.lock().unwrap().insert("east".to_owned(), answer);
         let bodies = global.run(&mut monitor, 6).await;
         assert_eq!(Vec::from_iter(bodies.iter().filter_map(|it| it["status"].as_str())), Vec::from_iter(expected));
-        assert!(bodies.iter().all(|it| it["incidents"][0]["findings"][0]["zone"] == "east"));
+        assert!(bodies.iter().all(|it| it["incidents"][0]["id"] == id));
     }
 }
 

@@ -11,6 +11,10 @@ use crate::observation::Observation;
 
 const OVERFLOW_CODES: [CheckCode; 2] = [codes::ERRORS_OMITTED, codes::WARNINGS_OMITTED];
 
+/// A problem flaps if it has ended twice within this time. It then stays open until it has been absent for `FLAPPING_END_S`.
+const FLAPPING_WINDOW_S: i64 = 1800;
+const FLAPPING_END_S: i64 = 300;
+
 /// For how many seconds a problem must be seen before it starts, and be absent before it ends.
 struct Delays {
     start_s: i64,
@@ -87,12 +91,22 @@ impl Tracker {
                 continue;
             }
             let absent_since = *self.absent_since.entry(id.clone()).or_insert(now);
-            if now.as_second() - absent_since.as_second() >= source.delays().end_s && may_end(&id) {
+            let delay_s = if *source == FindingSource::Calls && is_flapping(ledger, &id, now) {
+                FLAPPING_END_S
+            } else {
+                source.delays().end_s
+            };
+            if now.as_second() - absent_since.as_second() >= delay_s && may_end(&id) {
                 ledger.end(&id, absent_since);
             }
         }
         self.absent_since.retain(|id, _| ledger.is_open(id));
     }
+}
+
+fn is_flapping(ledger: &Ledger, id: &str, now: Timestamp) -> bool {
+    let ends = ledger.ended.iter().filter(|finding| finding.id == id).filter_map(|finding| finding.end);
+    ends.filter(|end| now.as_second() - end.as_second() < FLAPPING_WINDOW_S).count() >= 2
 }
 
 /// One problem for each severity of which there is no room for all.
@@ -113,7 +127,7 @@ fn describe_omitted(
             first.summarize()
         );
         let own_zone = if source.has_copied(first) { "" } else { &first.zone };
-        Some(Observation::from_code(code, own_zone, message, now))
+        Some(Observation::from_code(code, own_zone, "", message, now))
     };
-    OVERFLOW_CODES.into_iter().filter_map(describe).flatten().collect()
+    OVERFLOW_CODES.into_iter().filter_map(describe).collect()
 }

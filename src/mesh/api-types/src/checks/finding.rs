@@ -18,13 +18,6 @@ pub struct CheckCode {
     pub(crate) details: &'static str,
 }
 
-impl CheckCode {
-    /// Its page and anchor in the manual.
-    pub fn manual(&self) -> String {
-        format!("docs/reference/reasons.md#{}", self.name.to_lowercase())
-    }
-}
-
 impl CheckSeverity {
     /// Its name in JSON and in metrics.
     pub const fn name(self) -> &'static str {
@@ -102,6 +95,22 @@ pub struct CheckFinding<Item> {
     pub other_fields: Map<String, Value>,
 }
 
+impl<Item> CheckFinding<Item> {
+    /// One without items.
+    pub fn new(code: CheckCode) -> Self {
+        Self {
+            code: code.name.to_owned(),
+            severity: code.severity,
+            meaning: code.meaning.to_owned(),
+            total: 0,
+            remedy: code.remedy.to_owned(),
+            manual: format!("docs/reference/reasons.md#{}", code.name.to_lowercase()),
+            items: Vec::new(),
+            other_fields: Map::new(),
+        }
+    }
+}
+
 impl<Item> CheckReport<Item> {
     /// Adds a problem. Findings of one severity keep the order in which they were added.
     pub fn add(&mut self, code: CheckCode, item: Item) {
@@ -109,16 +118,7 @@ impl<Item> CheckReport<Item> {
             finding.total += 1;
             return finding.items.push(item);
         }
-        self.findings.push(CheckFinding {
-            code: code.name.to_owned(),
-            severity: code.severity,
-            meaning: code.meaning.to_owned(),
-            total: 1,
-            remedy: code.remedy.to_owned(),
-            manual: code.manual(),
-            items: vec![item],
-            other_fields: Map::new(),
-        });
+        self.findings.push(CheckFinding { total: 1, items: vec![item], ..CheckFinding::new(code) });
         self.findings.sort_by_key(|finding| finding.severity);
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use super::connections::{ConnectionSample, OpenConnections, ProtocolScore};
+use super::connections::{ConnectionSample, OpenConnection, OpenConnections, ProtocolScore};
 use super::hosts::{LookupResult, OutsideHosts};
 use super::line::{CallLine, Event, GATEWAY_PORT_PREFIX};
 use super::outcome::{Outcome, classify_connection, classify_request, describe, has_client_left, read_status};
@@ -98,7 +98,9 @@ impl CallCollector {
                 }
             }
             Event::ConnectionEnded => {
-                self.add_last_bytes(line);
+                let open = line.read_progress().client.and_then(|client| self.connections.0.remove(&client));
+                let is_counted = open.as_ref().is_some_and(|it| it.is_abandoned);
+                open.into_iter().for_each(|open| self.add_last_bytes(line, &open));
                 match classify_connection(line) {
                     Some(cause) => {
                         if !line.is_connected {
@@ -106,7 +108,7 @@ impl CallCollector {
                         }
                         self.add_failure(line, host, cause);
                     }
-                    None if line.is_connected && line.result == Some(0) => {
+                    None if line.is_connected && line.result == Some(0) && !is_counted => {
                         self.count(line, host, |it| it.unanswered += 1);
                     }
                     None => {}
@@ -176,9 +178,8 @@ impl CallCollector {
     }
 
     /// Counts the bytes of an ended connection that no sample has seen.
-    fn add_last_bytes(&mut self, line: &CallLine<'_>) {
+    fn add_last_bytes(&mut self, line: &CallLine<'_>, open: &OpenConnection) {
         let progress = line.read_progress();
-        let Some(open) = progress.client.and_then(|client| self.connections.0.remove(&client)) else { return };
         let rest = CallTally {
             client_bytes: progress.client_bytes.saturating_sub(open.counted.client_bytes),
             server_bytes: progress.server_bytes.saturating_sub(open.counted.server_bytes),

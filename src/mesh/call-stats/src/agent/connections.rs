@@ -22,6 +22,8 @@ pub struct ConnectionSample {
     /// The time since the client last sent data, to a few milliseconds.
     pub client_silence_ms: u32,
     pub server_silence_ms: u32,
+    /// Whether the client has closed its side. The connection stays open until the server does so too.
+    pub has_client_closed: bool,
 }
 
 #[derive(Debug)]
@@ -32,6 +34,8 @@ pub(super) struct OpenConnection {
     pub(super) counted: ConnectionSample,
     /// Whether the client had sent the last byte at the previous sample.
     was_waiting: bool,
+    /// Whether it has already counted as unanswered.
+    pub(super) is_abandoned: bool,
 }
 
 /// By the address of the client.
@@ -46,6 +50,7 @@ impl OpenConnections {
                 host: host.to_owned(),
                 counted: ConnectionSample::default(),
                 was_waiting: false,
+                is_abandoned: false,
             };
             self.0.insert(client, connection);
         }
@@ -67,7 +72,13 @@ impl OpenConnection {
         let is_waiting = sample.client_bytes > 0 && (sample.server_bytes == 0 || last_sender == Ordering::Less);
         if tally.server_bytes > 0 {
             tally.active_connections = 1;
-            score.0 = (score.0 + last_sender as i32).clamp(-SCORE_MAX, SCORE_MAX);
+            // A fast server answers within the same tick of the kernel's clock.
+            score.0 = (score.0 + if is_waiting { -1 } else { 1 }).clamp(-SCORE_MAX, SCORE_MAX);
+        } else if sample.has_client_closed {
+            // A hanging server never closes its side, so Envoy reports no end.
+            let is_unanswered = sample.client_bytes > 0 && sample.server_bytes == 0;
+            tally.unanswered = u64::from(is_unanswered && !self.is_abandoned);
+            self.is_abandoned |= is_unanswered;
         } else if is_waiting && self.was_waiting && score.0 > 0 {
             tally.stalled = 1;
         }

@@ -179,7 +179,13 @@ fn a_connection_stalls_only_if_its_client_waits_for_an_answer() {
         let mut collector = CallCollector::default();
         add_line(&mut collector, 0, "0 a a;10.0.0.1:80;TcpUpstreamConnected;7;-;-;0;+0 - 0 127.0.0.1:4000");
         for (client_bytes, server_bytes, client_silence_ms, server_silence_ms) in samples {
-            let sample = ConnectionSample { client_bytes, server_bytes, client_silence_ms, server_silence_ms };
+            let sample = ConnectionSample {
+                client_bytes,
+                server_bytes,
+                client_silence_ms,
+                server_silence_ms,
+                has_client_closed: false,
+            };
             collector.sample_connections(|client| (client.port() == 4000).then_some(sample));
         }
         add_line(&mut collector, 0, "0 a a;10.0.0.1:80;TcpConnectionEnd;7;-;-;70;+70 - 50 127.0.0.1:4000");
@@ -187,6 +193,17 @@ fn a_connection_stalls_only_if_its_client_waits_for_an_answer() {
         assert_eq!((tally.open_connections, tally.client_bytes, tally.server_bytes), (4, 50, 70), "{what}");
         assert_eq!((tally.stalled, collector.has_open_connections()), (stalled, false), "{what}");
     }
+}
+
+#[test]
+fn a_connection_that_its_client_has_given_up_is_unanswered_once() {
+    let mut collector = CallCollector::default();
+    add_line(&mut collector, 0, "0 a a;10.0.0.1:80;TcpUpstreamConnected;7;-;-;0;+0 - 0 127.0.0.1:4000");
+    let sample = ConnectionSample { client_bytes: 8, has_client_closed: true, ..ConnectionSample::default() };
+    (0..3).for_each(|_| collector.sample_connections(|_| Some(sample)));
+    assert_eq!(take_total(&mut collector).0.unanswered, 1);
+    add_line(&mut collector, 0, "0 a a;10.0.0.1:80;TcpConnectionEnd;7;-;-;0;+0 - 8 127.0.0.1:4000");
+    assert_eq!(take_total(&mut collector).0.unanswered, 0);
 }
 
 fn list_routes(requests: impl IntoIterator<Item = (String, u32)>) -> Vec<String> {

@@ -96,3 +96,14 @@ fn a_baseline_keeps_an_episode_whose_past_is_lost() {
     assert_eq!(judge(&after_restart), []);
     assert_eq!(judge(&after_restart.with_past(&episode.to_baseline())), [(Symptom::Slow, 100)]);
 }
+
+#[test]
+fn the_time_between_two_samples_is_no_recovery() {
+    let pool = (300, CallTally { active_connections: 3, ..CallTally::default() });
+    let reconnects = |unanswered| (5, CallTally { connections: 12, unanswered, ..CallTally::default() });
+    for buckets in 4..12 {
+        let hanging = (0..buckets).map(|index| reconnects(if index % 2 == 1 { 24 } else { 0 }));
+        let found = judge(&build(&Vec::from_iter([pool.clone()].into_iter().chain(hanging))));
+        assert!(matches!(found[..], [(Symptom::Unanswered, _)]), "{buckets}: {found:?}");
+    }
+}

@@ -177,10 +177,11 @@ fn describe_change(CitedChange { change, lead_s, .. }: &CitedChange) -> ProblemD
 /// The command that undoes a decisive change of this control plane, or else the one that shows the failed calls.
 fn suggest_command(mesh: &str, service: &TrafficService, cited: &[CitedChange]) -> Option<ProblemDetail> {
     let decisive = cited.first().filter(|it| it.is_decisive).map(|it| &it.change);
-    let undone = decisive.filter(|change| change.revision.is_some() && change.zone.is_none());
-    let undone = undone.map(|change| (change.resource.kind.to_lowercase(), &change.resource.name));
+    let undone = decisive.filter(|change| change.zone.is_none());
+    let undone =
+        undone.and_then(|it| Some((it.resource.kind.to_lowercase(), &it.resource.name, it.revision?.to_string())));
     let mut words = match &undone {
-        Some((kind, name)) => vec!["kumactl", "rollback", kind, name],
+        Some((kind, name, revision)) => vec!["kumactl", "rollback", kind, name, "--before", revision],
         None => vec!["kumactl", "top", "service", &service.display_name, "--errors"],
     };
     if mesh != "default" {

@@ -69,8 +69,8 @@ impl Notifier {
         }
     }
 
-    /// Sends what is due to all receivers at the same time, and returns a sentence for each that fails. The next call retries.
-    pub(crate) async fn deliver(&mut self, ledger: &mut Ledger, now: Timestamp) -> Vec<String> {
+    /// Sends what is due to all receivers at the same time, and returns the fingerprint and a sentence for each that fails. The next call retries.
+    pub(crate) async fn deliver(&mut self, ledger: &mut Ledger, now: Timestamp) -> Vec<(u64, String)> {
         let attempts = self.channels.iter_mut().map(|channel| channel.deliver(ledger, &self.format, now));
         let results = join_all(attempts).await;
         let mut failures = Vec::new();
@@ -81,7 +81,7 @@ impl Notifier {
             if let Err(error) = result {
                 channel.last_success = None;
                 tracing::warn!(receiver = %channel.receiver, %error, "could not reach a receiver of notifications");
-                failures.push(format!("{} {error}", channel.receiver));
+                failures.push((channel.receiver.fingerprint, format!("{} {error}", channel.receiver)));
             }
         }
         failures

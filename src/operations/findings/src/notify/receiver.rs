@@ -51,6 +51,8 @@ pub(super) struct Receiver {
     pub(super) kind: ReceiverKind,
     /// Identifies it in the store.
     pub(super) fingerprint: u64,
+    /// Its place in its setting, from 1.
+    position: usize,
     url: Url,
     client: Client,
 }
@@ -62,7 +64,7 @@ impl fmt::Display for Receiver {
             ReceiverKind::Webhook => "webhook",
             ReceiverKind::Slack => "Slack webhook",
         };
-        write!(f, "the {kind} at {}", self.url.origin().ascii_serialization())
+        write!(f, "{kind} {} at {}", self.position, self.url.origin().ascii_serialization())
     }
 }
 
@@ -76,16 +78,20 @@ impl Receiver {
         ] {
             for (position, text) in (1..).zip(tree.get(setting)) {
                 let url = Url::parse(text.trim()).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
-                urls.push((kind, url.ok_or(NotifierError::InvalidUrl { setting: setting.path(), position })?));
+                urls.push((
+                    kind,
+                    position,
+                    url.ok_or(NotifierError::InvalidUrl { setting: setting.path(), position })?,
+                ));
             }
         }
         if urls.is_empty() {
             return Ok(Vec::new());
         }
         let client = build_client(tree.get(keys::NOTIFICATIONS_CA_CERT_FILE)).map_err(NotifierError::InvalidCa)?;
-        let to_receiver = |(kind, url): (ReceiverKind, Url)| {
+        let to_receiver = |(kind, position, url): (ReceiverKind, usize, Url)| {
             let fingerprint = xxh3_64(format!("{kind:?} {url}").as_bytes());
-            Self { kind, fingerprint, url, client: client.clone() }
+            Self { kind, fingerprint, position, url, client: client.clone() }
         };
         Ok(urls.into_iter().map(to_receiver).collect())
     }

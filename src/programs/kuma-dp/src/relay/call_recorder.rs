@@ -117,7 +117,8 @@ fn index_by_client(sockets: &[SocketEntry]) -> HashMap<SocketAddr, ConnectionSam
 fn sample_client(transfer: SocketTransfer) -> ConnectionSample {
     ConnectionSample {
         client_bytes: transfer.sent_bytes.saturating_sub(1),
-        server_bytes: transfer.received_bytes,
+        server_bytes: transfer.received_bytes.saturating_sub(transfer.has_peer_closed.into()),
+        has_client_closed: false,
         client_silence_ms: transfer.last_sent_ms,
         server_silence_ms: transfer.last_received_ms,
     }
@@ -125,7 +126,8 @@ fn sample_client(transfer: SocketTransfer) -> ConnectionSample {
 
 fn sample_server(transfer: SocketTransfer) -> ConnectionSample {
     ConnectionSample {
-        client_bytes: transfer.received_bytes,
+        client_bytes: transfer.received_bytes.saturating_sub(transfer.has_peer_closed.into()),
+        has_client_closed: transfer.has_peer_closed,
         server_bytes: transfer.sent_bytes,
         client_silence_ms: transfer.last_received_ms,
         server_silence_ms: transfer.last_sent_ms,
