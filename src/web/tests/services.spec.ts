@@ -18,7 +18,7 @@ test("a denied call leads to its explanation, and to the permission that lets it
   await page.getByRole("link", { name: /^backend, .*denied$/ }).click();
   await expect(page.getByRole("heading", { name: /^Calls (from orders )?to backend are denied/ })).toBeVisible();
   await expect(page.getByRole("link", { name: /^client to backend: .*allowed by client-to-backend/ })).toBeVisible();
-  await expect(page.getByRole("figure").locator("canvas")).toHaveCount(3);
+  await expect(page.getByRole("figure", { name: /^(Calls|Failures|Latency)/ }).locator("canvas")).toHaveCount(3);
   await expect(page.getByRole("table", { name: "Instances" })).toContainText(/backend-1.*denied/s);
   await expect(page.getByRole("table", { name: "Recent failed calls" })).toContainText(/GET \/.*403/s);
   await expectAccessible();

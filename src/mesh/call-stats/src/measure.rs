@@ -7,7 +7,7 @@ use crate::tally::CallTally;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Measure {
     Failed,
-    /// They fail, and the cause is a denial or, with `false`, is none.
+    /// The calls fail, and the cause is a denial or, with `false`, is none.
     FailedByDenial(bool),
     FailedWith(FailureCause),
     Waiting,

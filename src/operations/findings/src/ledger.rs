@@ -22,7 +22,7 @@ const ENDED_MAX: usize = 150;
 const BYTES_MAX: usize = 800 << 10;
 const BASELINES_MAX: usize = 8;
 
-/// What a control plane stores about its findings. Replicas of different releases read its JSON.
+/// The stored findings of a control plane. Replicas of different releases read this JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ledger {
@@ -71,7 +71,7 @@ pub(crate) struct Announcement {
     pub(crate) is_delivered: bool,
 }
 
-/// What the calls to a port were like before a finding. Without them, an outage would become the normal state after an hour or
+/// The calls to a port before a finding. Without them, an outage would become the normal state after an hour or
 /// a restart.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct PortBaselines {

@@ -49,7 +49,7 @@ pub struct PeerMonitor {
     pub precedes: bool,
 }
 
-/// What a zone tells its global control plane.
+/// The answer of a zone to its global control plane.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ZoneFindings {
@@ -58,7 +58,7 @@ pub struct ZoneFindings {
     pub has_receivers: bool,
 }
 
-/// What a replica does in a round.
+/// The tasks of a replica in a round.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Duties {
     pub(crate) evaluates: bool,

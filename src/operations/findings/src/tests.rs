@@ -94,7 +94,8 @@ impl Scene {
         let mut settings = SettingsTree::defaults().clone();
         settings.set(setting, vec![format!("http://{}/secret", listener.local_addr().unwrap())]);
         tokio::spawn(axum::serve(listener, axum::Router::new().fallback(receive)).into_future());
-        let (store, checks) = (MemoryStore::new(), ScriptedChecks::default());
+        let store = MemoryStore::new();
+        let checks = ScriptedChecks::default();
         Self { store, checks, settings, now_s: Mutex::new(1_800_000_000), bodies, status }
     }
 

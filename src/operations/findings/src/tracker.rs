@@ -120,12 +120,7 @@ fn describe_omitted(
         let alike = observations.iter().map(|it| &it.finding).filter(|it| it.severity == code.severity);
         let omitted = Vec::from_iter(alike.filter(|it| !ledger.is_open(&it.id) && !ledger.has_room(source, it)));
         let first = omitted.first()?;
-        let message = format!(
-            "{} further findings are not recorded, such as {}: {}",
-            omitted.len(),
-            first.code,
-            first.summarize()
-        );
+        let message = format!("{} further findings are not recorded, such as {}", omitted.len(), first.code);
         let own_zone = if source.has_copied(first) { "" } else { &first.zone };
         Some(Observation::from_code(code, own_zone, "", message, now))
     };

@@ -49,7 +49,8 @@ struct Alertmanager {
 
 impl Alertmanager {
     fn start(sandbox: &Sandbox) -> Result<Self> {
-        let (directory, address) = (sandbox.dir(), format!("127.0.0.1:{}", free_port()?));
+        let directory = sandbox.dir();
+        let address = format!("127.0.0.1:{}", free_port()?);
         let route = json!({"receiver": "on-call", "group_by": ["zone", "root_cause"]});
         let config = json!({"route": route, "receivers": [{"name": "on-call"}]});
         std::fs::write(directory.join("alertmanager.yaml"), config.to_string())?;
@@ -118,7 +119,8 @@ async fn alertmanager_gets_quiet_outages_and_their_end_across_a_change_of_leader
     control_plane.apply(&identity("24h")).await?;
     control_plane.apply(&allow_all()).await?;
 
-    let (is_broken, answered) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+    let is_broken = Arc::new(AtomicBool::new(false));
+    let answered = Arc::new(AtomicUsize::new(0));
     let shared = (Arc::clone(&is_broken), Arc::clone(&answered));
     let answer = async move |uri: Uri| {
         shared.1.fetch_add(1, Ordering::AcqRel);

@@ -31,7 +31,7 @@ pub struct StatusPage<T> {
 pub enum ServiceHealth {
     /// None of its instances is ready.
     Unavailable,
-    /// Its calls have an error in `/check`.
+    /// The calls to the service have an error in `/check`.
     Failing,
     /// Some instances are offline or not ready, the service has a fault, or its calls have a warning.
     Degraded,

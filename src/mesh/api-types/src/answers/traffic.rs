@@ -88,7 +88,7 @@ pub struct TrafficService {
 #[serde(rename_all = "camelCase")]
 pub struct ServiceTraffic {
     pub service: TrafficService,
-    /// That of the worst problem of these calls; absent if they have none.
+    /// The severity of the worst problem of these calls; absent if they have none.
     pub severity: Option<CheckSeverity>,
     pub traffic: TrafficRates,
     /// With `history`: the minutes of the last hour in which calls were reported, oldest first.
@@ -118,7 +118,7 @@ pub struct TrafficEdge {
     pub service: TrafficService,
     /// The name or number of the port. For `passthrough` it is the name or IP address of the host, or empty for further hosts.
     pub port: String,
-    /// That of the worst problem of these calls; absent if they have none.
+    /// The severity of the worst problem of these calls; absent if they have none.
     pub severity: Option<CheckSeverity>,
     /// The service that the workload called, if a route led here.
     pub routed_from: Option<TrafficService>,
@@ -140,7 +140,7 @@ pub struct InstanceTraffic {
     /// Whether the service lists it as a Pod or machine without a sidecar, so that its calls are not encrypted.
     #[serde(default)]
     pub plaintext: bool,
-    /// That of the worst problem at this endpoint; absent if it has none.
+    /// The severity of the worst problem at this endpoint; absent if it has none.
     pub severity: Option<CheckSeverity>,
     pub traffic: TrafficRates,
 }
@@ -152,7 +152,7 @@ pub struct RouteTraffic {
     /// Such as `GET /orders/*`, where `*` stands for an identifier and `**` for the rest of a long path. The route `other` has
     /// the paths that never existed, and those beyond the limit of 100 routes.
     pub route: String,
-    /// That of the worst problem of this route; absent if it has none.
+    /// The severity of the worst problem of this route; absent if it has none.
     pub severity: Option<CheckSeverity>,
     pub traffic: TrafficRates,
 }
@@ -265,7 +265,7 @@ pub struct LatencyPercentiles {
 #[skip_serializing_none]
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct TrafficProblem {
-    /// Its code in `/check`.
+    /// The code of the problem in `/check`.
     pub code: String,
     pub severity: CheckSeverity,
     pub service: TrafficService,
@@ -304,7 +304,7 @@ pub struct ProblemScope {
     pub routes: Vec<Arc<str>>,
     /// The seconds from the first to the latest call that had it.
     pub duration_s: u32,
-    /// What its series were like before, as a result of [`call_stats::Episode::to_baseline`].
+    /// The earlier calls of the affected series, as a result of [`call_stats::Episode::to_baseline`].
     pub baselines: Vec<(SeriesSubject, Timeline)>,
 }
 

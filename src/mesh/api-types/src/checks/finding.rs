@@ -19,7 +19,7 @@ pub struct CheckCode {
 }
 
 impl CheckSeverity {
-    /// Its name in JSON and in metrics.
+    /// The name of the severity in JSON and in metrics.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Error => "error",

@@ -21,11 +21,11 @@ pub struct FindingList {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Finding {
-    /// It is the same each time that the problem occurs.
+    /// The ID is the same each time that the problem occurs.
     pub id: String,
     /// The `id` of the finding that is its root cause, or else its own. Notifications are grouped by it.
     pub incident: String,
-    /// Its code in `/check`.
+    /// The code of the problem in `/check`.
     pub code: String,
     pub severity: CheckSeverity,
     /// The zone that has found it; empty for a global control plane.

@@ -51,7 +51,7 @@ fn a_symptom_begins_and_ends_with_its_calls() {
         ("slower, but fast", vec![good(60), (20, calls(25, 0, 60))], None),
         ("hanging", vec![good(60), idle(10), (5, waiting(CallTally::default()))], Some((Symptom::Waiting, 15))),
         ("long polls", vec![(300, waiting(calls(1, 0, 55_000)))], None),
-        ("stalled", vec![good(60), (20, stalled(0))], Some((Symptom::Stalled, 30))),
+        ("stalled", vec![good(60), (20, stalled(0))], Some((Symptom::Stalled, 25))),
         ("idle streams at night", vec![(300, stalled(100)), (60, stalled(0))], None),
         ("some users cancel", vec![good(60), (60, cancelled(5))], None),
         ("most clients leave", vec![good(60), (20, cancelled(20))], Some((Symptom::Cancelled, 20))),

@@ -62,7 +62,8 @@ impl<'a> PathProxy<'a> {
 impl TrafficFacts<'_> {
     /// The most likely change, or the last two if none stands out. `changes` are the writes in the mesh.
     pub(super) fn cite_changes(&self, problem: &CallProblem<'_>, changes: &[RecentChange]) -> Vec<CitedChange> {
-        let (symptom, since) = (problem.episode.symptom, self.clock.to_timestamp(problem.episode.since));
+        let symptom = problem.episode.symptom;
+        let since = self.clock.to_timestamp(problem.episode.since);
         let measure_lead_s = |time: model::Timestamp| since.as_second() - time.as_second();
         // The last report of stopped calls can precede their change.
         let earliest_s = if symptom == Symptom::Stopped { -i64::from(REPORT_INTERVAL_MAX_S) } else { *LEAD_S.start() };
@@ -114,7 +115,8 @@ impl TrafficFacts<'_> {
 
     /// If none of `series` has a caller, all callers of the port count.
     fn trace_path<'a>(&'a self, port: &'a ReportedPort, series: &[&'a ZoneSeries]) -> CallPath<'a> {
-        let (directory, serving) = (self.directory, self.list_serving(port));
+        let directory = self.directory;
+        let serving = self.list_serving(port);
         let all = || serving.iter().flat_map(|(port, facts)| facts.series.iter().map(move |series| (*port, series)));
         let mut calling = Vec::from_iter(series.iter().copied().filter(|it| it.subject.workload().is_some()));
         if calling.is_empty() {

@@ -47,12 +47,12 @@ pub(super) struct ZoneSeries {
     pub(super) zone: Arc<str>,
     pub(super) subject: SeriesSubject,
     pub(super) timeline: Timeline,
-    /// What its calls were like before an open finding began.
+    /// The calls of the series before an open finding began.
     baseline: Option<Timeline>,
 }
 
 impl ZoneSeries {
-    /// Its timeline for finding symptoms. The baseline replaces earlier calls that have expired or were lost in a restart.
+    /// The timeline for finding symptoms. The baseline replaces earlier calls that have expired or were lost in a restart.
     pub(super) fn with_baseline(&self) -> Cow<'_, Timeline> {
         self.baseline.as_ref().map_or(Cow::Borrowed(&self.timeline), |past| Cow::Owned(self.timeline.with_past(past)))
     }

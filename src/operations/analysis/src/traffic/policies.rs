@@ -57,7 +57,8 @@ impl TrafficFacts<'_> {
     }
 
     fn build_request(&self, problem: &CallProblem<'_>, series: &ZoneSeries) -> Option<ProblemRequest> {
-        let (symptom, workload) = (problem.episode.symptom, series.subject.workload()?);
+        let symptom = problem.episode.symptom;
+        let workload = series.subject.workload()?;
         let (from, port) = match &series.subject {
             SeriesSubject::Caller(_, Some(called)) => (&*workload.name, &**called),
             SeriesSubject::FailingCaller(_, proxy) => (&**proxy, problem.port),
@@ -86,7 +87,8 @@ impl TrafficFacts<'_> {
         let groups = || backends().flat_map(|backend| &backend.endpoints);
         let values = explanation.routes.iter().flat_map(|route| &route.values);
         let values = values.chain(backends().flat_map(|it| &it.values)).chain(groups().flat_map(|it| &it.values));
-        let (symptom, detail) = (problem.episode.symptom, self.find_sample(problem).map_or("", |it| &it.detail));
+        let symptom = problem.episode.symptom;
+        let detail = self.find_sample(problem).map_or("", |it| &it.detail);
         let mut limits: Vec<_> = values.filter(|value| is_limit(symptom, detail, value)).collect();
         if symptom == Symptom::Failing(NoInstance) {
             // The control plane knows instances, so the caller itself has found them unhealthy.

@@ -188,7 +188,7 @@ impl TrafficFacts<'_> {
         sort_worst_first(rows, |row| (row.severity, &row.traffic))
     }
 
-    /// That of the worst known problem of some calls.
+    /// The severity of the worst known problem of some calls.
     fn find_severity(&self, is_meant: impl Fn(&ProblemScope) -> bool) -> Option<CheckSeverity> {
         let problems = self.known_problems.iter().filter(|problem| problem.scope.as_deref().is_some_and(&is_meant));
         problems.map(|problem| problem.severity).min()

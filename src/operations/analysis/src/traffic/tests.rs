@@ -379,7 +379,8 @@ fn steady_calls_that_stop_are_a_warning_only_after_a_change_that_reached_their_c
         (vec![change_at(200, vec![scope("web")])], vec![]),
     ] {
         let flows = [stays("web-1>orders", good())];
-        let (mut reported, later) = (report(&flows, NOW - 100), report(&flows, NOW - 40));
+        let mut reported = report(&flows, NOW - 100);
+        let later = report(&flows, NOW - 40);
         for ((_, timeline), (_, rest)) in reported[0].1.series.iter_mut().zip(&later[0].1.series) {
             *timeline = rest.with_past(timeline);
         }

@@ -80,7 +80,8 @@ pub struct OwnChecks {
 impl OwnChecks {
     /// Checks compute for long between their requests, so they are polled on a blocking thread.
     async fn run_check<T: Send + 'static>(&self, check: impl AsyncFnOnce(&Self, &State) -> T + Send + 'static) -> T {
-        let (checks, runtime) = (self.clone(), Handle::current());
+        let checks = self.clone();
+        let runtime = Handle::current();
         run_blocking(move || runtime.block_on(check(&checks, &checks.inspector.status.store.snapshot()))).await
     }
 

@@ -72,7 +72,8 @@ impl Inspector {
 
     /// The policies of a rollout, at the start of each stage.
     fn list_staged(&self, state: &State, rollout: &Resource) -> Option<Vec<RecentChange>> {
-        let (spec, status) = (rollout.spec::<MeshRollout>()?, rollout.status::<RolloutStatus>()?);
+        let spec = rollout.spec::<MeshRollout>()?;
+        let status = rollout.status::<RolloutStatus>()?;
         let is_reverted = status.phase.has_ended() && status.phase != RolloutPhase::Completed;
         let name = model::kri::display_name(rollout);
         let outcome = if is_reverted { "the now reverted " } else { "" };

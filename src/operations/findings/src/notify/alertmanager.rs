@@ -28,7 +28,7 @@ pub(super) struct Alert<'a> {
     generator_url: String,
 }
 
-/// What one Alertmanager has accepted from this replica.
+/// The alerts that one Alertmanager has accepted from this replica.
 #[derive(Default)]
 pub(super) struct PostedAlerts {
     /// The ID, the start and the end of each finding.

@@ -1,4 +1,4 @@
-//! What each webhook has been told. An incident is a root cause with its effects. It is announced once when its first finding
+//! Tracks the incidents that each webhook knows. An incident is a root cause with its effects. It is announced once when its first finding
 //! starts, and once when its last finding ends.
 
 use api_types::Finding;

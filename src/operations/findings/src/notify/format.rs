@@ -1,4 +1,4 @@
-//! What all notifications share.
+//! The settings that all notifications share.
 
 use api_types::Finding;
 use api_types::checks::CheckSeverity;

@@ -11,7 +11,7 @@ use super::format::MessageFormat;
 const INCIDENTS_MAX: usize = 10;
 const EFFECTS_MAX: usize = 3;
 
-/// Its fields are documented in `docs/operate/notifications.md`.
+/// The body for a webhook. `docs/reference/findings.md` documents its fields.
 #[derive(Serialize)]
 pub(super) struct WebhookMessage<'a> {
     status: IncidentState,

@@ -23,7 +23,7 @@ pub enum NotifierError {
     InvalidCa(Box<dyn std::error::Error + Send + Sync>),
 }
 
-/// Its text follows the name of the receiver.
+/// A failed request. The message follows the name of the receiver.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DeliveryError {
     #[error("is unreachable: {0}")]
@@ -51,7 +51,7 @@ pub(super) struct Receiver {
     pub(super) kind: ReceiverKind,
     /// Identifies it in the store.
     pub(super) fingerprint: u64,
-    /// Its place in its setting, from 1.
+    /// The position of the URL in its setting, from 1.
     position: usize,
     url: Url,
     client: Client,

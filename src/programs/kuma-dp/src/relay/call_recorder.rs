@@ -34,7 +34,7 @@ impl Unreported {
     }
 }
 
-/// Its clones share the same calls.
+/// Clones of a recorder share the same calls.
 #[derive(Clone)]
 pub(crate) struct CallRecorder {
     pub(super) unreported: Arc<watch::Sender<Unreported>>,
