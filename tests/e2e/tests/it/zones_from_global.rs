@@ -28,7 +28,7 @@ async fn name_at(global: &ControlPlaneProcess, proxy: &str) -> Result<String> {
 
 /// The row of a zone in the output of `kumactl`, cell by cell.
 fn cells<'a>(shown: &'a str, zone: &str) -> Vec<&'a str> {
-    let row = shown.lines().find(|line| line.starts_with(zone)).unwrap_or_default();
+    let row = shown.lines().find(|line| line.split(' ').next() == Some(zone)).unwrap_or_default();
     row.split("   ").map(str::trim).filter(|cell| !cell.is_empty()).collect()
 }
 

@@ -64,17 +64,28 @@ pub(super) async fn adopt(replica: &RaftStore, tree: &SettingsTree) -> Result<Se
 /// Until it has caught up, a replica accepts the tokens that were revoked while it was down.
 async fn catch_up(replica: &RaftStore, tree: &SettingsTree) -> Result<()> {
     while let Err(error) = replica.consistent().await {
-        if GroupSettings::read(&replica.snapshot())?.check(tree).is_ok() {
+        if has_unapplied_settings(replica) {
+            tracing::warn!(%error, "this replica does not know the settings of its Raft group yet: waiting for a leader");
+        } else if GroupSettings::read(&replica.snapshot())?.check(tree).is_ok() {
             tracing::warn!(%error, "could not catch up with the group, serving the stored state meanwhile");
             break;
+        } else {
+            // The start check has passed, so another replica has newer values.
+            tracing::warn!(%error, "the settings of the Raft group have changed: waiting to catch up with the group");
         }
-        // The start check has passed, so another replica has newer values.
-        tracing::warn!(%error, "the settings of the Raft group have changed: waiting to catch up with the group");
         if let Ok(reason) = tokio::time::timeout(RETRY_PAUSE, replica.failed()).await {
             bail!("the store failed: {reason}");
         }
     }
     Ok(())
+}
+
+/// Whether the log has writes, but none is known to be committed, as after a power loss in the first seconds of a group. The first
+/// write has the settings. Without it, a global control plane would start as a zone.
+fn has_unapplied_settings(replica: &RaftStore) -> bool {
+    /// A log begins with the members of the group, and an empty entry of its first leader.
+    const FIRST_WRITE_INDEX: u64 = 2;
+    replica.snapshot().revision().0 == 0 && replica.status().last_log_index >= FIRST_WRITE_INDEX
 }
 
 /// Stores the changes of an operator.
