@@ -174,6 +174,8 @@ impl DataplaneActor {
     fn receive_calls(&mut self, report: call_stats::CallReport) {
         let (Some(reports), Some(newest)) = (&mut self.call_reports, self.slot.publisher().newest()) else { return };
         if let Some(own) = self.authorization.checked_dataplane() {
+            let outbound = report.targets.iter().filter(|calls| calls.side() == call_stats::CallSide::Outbound);
+            outbound.for_each(|calls| self.exchange.session.note_calls(&calls.port));
             reports.record(&newest.view, own, report);
             reports.update_request(&self.exchange.out);
         }

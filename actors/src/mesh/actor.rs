@@ -83,8 +83,8 @@ impl MeshActor {
     /// Starts the actor. The returned receiver resolves with an error when the actor has ended.
     pub(crate) fn start(shared: &Arc<SharedContext>, mesh: &Arc<str>) -> (Addr<Self>, oneshot::Receiver<()>) {
         let (alive, ended) = oneshot::channel();
-        let events =
-            shared.store.watch(None, KindFilter::All).into_stream().ready_chunks(BURST_LEN_MAX).map(StoreEvents);
+        let changes = shared.store.watch(None, KindFilter::All).in_effect();
+        let events = changes.into_stream().ready_chunks(BURST_LEN_MAX).map(StoreEvents);
         let publisher = shared.publisher(mesh);
         let settings = view::settings(&shared.settings);
         let mesh = Arc::clone(mesh);

@@ -7,7 +7,7 @@ use identity::RsaPublicKey;
 use imbl::OrdSet;
 use model::kinds::hostname_generator::HostnameGenerator;
 use model::kinds::mesh_gateway::MeshGatewayStatus;
-use model::kinds::mesh_rollout::{RolloutPhase, RolloutStatus, StagedPolicy, find_active};
+use model::kinds::mesh_rollout::{RolloutPhase, RolloutStatus, RolloutStrategy, StagedPolicy, find_active};
 use model::kinds::secret::Secret;
 use model::labels::{DISPLAY_NAME, GENERATED_AUTHORITY_ONLY, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, ZONE};
 use model::registry::features::FeatureSet;
@@ -154,6 +154,12 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     }
     if has_unsupported_rules(resource, &zone.features) {
         spec = remove_conditions(&spec)?;
+    }
+    if let Some((rollout, status)) = find_active(resource) {
+        // Zones of release 0.2 know no weights, so the copy has the routes of the current stage.
+        let mut current = rollout.for_current_stage(status).into_owned();
+        current.strategy = RolloutStrategy::default();
+        spec = Spec::from_typed(current).ok()?;
     }
     labels.insert(ORIGIN.to_owned(), ORIGIN_GLOBAL.to_owned());
     let status = if kind == registry::MESH_ROLLOUT {

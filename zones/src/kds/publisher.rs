@@ -73,7 +73,7 @@ impl Publisher {
             identifier: identifier.to_owned(),
             direction,
             message_len_max,
-            view: View::new(state, receiver),
+            view: View::new(state.in_effect().into(), receiver),
             exchanges: BTreeMap::new(),
         }
     }
@@ -103,7 +103,7 @@ impl Publisher {
     /// Moves to a newer state of the store, and returns the responses that can be sent immediately.
     pub(crate) fn advance(&mut self, state: Snapshot) -> Vec<DeltaDiscoveryResponse> {
         let started = std::time::Instant::now();
-        self.view = self.view.at(state);
+        self.view = self.view.at(state.in_effect().into());
         let ready = self.ready();
         self.view.receiver.record_generation(started, !ready.is_empty());
         for (kind, exchange) in &mut self.exchanges {

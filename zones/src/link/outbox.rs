@@ -126,14 +126,14 @@ impl Outbox {
     /// Creates an outbox that resumes after the position `received`. The outbox starts with a full sync if there is no position,
     /// if the position belongs to another store, or if it is not in this store's history (for example after a rollback).
     pub fn new(store: Arc<dyn Store>, store_id: String, mut receiver: Receiver, received: Option<Position>) -> Self {
-        let state = store.snapshot();
+        let state = Arc::new(store.snapshot().in_effect());
         let received = received.filter(|position| position.store == store_id && position.leads_to(&state));
         let from = received.map(|position| Revision(position.revision));
         receiver.read_state(&state);
         if let Some(missed) = from.and_then(|from| state.since(from)) {
             receiver.rewind(missed);
         }
-        let watch = store.watch(from, KindFilter::All);
+        let watch = store.watch(from, KindFilter::All).in_effect();
         let told = from.map_or(0, |from| from.0);
         let is_paused = ReconnectPeriod::find(&state).is_some();
         let verification = if from.is_some() { Verification::Digest(state) } else { Verification::after_interval() };
@@ -209,9 +209,9 @@ impl Outbox {
                     tokio::select! {
                         biased;
                         requests = requests.until_more_than(served) => {
-                            (self.resyncs, self.verification) = (requests, Verification::Resync(self.store.snapshot()));
+                            (self.resyncs, self.verification) = (requests, Verification::Resync(self.read_state()));
                         }
-                        () = sleep_until(due) => self.verification = Verification::Digest(self.store.snapshot()),
+                        () = sleep_until(due) => self.verification = Verification::Digest(self.read_state()),
                         read = self.read_feed() => read?,
                     }
                 }
@@ -239,10 +239,15 @@ impl Outbox {
         Some(())
     }
 
+    /// The newest state. A policy that a rollout holds back has its previous version there.
+    fn read_state(&self) -> Snapshot {
+        Arc::new(self.store.snapshot().in_effect())
+    }
+
     /// Skips the remaining changes, and starts a full sync of the newest state.
     fn start_full_sync(&mut self) {
-        let snapshot = self.store.snapshot();
-        self.watch = self.store.watch(Some(snapshot.revision()), KindFilter::All);
+        let snapshot = self.read_state();
+        self.watch = self.store.watch(Some(snapshot.revision()), KindFilter::All).in_effect();
         self.send_all(&snapshot, None);
     }
 
@@ -326,7 +331,7 @@ impl Outbox {
         if sent.peek().is_none() {
             return false;
         }
-        let state = self.store.snapshot();
+        let state = self.read_state();
         let mut receiver = self.receiver.clone();
         receiver.read_state(&state);
         let mut keys = receiver.touched_secrets(batch);

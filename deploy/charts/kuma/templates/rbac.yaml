@@ -47,7 +47,7 @@ rules:
     resources:
       {{- include "kuma.resources" . | nindent 6 }}
     verbs: [get, list, watch, create, update, patch, delete]
-  # The condition Ready of policies.
+  # The condition Ready of policies, and the progress of rollouts.
   - apiGroups: [kuma.io]
     resources:
       - meshaccesslogs/status
@@ -63,6 +63,7 @@ rules:
       - meshratelimits/status
       - meshrequestauthentications/status
       - meshretries/status
+      - meshrollouts/status
       - meshscopes/status
       - meshtcproutes/status
       - meshtimeouts/status

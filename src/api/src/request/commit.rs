@@ -3,11 +3,17 @@
 use std::collections::BTreeSet;
 
 use history::{RecordedCommitError, WriteOrigin};
-use model::{Fault, Key};
-use store::{CommitError, Committed, Op, Revision, Txn};
+use model::{Fault, Key, Timestamp};
+use rollouts::{CompletedWrite, DirectWrite};
+use store::{CommitError, Committed, Op, Revision, State, Txn};
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;
+
+/// The query parameter of an urgent write.
+pub(crate) const SKIP_STAGES: &str = "skipStages";
+/// Its description in the reference.
+pub(crate) const SKIP_STAGES_HELP: &str = "`true` gives the policies to all proxies at once, even if labels ask for stages.";
 
 impl Call {
     /// Commits a transaction of the user, with its record. The outer error means that it was not sent to the store.
@@ -35,6 +41,13 @@ impl Call {
             Err(RecordedCommitError::Commit(error)) => Ok(Err(error)),
             Err(RecordedCommitError::Encode(error)) => Err(Problem::internal("Could not record the write", error)),
         }
+    }
+
+    /// Adds what follows for rollouts to a transaction that writes these resources directly.
+    pub(crate) fn complete_write(&self, state: &State, keys: &[Key], txn: Txn) -> Result<CompletedWrite, Problem> {
+        let write = DirectWrite { keys, author: &self.user.name, skips_stages: self.query.flag(SKIP_STAGES)? };
+        let completed = self.rollouts(state).complete_write(write, txn, Timestamp::now());
+        completed.map_err(|error| Problem::internal("Could not write the rollout", error))
     }
 
     /// Records a revision that the store has committed for the user.

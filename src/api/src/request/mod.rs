@@ -5,7 +5,7 @@ pub(crate) mod auth;
 mod authorization;
 pub(crate) mod body;
 pub(crate) mod call;
-mod commit;
+pub(crate) mod commit;
 pub(crate) mod filters;
 pub(crate) mod needs;
 pub(crate) mod paging;

@@ -4,7 +4,7 @@ use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, Presence, Registration};
-use model::kinds::mesh_rollout::MeshRollout;
+use model::kinds::mesh_rollout::{MeshRollout, RolloutStatus, is_automatic};
 use model::kinds::mesh_service::MeshService;
 use model::kinds::mesh_trust::rollout::{TRUST_ZONES, keep_rollout_labels, trusts_zones};
 use model::kinds::references::{authority_secrets, explain_foreign_origin, has_own_authority, takes_stored_authority};
@@ -67,12 +67,18 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     warnings.extend(rbac::warn_of_unknown_names(&state, site, &spec));
     warnings.extend(check_authority(&state, key, &spec, site)?);
     sources::check(call, key, &labels, &spec, &state)?;
-    if let Some(rollout) = spec.get::<MeshRollout>().filter(|_| stored.is_none()) {
-        check_rollout(call, &state, &key.mesh, rollout)?;
+    let previous_plan = stored.and_then(Resource::spec).map(MeshRollout::hash_plan);
+    let started = spec.get::<MeshRollout>().filter(|rollout| Some(rollout.hash_plan()) != previous_plan);
+    if let Some(rollout) = started {
+        check_rollout(call, &state, key, rollout)?;
     }
     sources::restrict_authority(call, &key.mesh, &mut labels, &spec, stored);
     let namesakes = sources::namesakes(key, &labels, &spec);
-    let status = status(stored, &spec, site).map_err(|e| Problem::internal(title, e))?;
+    let status = match started.and(stored) {
+        Some(_) => Spec::from_typed(RolloutStatus::default()).map(StatusChange::Set),
+        None => status(stored, &spec, site),
+    };
+    let status = status.map_err(|e| Problem::internal(title, e))?;
     let put = Put { key: key.clone(), labels, spec, status, owner: owner(key), times: None };
     let txn = transaction(call, put, stored);
     let txn = namesakes.into_iter().fold(txn, |txn, key| txn.require_as_in(&state, key));
@@ -83,12 +89,15 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     mesh_defaults::add(call, key, body, &state, checked).await
 }
 
-/// Checks the policies of a new rollout against the stored ones, other rollouts and the quotas.
-pub(crate) fn check_rollout(call: &Call, state: &State, mesh: &str, rollout: &MeshRollout) -> Result<(), Problem> {
+/// Checks the policies of a new or edited rollout against the stored ones, other rollouts and the quotas.
+pub(crate) fn check_rollout(call: &Call, state: &State, own: &Key, rollout: &MeshRollout) -> Result<(), Problem> {
+    if state.get(own).is_some_and(|stored| is_automatic(stored)) {
+        return Err(Problem::invalid_field(UPDATE, "spec", "follows the stored policies: edit these instead"));
+    }
     let home = call.rollouts(state);
-    let (_, changes) = home.resolve(mesh, rollout).map_err(|violations| Problem::invalid(CREATE, violations))?;
+    let (_, changes) = home.resolve(&own.mesh, rollout).map_err(|violations| Problem::invalid(CREATE, violations))?;
     for key in changes.iter().map(|change| &change.key) {
-        if let Some(other) = home.list_writing(key).next().map(|other| &other.key.name) {
+        if let Some(other) = home.list_writing(key).find(|other| other.key != *own).map(|other| &other.key.name) {
             let remedy = format!("to use another version or other options, first run `kumactl rollout abort {other}`");
             return Err(Problem::conflict(format!("rollout {other} already changes {key}: {remedy}")));
         }

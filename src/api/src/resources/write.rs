@@ -40,10 +40,7 @@ where
     }
     let mut attempts = 1..ATTEMPTS_MAX;
     loop {
-        let (mut checked, rollouts) = (check(state.clone()).await?, call.rollouts(&state));
-        checked.warnings.extend(rollouts.warn_of_superseded(key));
-        let superseding = rollouts.supersede(std::slice::from_ref(key), checked.txn);
-        checked.txn = superseding.map_err(|error| Problem::internal(checked.title, error))?;
+        let mut checked = check(state.clone()).await?;
         if grants_access(key.kind) || KINDS_WITH_PORTS.contains(&key.kind) {
             let mut draft = DraftState::new(state.clone(), Timestamp::now());
             draft.apply(&checked.txn).map_err(|error| Problem::refused(checked.title, error))?;
@@ -51,6 +48,9 @@ where
             check_protection(&draft, key, checked.title)?;
         }
         call.api.settings.quotas.check(&state, &checked.txn).map_err(|error| Problem::quota_exceeded(&error))?;
+        let completed = call.complete_write(&state, std::slice::from_ref(key), checked.txn)?;
+        checked.warnings.extend(completed.list_warnings().into_iter().map(|(_, warning)| warning));
+        checked.txn = completed.txn;
         let mut txn = Txn::new().require_as_in(&state, key.clone());
         match expected {
             Some(0) => txn = txn.require_absent(key.clone()),

@@ -20,6 +20,7 @@ use crate::openapi::document;
 use crate::openapi::operation::{Payload, RestOperation};
 use crate::request::body::BodyKind;
 use crate::request::call::Call;
+use crate::request::commit::{SKIP_STAGES, SKIP_STAGES_HELP};
 use crate::request::needs::Needs;
 use crate::request::routes::{Answer, ItemForm, Routes};
 use crate::resources::writable::{elsewhere, is_read_only};
@@ -300,6 +301,9 @@ fn write_routes(routes: &mut Routes, kind: Kind, item: &str, settings: &Settings
                 })
             };
         operation.with_revision().returns::<WriteResult<'_>>();
+        if kind.is_policy {
+            operation.query::<bool>(SKIP_STAGES, SKIP_STAGES_HELP);
+        }
         if kind.read_only {
             operation.always_fails();
         } else if is_put {

@@ -7,13 +7,15 @@ use axum::response::Response;
 use http::Method;
 use model::registry::DATAPLANE;
 use model::{Change, Key};
+use rollouts::CompletedWrite;
 use store::{CommitError, Revision, State, Txn};
 
-use super::draft::{DraftWrites, Purpose, list_errors, read_request};
+use super::draft::{DraftWrites, Purpose, add_warnings, list_errors, read_request};
 use super::rollout;
 use crate::request::audit::{AuditedWrite, with_detail};
 use crate::request::body::BodyKind;
 use crate::request::call::Call;
+use crate::request::commit::{SKIP_STAGES, SKIP_STAGES_HELP};
 use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
 use crate::resources::put::with_revision;
@@ -29,6 +31,7 @@ pub(crate) fn add(routes: &mut Routes) {
         .on(Method::POST, "/apply", Needs::WRITE_ANY, BodyKind::Resource, apply)
         .summary("Write several resources in one transaction, or roll them out in stages")
         .description("If one write is refused, none is made, and the error lists all in `refused`. Unchanged resources are not written.")
+        .query::<bool>(SKIP_STAGES, SKIP_STAGES_HELP)
         .body::<WriteRequest>()
         .returns::<ApplyReport>();
 }
@@ -43,13 +46,16 @@ async fn apply(call: Call) -> Answer {
         if let Some((_, first)) = refused.first() {
             return Ok(refuse(first.clone(), refused));
         }
-        let mut report = ApplyReport { revision: None, resources: outcomes, rollout: None };
+        let mut report = ApplyReport { revision: None, resources: outcomes, rollout: None, held_by: Vec::new() };
         let mut txn = Txn { ops, ..Txn::new() };
         if let Some(strategy) = &request.rollout {
-            (report.rollout, txn) = rollout::create(&call, &draft, strategy)?;
+            (report.rollout, txn) = rollout::create(&call, &draft, strategy, &request.accept)?;
         }
         let newest = call.api.store.snapshot();
-        let txn = call.rollouts(&newest).supersede(&direct, txn).map_err(|error| Problem::internal(TITLE, error))?;
+        let completed = call.complete_write(&newest, &direct, txn)?;
+        add_warnings(&mut report.resources, completed.list_warnings());
+        let CompletedWrite { txn, holds, .. } = completed;
+        report.held_by = Vec::from_iter(BTreeSet::from_iter(holds.iter().map(|(_, rollout)| rollout.into())));
         let Some(first) = txn.ops.first().map(|op| op.key().clone()) else { return Ok(respond(&report)) };
         let named = report.resources.iter().map(|outcome| &outcome.resource).chain(&report.rollout);
         let subjects = BTreeSet::from_iter(named.filter_map(NamedResource::key));

@@ -47,7 +47,7 @@ pub(super) struct DraftWrites<'a> {
     pub(super) ops: Vec<Op>,
     /// The resources that these depend on.
     pub(super) read: BTreeSet<Key>,
-    /// The policies that are applied without stages, which ends their rollouts.
+    /// The policies and rollouts that are written directly, and not by a rollout of this request.
     pub(super) direct: Vec<Key>,
     pub(super) outcomes: Vec<WriteOutcome>,
     pub(super) refused: Vec<(NamedResource, Problem)>,
@@ -62,6 +62,9 @@ pub(super) async fn read_request(call: &Call) -> Result<WriteRequest, Problem> {
         let mut violations = model::input::duplicate_fields(&String::from_utf8_lossy(&own.body));
         violations.append(apply_set::check_request(&request));
         request.rollout.iter().for_each(|strategy| violations.nest("rollout", strategy.check()));
+        if request.rollout.is_none() && !request.accept.is_empty() {
+            violations.add("accept", "needs `rollout`: for automatic rollouts, use the labels accept.rollout.kuma.io/CALLER");
+        }
         violations.into_result().map(|()| request).map_err(|violations| Problem::invalid(admission::TITLE, violations))
     };
     call.compute(parse).await?
@@ -90,14 +93,11 @@ impl<'a> DraftWrites<'a> {
         writes.check_together();
         writes.warn_of_policies().await;
         // With stages, asking for the stored version again is how a pipeline takes a change back.
-        let rollouts = call.rollouts(writes.draft.base());
-        for outcome in writes.outcomes.iter_mut().filter(|it| {
+        let direct = writes.outcomes.iter().filter(|it| {
             request.rollout.is_none() && it.action != WriteAction::Refused || it.action == WriteAction::Unchanged
-        }) {
-            let Some(key) = outcome.resource.key().filter(|key| key.kind.is_policy) else { continue };
-            outcome.warnings.extend(rollouts.warn_of_superseded(&key));
-            writes.direct.push(key);
-        }
+        });
+        let keys = direct.filter_map(|outcome| outcome.resource.key());
+        writes.direct = keys.filter(|key| key.kind.is_policy || key.kind == registry::MESH_ROLLOUT).collect();
         writes
     }
 
@@ -270,6 +270,15 @@ impl<'a> DraftWrites<'a> {
 
     fn check_quota(&self, txn: &Txn) -> Result<(), Problem> {
         self.quotas.check(self.draft.state(), txn).map_err(|error| Problem::quota_exceeded(&error))
+    }
+}
+
+/// Adds each warning to the outcome of its resource.
+pub(super) fn add_warnings(outcomes: &mut [WriteOutcome], warnings: Vec<(Key, String)>) {
+    for (key, warning) in warnings {
+        if let Some(outcome) = outcomes.iter_mut().find(|outcome| outcome.resource.is(&key)) {
+            outcome.warnings.push(warning);
+        }
     }
 }
 

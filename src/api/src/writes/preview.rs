@@ -4,16 +4,18 @@ use std::collections::BTreeSet;
 
 use analysis::preview::rank_by_rate;
 use api_types::{Excerpt, NamedResource, PreviewReport, WriteAction, WriteOutcome, WriteRequest, ZoneEffects};
-use diagnostics::{EffectsError, PreviewQuestion};
+use diagnostics::{DraftEffects, EffectsError, PreviewQuestion};
 use futures::future::join_all;
 use http::Method;
+use model::Key;
 use model::kinds::references::is_for_tokens;
 use rbac::AccessVerb;
-use store::DraftState;
+use rollouts::CompletedWrite;
+use store::{DraftState, Op, State, Txn};
 use zones::flow::ZonePeer;
 use zones::link::ProposedCopies;
 
-use super::draft::{DraftWrites, Purpose, is_object, outcome, read_request};
+use super::draft::{DraftWrites, Purpose, add_warnings, is_object, outcome, read_request};
 use super::rollout;
 use crate::request::body::BodyKind;
 use crate::request::call::Call;
@@ -21,6 +23,8 @@ use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
 use crate::response::errors::Problem;
 use crate::response::json;
+
+type ZoneQueries = Vec<(String, PreviewQuestion)>;
 
 /// Adds the route.
 pub(crate) fn add(routes: &mut Routes) {
@@ -49,10 +53,11 @@ async fn preview(call: Call) -> Answer {
     // A replica that is cut off must not report that nothing would change.
     let has_effects = call.query.get("effects") != Some("false");
     let base = if has_effects { call.acknowledged_state().await? } else { call.api.store.snapshot() };
-    let DraftWrites { mut draft, outcomes: resources, .. } =
+    let DraftWrites { mut draft, outcomes: mut resources, direct, ops, .. } =
         DraftWrites::run(&call, &request, Purpose::Preview, base).await;
+    add_warnings(&mut resources, predict_rollouts(&call, draft.base(), &direct, ops)?);
     if let Some(strategy) = &request.rollout {
-        rollout::create(&call, &draft, strategy)?;
+        rollout::create(&call, &draft, strategy, &request.accept)?;
     }
     rollout::add_policies(&call, &mut draft)?;
     if !has_effects {
@@ -73,8 +78,8 @@ async fn preview(call: Call) -> Answer {
     let unsupported = call.api.status.find_unsupported(&puts).await;
     let own = call.clone();
     let computed = call.compute(move || report(&own, draft, resources)).await?;
-    let (mut report, queries) = computed.map_err(|error| Problem::internal("Could not compute the preview", error))?;
-    call.api.inspector.add_call_rates(&mut report.effects).await;
+    let (mut report, own_effects, queries) = computed.map_err(|error| Problem::internal("Could not compute the preview", error))?;
+    report.effects = call.api.inspector.add_measurements(own_effects).await;
     let answers = join_all(queries.iter().map(|(zone, query)| call.api.status.ask_zone(zone, query))).await;
     for ((zone, _), answer) in queries.iter().zip(answers) {
         match answer {
@@ -86,6 +91,16 @@ async fn preview(call: Call) -> Answer {
     hide_forbidden(&call, &mut report.effects);
     report.complete = report.unknown.is_empty() && report.effects.not_covered.is_empty();
     json::bounded_response(&report)
+}
+
+/// The warnings about rollouts that these writes would get.
+fn predict_rollouts(call: &Call, base: &State, direct: &[Key], ops: Vec<Op>) -> Result<Vec<(Key, String)>, Problem> {
+    let CompletedWrite { mut warnings, holds, .. } = call.complete_write(base, direct, Txn { ops, ..Txn::new() })?;
+    warnings.extend(holds.into_iter().map(|(hold, rollout)| match base.get(&rollout) {
+        Some(_) => (hold.key, hold.message),
+        None => (hold.key, "this change will reach the proxies in stages".to_owned()),
+    }));
+    Ok(warnings)
 }
 
 /// Removes what needs more than the permission to write.
@@ -101,7 +116,9 @@ fn hide_forbidden(call: &Call, effects: &mut ZoneEffects) {
     let mut hides_differences = false;
     for preview in &mut effects.meshes {
         if call.permissions.check_mesh(&AccessVerb::ViewStats, &preview.mesh).is_err() {
-            rank_by_rate(&mut preview.effect.broken_calls, None);
+            let broken = &mut preview.effect.broken_calls;
+            broken.total -= broken.items.extract_if(.., |calls| calls.measured).count();
+            rank_by_rate(broken, None);
             preview.effect.denied_callers = Excerpt::default();
         }
         if call.permissions.check_mesh(&AccessVerb::ViewConfigDump, &preview.mesh).is_err() {
@@ -113,13 +130,14 @@ fn hide_forbidden(call: &Call, effects: &mut ZoneEffects) {
     );
 }
 
-/// The report of this control plane alone, and the query for each zone.
+/// The report without effects, the effects at this control plane, and the query for each zone.
 fn report(
     Call { api, permissions, .. }: &Call,
     mut draft: DraftState,
     resources: Vec<WriteOutcome>,
-) -> Result<(PreviewReport, Vec<(String, PreviewQuestion)>), EffectsError> {
-    let mut effects = api.inspector.preview_draft(&mut draft)?;
+) -> Result<(PreviewReport, DraftEffects, ZoneQueries), EffectsError> {
+    let mut own = api.inspector.preview_draft(&mut draft)?;
+    let effects = &mut own.effects;
     let skipped: BTreeSet<_> =
         resources.iter().filter(|it| it.action == WriteAction::Skipped).map(|it| &it.resource.kind).collect();
     effects
@@ -146,5 +164,6 @@ fn report(
     let derived =
         Excerpt::new(derived.map(outcome).filter(|it| it.action != WriteAction::Unchanged).collect::<Vec<_>>());
     let revision = draft.base().revision().0;
-    Ok((PreviewReport { revision, complete: false, resources, derived, effects, unknown: Vec::new() }, queries))
+    let effects = ZoneEffects::default();
+    Ok((PreviewReport { revision, complete: false, resources, derived, effects, unknown: Vec::new() }, own, queries))
 }

@@ -1,18 +1,22 @@
-//! Creates a MeshRollout from checked writes, and promotes and aborts rollouts.
+//! Creates a MeshRollout from checked writes, and promotes, aborts and undoes rollouts.
 
 use std::collections::BTreeSet;
 use std::future::ready;
 
-use api_types::{NamedResource, PromoteRequest};
+use analysis::preview::field_changes;
+use api_types::{ApplyReport, Excerpt, NamedResource, PromoteRequest, RolloutChanges, WriteOutcome};
 use model::kinds::mesh_rollout::{
-    CREATED_BY_APPLY, MeshRollout, RolloutPolicy, RolloutStatus, RolloutStrategy, name_rollout,
+    CREATED_BY_APPLY, CallPair, MeshRollout, RolloutPhase, RolloutPolicy, RolloutStatus, RolloutStrategy, find_stop,
 };
-use model::labels::{self, LabelSubject};
-use model::registry::{MESH, MESH_ROLLOUT};
-use model::{Change, Document, Key, Spec, Timestamp};
+use model::kri::display_name;
+use model::labels::NAMESPACE;
+use model::registry::MESH_ROLLOUT;
+use model::{Change, Document, Key, Resource, Spec, Timestamp};
 use rbac::AccessVerb;
+use serde_json::{Value, json};
 use store::{DraftState, State, Txn};
 
+use super::draft::outcome;
 use crate::openapi::operation::Payload;
 use crate::request::call::Call;
 use crate::request::needs::Needs;
@@ -22,13 +26,14 @@ use crate::resources::put::{check_rollout, with_revision};
 use crate::resources::writable::is_read_only;
 use crate::resources::write::{self, Checked};
 use crate::response::errors::Problem;
+use crate::response::json;
 use crate::response::write_result::{self, WriteResult};
 
 const TITLE: &str = "Could not write the rollout";
 
 /// It has no fields, but every `POST` must be JSON.
 #[derive(schemars::JsonSchema)]
-struct AbortRequest {}
+struct EmptyRequest {}
 
 /// Adds the routes.
 pub(crate) fn add(routes: &mut Routes) {
@@ -38,15 +43,26 @@ pub(crate) fn add(routes: &mut Routes) {
         .paged()
         .responds(Payload::Page(MESH_ROLLOUT));
     routes
+        .get("/meshes/{mesh}/meshrollouts/{name}/_changes", Needs::Read(MESH_ROLLOUT), list_changes)
+        .summary("Show how a rollout changes its policies")
+        .returns::<RolloutChanges>();
+    routes
         .post("/meshes/{mesh}/meshrollouts/{name}/_promote", Needs::Write(&[AccessVerb::Update], MESH_ROLLOUT), promote)
         .summary("End a stage of a rollout without waiting for its pause, calls or approval")
         .body::<PromoteRequest>()
         .returns::<WriteResult<'_>>();
     routes
         .post("/meshes/{mesh}/meshrollouts/{name}/_abort", Needs::Write(&[AccessVerb::Update], MESH_ROLLOUT), abort)
-        .summary("End a rollout, and give all proxies the stored policies")
-        .body::<AbortRequest>()
+        .summary("End a rollout, and give all proxies the previous policies")
+        .description("In a zone, it also ends a rollout of the global control plane, even while that is unreachable.")
+        .body::<EmptyRequest>()
         .returns::<WriteResult<'_>>();
+    routes
+        .post("/meshes/{mesh}/meshrollouts/{name}/_undo", Needs::Write(&[AccessVerb::Create], MESH_ROLLOUT), undo)
+        .summary("Restore the policies from before a completed rollout")
+        .description("Creates a rollout that writes all of them in one transaction, without stages.")
+        .body::<EmptyRequest>()
+        .returns::<ApplyReport>();
 }
 
 /// The rollout of the changes in a draft, if there are any, and the transaction that creates it. That is empty if the same changes
@@ -55,6 +71,7 @@ pub(super) fn create(
     call: &Call,
     draft: &DraftState,
     strategy: &RolloutStrategy,
+    accept: &[CallPair],
 ) -> Result<(Option<NamedResource>, Txn), Problem> {
     let (changes, home) = (draft.changes(), call.rollouts(draft.base()));
     let Some(first) = changes.first().map(|change| &change.key) else { return Ok((None, Txn::new())) };
@@ -63,33 +80,70 @@ pub(super) fn create(
         let why = format!("changes policies of the meshes {}: roll out one mesh at a time", meshes.join(", "));
         return Err(Problem::invalid_field(TITLE, "apply", why));
     }
-    let policies = changes.iter().map(|change| to_policy(change, home.system_namespace.is_some())).collect();
-    let rollout = MeshRollout { policies, strategy: strategy.clone(), ..MeshRollout::default() };
-    let is_same = |other: &MeshRollout| (&other.policies, &other.strategy) == (&rollout.policies, strategy);
+    let to_policy = |change: &Change| RolloutPolicy::from_stored(&change.key, change.after.as_deref(), home.system_namespace.is_some());
+    let policies = changes.iter().map(to_policy).collect();
+    let rollout = MeshRollout { policies, strategy: strategy.clone(), accept: accept.to_vec(), ..MeshRollout::default() };
+    let is_same = |other: &MeshRollout| other.hash_plan() == rollout.hash_plan() && other.strategy == *strategy;
     if let Some(same) = home.list_writing(first).find(|other| other.spec().is_some_and(is_same)) {
         return Ok((Some((&same.key).into()), Txn::new()));
     }
-    check_rollout(call, home.state, &first.mesh, &rollout)?;
-    let (name, suffix) = (name_rollout(&rollout, Timestamp::now()), home.system_namespace.map(|it| format!(".{it}")));
-    let key = Key::new(MESH_ROLLOUT, &first.mesh, &format!("{name}{}", suffix.unwrap_or_default()));
-    let spec = Spec::from_typed(rollout).map_err(|error| Problem::internal(TITLE, error))?;
-    call.check_write(home.state, &key, Some(&spec))?;
-    let own = [(labels::MANAGED_BY.to_owned(), CREATED_BY_APPLY.to_owned())].into();
-    let all = labels::compute(&own, &LabelSubject::new(MESH_ROLLOUT, &spec, &key.mesh, &name), home.site);
-    let all = all.map_err(|error| Problem::internal(TITLE, error))?;
-    let violations =
-        (MESH_ROLLOUT.codec.validate)(&Document { mesh: &key.mesh, name: &name, labels: &all, spec: &spec });
-    violations.into_result().map_err(|violations| Problem::invalid(TITLE, violations))?;
-    Ok((
-        Some((&key).into()),
-        Txn::new().require_absent(key.clone()).put_owned(key, all, spec, Key::global(MESH, &first.mesh)),
-    ))
+    let (key, txn) = check_creation(call, home.state, &first.mesh, &rollout)?;
+    Ok((Some((&key).into()), txn))
 }
 
-fn to_policy(Change { key, after, .. }: &Change, has_namespaces: bool) -> RolloutPolicy {
-    let (name, namespace) = key.name.rsplit_once('.').filter(|_| has_namespaces).unzip();
-    let policy = RolloutPolicy::new(key, after.as_deref());
-    RolloutPolicy { name: name.unwrap_or(&key.name).to_owned(), namespace: namespace.map(str::to_owned), ..policy }
+fn check_creation(call: &Call, state: &State, mesh: &str, rollout: &MeshRollout) -> Result<(Key, Txn), Problem> {
+    let put = call.rollouts(state).build_creation(mesh, rollout.clone(), CREATED_BY_APPLY, Timestamp::now());
+    let put = put.map_err(|error| Problem::internal(TITLE, error))?;
+    check_rollout(call, state, &put.key, rollout)?;
+    call.check_write(state, &put.key, Some(&put.spec))?;
+    let document = Document { mesh, name: &put.key.name, labels: &put.labels, spec: &put.spec };
+    (MESH_ROLLOUT.codec.validate)(&document).into_result().map_err(|violations| Problem::invalid(TITLE, violations))?;
+    Ok((put.key.clone(), Txn::new().require_absent(put.key.clone()).put_with(put)))
+}
+
+async fn list_changes(call: Call) -> Answer {
+    let key = Key::new(MESH_ROLLOUT, call.param("mesh"), call.param("name"));
+    call.check_read(&key)?;
+    let state = call.api.store.snapshot();
+    let stored = state.get(&key).ok_or_else(|| Problem::not_found("Could not retrieve the rollout"))?;
+    let (spec, status) = (stored.spec::<MeshRollout>(), RolloutStatus::from_rollout(stored));
+    let changes = spec.into_iter().flat_map(|spec| &spec.policies).zip(&status.policies).filter_map(|(policy, staged)| {
+        let key = staged.key(&key.mesh)?;
+        let before = staged.read_baseline(&key).ok()?;
+        let after = policy.read_version(&key, &staged.labels).ok()?;
+        Some(Change { key, before, after })
+    });
+    json::bounded_response(&RolloutChanges { items: changes.map(|change| describe_change(&change)).collect() })
+}
+
+/// Unlike a preview, it shows the fields of a new policy, because the reader may not have its file.
+fn describe_change(change: &Change) -> WriteOutcome {
+    let mut outcome = outcome(change);
+    if let Some(created) = change.after.as_ref().filter(|_| change.before.is_none()) {
+        let spec = serde_json::from_str(created.spec.json()).unwrap_or(Value::Null);
+        outcome.fields = Excerpt::new(field_changes(&json!({"spec": {}}), &json!({"spec": spec}), &[]));
+    }
+    outcome
+}
+
+async fn undo(call: Call) -> Answer {
+    let key = Key::new(MESH_ROLLOUT, call.param("mesh"), call.param("name"));
+    call.check_read(&key)?;
+    let state = call.acknowledged_state().await?;
+    let stored = state.get(&key).ok_or_else(|| Problem::not_found(TITLE))?;
+    if !call.settings().site.is_origin_of(&stored.meta.labels) {
+        return Err(Problem::read_only("the global control plane runs this rollout: undo it there"));
+    }
+    let rollout = call.rollouts(&state).plan_undo(stored).map_err(|why| Problem::conflict(why.to_string()))?;
+    if is_read_only(MESH_ROLLOUT, call.settings()) {
+        let command = format!("kumactl rollout undo {} --dry-run | kubectl create -f -", display_name(stored));
+        return Err(Problem::read_only(&format!("this API is read-only. On Kubernetes, run `{command}`")));
+    }
+    let (created, txn) = check_creation(&call, &state, &key.mesh, &rollout)?;
+    let committed = call.commit(txn).await?.map_err(|error| Problem::from_commit(TITLE, &created, &error))?;
+    let revision = Some(committed.revision.0);
+    let report = ApplyReport { revision, resources: Vec::new(), rollout: Some((&created).into()), held_by: Vec::new() };
+    Ok(with_revision(json::response(&report), committed.revision))
 }
 
 /// Adds the policies of the new rollouts in a draft to it, so that a preview shows their effects.
@@ -133,7 +187,10 @@ fn check_steering(call: &Call, state: &State, key: &Key, steering: Steering) -> 
     let mut spec = stored.spec::<MeshRollout>().cloned().ok_or_else(|| Problem::not_found(TITLE))?;
     let status = RolloutStatus::from_rollout(stored);
     if !call.settings().site.is_origin_of(&stored.meta.labels) {
-        return Err(Problem::read_only("the global control plane runs this rollout: promote or abort it there"));
+        return match steering {
+            Steering::Promote(_) => Err(Problem::read_only("the global control plane runs this rollout: promote it there")),
+            Steering::Abort => check_stop(call, state, stored),
+        };
     } else if status.phase.has_ended() {
         return Err(Problem::conflict(format!("rollout {} has already ended: {}", key.name, status.message)));
     }
@@ -148,7 +205,7 @@ fn check_steering(call: &Call, state: &State, key: &Key, steering: Steering) -> 
         }
     };
     if is_read_only(MESH_ROLLOUT, call.settings()) {
-        let (name, namespace) = (model::kri::display_name(stored), &call.settings().system_namespace);
+        let (name, namespace) = (display_name(stored), stored.label(NAMESPACE).unwrap_or(&call.settings().system_namespace));
         let command = format!("kubectl -n {namespace} patch meshrollout {name} --type merge -p '{patch}'");
         return Err(Problem::read_only(&format!("this API is read-only. On Kubernetes, run `{command}`")));
     }
@@ -159,4 +216,23 @@ fn check_steering(call: &Call, state: &State, key: &Key, steering: Steering) -> 
         warnings: Vec::new(),
         existed: true,
     })
+}
+
+/// Takes the stage of a rollout of the global control plane back in this zone.
+fn check_stop(call: &Call, state: &State, copy: &Resource) -> Result<Checked, Problem> {
+    let name = display_name(copy);
+    if find_stop(copy, state.in_mesh(MESH_ROLLOUT, &copy.key.mesh)).is_some() {
+        return Err(Problem::conflict(format!("this zone has already stopped rollout {name}")));
+    }
+    if is_read_only(MESH_ROLLOUT, call.settings()) {
+        let labels = json!({"kuma.io/mesh": copy.key.mesh, "kuma.io/origin": "zone"});
+        let metadata = json!({"generateName": "stop-", "namespace": call.settings().system_namespace, "labels": labels});
+        let stop = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshRollout", "metadata": metadata, "spec": {"stops": name}});
+        return Err(Problem::read_only(&format!("this API is read-only. On Kubernetes, run `echo '{stop}' | kubectl create -f -`")));
+    }
+    let mut status = RolloutStatus { author: Some(call.user.name.to_string()), ..RolloutStatus::default() };
+    status.end(RolloutPhase::Aborted, format!("a user aborted rollout {name} in this zone"), Timestamp::now());
+    let txn = call.rollouts(state).build_stop(copy, status, Timestamp::now());
+    let txn = txn.map_err(|error| Problem::internal(TITLE, error))?;
+    Ok(Checked { txn, title: TITLE, warnings: Vec::new(), existed: true })
 }

@@ -34,7 +34,7 @@ impl SentWarnings {
 /// A message about an object of a user.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Report {
-    /// What the user has: `Pod` or `Service`.
+    /// What the user has: `Pod`, `Service` or a route.
     pub(crate) kind: &'static str,
     pub(crate) object: ObjectMeta,
     pub(crate) is_warning: bool,
@@ -63,7 +63,7 @@ impl Report {
     }
 
     /// The path where it is created, and its object. `instance` names this process.
-    pub(crate) fn event(&self, instance: &str) -> (String, Value) {
+    pub(crate) fn event(&self, api_version: &str, instance: &str) -> (String, Value) {
         let now = Timestamp::now();
         let ObjectMeta { name, namespace, uid, .. } = &self.object;
         let event = json!({
@@ -76,7 +76,7 @@ impl Report {
             "action": self.action,
             // The API server refuses longer notes.
             "note": &self.note[..self.note.floor_char_boundary(1024)],
-            "regarding": {"apiVersion": "v1", "kind": self.kind, "name": name, "namespace": namespace, "uid": uid},
+            "regarding": {"apiVersion": api_version, "kind": self.kind, "name": name, "namespace": namespace, "uid": uid},
             "reportingController": self.reporter,
             "reportingInstance": instance,
         });

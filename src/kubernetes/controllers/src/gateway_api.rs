@@ -16,7 +16,7 @@ use futures::{StreamExt, stream};
 use kubernetes_client::{API_BACKOFF, KubernetesApi};
 use kubernetes_convert::controllers::gateway_api::DESTINATION_KINDS;
 use kubernetes_store::KubernetesStore;
-use model::registry::{MESH, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_TCP_ROUTE, SECRET};
+use model::registry::{MESH, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_ROLLOUT, MESH_TCP_ROUTE, SECRET};
 use server::limits::FairQueue;
 use store::{KindFilter, Store};
 use tokio::time::Instant;
@@ -56,7 +56,7 @@ async fn follow(
     settings: &KubernetesControllerSettings,
     served: &ServedKinds,
 ) {
-    let kinds = [&[MESH, MESH_HTTP_ROUTE, MESH_TCP_ROUTE, MESH_GATEWAY, SECRET][..], &DESTINATION_KINDS].concat();
+    let kinds = [&[MESH, MESH_HTTP_ROUTE, MESH_TCP_ROUTE, MESH_GATEWAY, MESH_ROLLOUT, SECRET][..], &DESTINATION_KINDS].concat();
     let stored = store.watch(None, KindFilter::Only(kinds)).into_stream();
     // `None` says that the store is closed.
     let stored = stored.map(|event| Some(RouteNews::Stored(event))).chain(stream::iter([None]));

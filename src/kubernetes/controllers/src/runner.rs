@@ -36,7 +36,7 @@ use crate::plan::{Plan, Planner, is_generated};
 use crate::task::{Outcome, TaskContext, measured};
 use crate::view::ClusterView;
 use crate::work::{Work, source_of};
-use crate::{gateway_api, network_definitions};
+use crate::{gateway_api, network_definitions, staged_namespaces};
 
 /// At most this many changes of the cluster wait; then the API server waits with others.
 const NEWS_MAX: usize = 256;
@@ -82,6 +82,7 @@ pub async fn run(
     tokio::join!(
         Runner { context, store, settings, view, work, queue, running, unfinished, later, faults, warnings }.run(),
         gateway_api::run(&api, store, settings),
+        staged_namespaces::run(&api, store, &settings.errors),
         network_definitions::run(&api, settings.has_cni_plugin),
     );
 }

@@ -107,7 +107,7 @@ impl TaskContext {
 
     /// Creates an Event. A warning is retried for some seconds, which delays the next change of its object.
     async fn report(&self, report: &Report) {
-        let (directory, event) = report.event(&self.instance);
+        let (directory, event) = report.event("v1", &self.instance);
         let api = self.api.retrying(Duration::from_secs(if report.is_warning { 10 } else { 0 }));
         if let Err(error) = api.create::<Value>(&directory, &event).await {
             tracing::debug!(%error, reason = report.reason, "could not create an event");

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kubernetes_client::{API_BACKOFF, ApiError, KubernetesApi};
-use model::registry::DATAPLANE;
-use model::{Change, Key, Resource};
+use model::registry::{DATAPLANE, MESH_ROLLOUT};
+use model::{Change, Key, Resource, Timestamp};
 use serde_json::{Value, json};
 use store::{ChangeBatch, CommitError, Committed, Guard, Leadership, Observation, Op, Txn};
 use tokio::sync::watch;
@@ -167,19 +167,48 @@ impl Writer<'_> {
         }
     }
 
-    /// Writes the status of a policy through the subresource, if the API server has therefore ignored it in the `stored` object.
+    /// Writes the status of a policy or rollout through the subresource, if the API server has therefore ignored it in the `stored` object.
     async fn write_status(
         &self,
         id: &ObjectId,
         resource: &Resource,
         stored: Box<StoredObject>,
     ) -> Result<Outcome, WriteError> {
-        let missing = || policy_status::with_resource(&stored.status, &document::status(resource));
-        let Some(status) = id.kind.is_policy.then(missing).flatten() else { return Ok(Outcome::Stored(stored)) };
         let path = format!("{}/status", self.locations.path(id)?);
         // Without a version, because a conflict would fail a transaction whose object is already written.
-        let patch = json!({"status": status});
-        self.with_retries(|| self.api.merge(&path, &patch)).await.map(Outcome::Stored)
+        if id.kind == MESH_ROLLOUT
+            && let Some(status) = policy_status::with_rollout_status(&stored.status, document::status(resource))
+        {
+            let patch = json!([{"op": "add", "path": "/status", "value": status}]);
+            self.with_retries(|| self.api.patch(&path, &patch)).await.map(Outcome::Stored)
+        } else if id.kind.is_policy
+            && let Some(status) = policy_status::with_resource(&stored.status, &document::status(resource))
+        {
+            let patch = json!({"status": status});
+            self.with_retries(|| self.api.merge(&path, &patch)).await.map(Outcome::Stored)
+        } else {
+            Ok(Outcome::Stored(stored))
+        }
+    }
+
+    /// The field managers of an object, with the time of a write that is made in their name.
+    async fn read_managers(&self, path: &str) -> Option<Value> {
+        let mut object: Value = self.api.get(path).await.ok()?;
+        let mut managers = object.pointer_mut("/metadata/managedFields")?.take();
+        for manager in managers.as_array_mut()?.iter_mut().filter(|it| it["operation"] == "Apply") {
+            manager["time"] = Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string().into();
+        }
+        Some(managers)
+    }
+
+    /// Gives the fields that were just written back to their managers, whose next server-side apply would otherwise conflict.
+    async fn restore_managers(&self, path: &str, stored: Box<StoredObject>, managers: Option<Value>) -> Box<StoredObject> {
+        let Some(managers) = managers else { return stored };
+        let patch = json!({"metadata": {"resourceVersion": stored.metadata.resource_version, "managedFields": managers}});
+        self.api.merge(path, &patch).await.unwrap_or_else(|error| {
+            tracing::warn!(path, %error, "could not restore the field managers: the next server-side apply needs --force-conflicts");
+            stored
+        })
     }
 
     async fn update(&self, id: &ObjectId, before: &Resource, after: &Resource) -> Result<Outcome, WriteError> {
@@ -193,11 +222,13 @@ impl Writer<'_> {
         let version = known.version.to_string();
         operations.insert(0, json!({"op": "replace", "path": "/metadata/resourceVersion", "value": version}));
         let operations = Value::from(operations);
-        match self.with_retries(|| self.api.patch(&path, &operations)).await {
-            Err(WriteError::NotFound(_)) => Err(WriteError::Conflict),
-            Ok(stored) if before.status != after.status => self.write_status(id, after, stored).await,
-            answer => answer.map(Outcome::Stored),
-        }
+        let takes_fields = known.is_applied && id.kind.is_policy && before.spec != after.spec;
+        let managers = if takes_fields { self.read_managers(&path).await } else { None };
+        let stored = match self.with_retries(|| self.api.patch(&path, &operations)).await {
+            Err(WriteError::NotFound(_)) => return Err(WriteError::Conflict),
+            answer => self.restore_managers(&path, answer?, managers).await,
+        };
+        if before.status == after.status { Ok(Outcome::Stored(stored)) } else { self.write_status(id, after, stored).await }
     }
 
     /// Deletes an object. It stays when somebody has to clean up first.

@@ -22,6 +22,8 @@ pub(crate) struct KnownObject {
     /// Its resource version. Of two, the higher one is newer.
     pub(crate) version: u64,
     pub(crate) has_annotations: bool,
+    /// Whether a tool maintains it with server-side apply.
+    pub(crate) is_applied: bool,
 }
 
 /// All objects that are known.
@@ -40,7 +42,7 @@ pub(crate) struct KnownObjects {
     progress: BTreeMap<Kind, Progress>,
     /// Objects that are ignored, with the reason.
     invalid: BTreeMap<ObjectId, Fault>,
-    /// The newest versions of those `objects` and `invalid` ones that are policies.
+    /// The newest versions of those `objects` and `invalid` ones that are policies or rollouts.
     policies: BTreeMap<ObjectId, Arc<PolicyObject>>,
 }
 
@@ -206,8 +208,9 @@ impl KnownObjects {
         let owner = object.owner(&self.locations);
         let (uid, version) = (object.metadata.uid.clone(), version(&object));
         let has_annotations = object.metadata.annotations.is_some();
+        let is_applied = object.is_applied();
         let key = Key::new(id.kind, &object.mesh(id.kind), &id.name);
-        let policy = id.kind.is_policy.then(|| {
+        let policy = model::crd::has_ready_condition(id.kind).then(|| {
             let (generation, status) = (object.metadata.generation, object.status.clone());
             (id.clone(), Arc::new(PolicyObject { key: key.clone(), uid: uid.clone(), generation, version, status }))
         });
@@ -227,7 +230,7 @@ impl KnownObjects {
         };
         self.policies.extend(policy);
         resource.meta.owner = owner.map(|owner| self.key_of(&owner, &resource.key.mesh));
-        let known = KnownObject { key: resource.key.clone(), uid, version, has_annotations };
+        let known = KnownObject { key: resource.key.clone(), uid, version, has_annotations, is_applied };
         let moved = self.objects.insert(id, known).filter(|known| known.key != resource.key);
         let stored = state.and_then(|state| state.get(&resource.key));
         let mut news: Vec<_> = moved.map(|moved| Observation { key: moved.key, resource: None }).into_iter().collect();

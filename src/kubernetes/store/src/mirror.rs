@@ -23,12 +23,14 @@ pub(crate) struct Mirror {
     /// Notified after each list or event, even if it changes no resource.
     advanced: Notify,
     locations: Locations,
+    /// The value of `kuma.io/origin` on the resources of this control plane.
+    origin: &'static str,
 }
 
 impl Mirror {
     /// A mirror of everything that was listed. Its first revision is the time in microseconds: so those of two processes
     /// do not look alike, and grow from one process to the next.
-    pub(crate) fn new(locations: Locations, lists: Vec<(Kind, ObjectList<StoredObject>)>) -> Self {
+    pub(crate) fn new(locations: Locations, origin: &'static str, lists: Vec<(Kind, ObjectList<StoredObject>)>) -> Self {
         let revision = Revision(u64::try_from(Timestamp::now().as_microsecond()).unwrap_or_default());
         let (mut known, empty) = (KnownObjects::new(locations.clone()), State::new());
         let mut resources = Vec::new();
@@ -47,6 +49,7 @@ impl Mirror {
             released: Notify::new(),
             advanced: Notify::new(),
             locations,
+            origin,
         }
     }
 
@@ -142,7 +145,7 @@ impl Mirror {
     /// Only those who hold the lock on the known objects may publish, so that nobody publishes an older state.
     fn publish(&self, state: &State, news: Vec<Observation>, at: Timestamp) -> Arc<ChangeBatch> {
         let mut state = state.clone();
-        let batch = state.observe(news, at);
+        let batch = state.observe_users(news, at, self.origin);
         self.feed.publish(state);
         batch
     }
@@ -230,7 +233,7 @@ mod tests {
     use super::*;
 
     fn mirror() -> Mirror {
-        Mirror::new(Locations { system_namespace: "kuma-system".into() }, Vec::new())
+        Mirror::new(Locations { system_namespace: "kuma-system".into() }, "zone", Vec::new())
     }
 
     #[test]

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use kubernetes_client::Watched;
 use model::crd::{GROUP, KEPT_AS_ANNOTATIONS, REGISTRATION, concerns_zone};
+use model::kinds::mesh_rollout::MeshRollout;
 use model::labels::Namespace;
-use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH_SERVICE, SECRET};
+use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH_ROLLOUT, MESH_SERVICE, SECRET};
 use model::{DecodeError, Form, Key, Kind, Labels, Meta, Resource, Scope, Timestamp, labels, registry};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -63,6 +64,8 @@ struct FieldManager {
     time: Option<String>,
     /// Set if it wrote only the status.
     subresource: Option<String>,
+    /// `Apply` for server-side apply.
+    operation: String,
 }
 
 /// Why an object is no resource.
@@ -93,6 +96,11 @@ impl StoredObject {
         }
     }
 
+    /// Whether a tool maintains it with server-side apply.
+    pub(crate) fn is_applied(&self) -> bool {
+        self.metadata.managed_fields.iter().any(|manager| manager.operation == "Apply")
+    }
+
     /// The resource that it is. Its owner is set by those who know all objects.
     ///
     /// It may have been written while the webhooks were not installed. So its namespace decides about its rights, and not its labels.
@@ -104,6 +112,12 @@ impl StoredObject {
         }
         if id.kind.system_namespace_only || concerns_zone(id.kind, &resource.spec) {
             return Err(ObjectError::Misplaced);
+        }
+        if let Some(rollout) = resource.spec.get::<MeshRollout>() {
+            rollout.check_namespace(&namespace).into_result().map_err(DecodeError::Invalid)?;
+            // The controller then starts the rollout again.
+            resource.status.take_if(|status| !status.get().is_some_and(|it| rollout.permits_status(it, &namespace)));
+            resource.meta.labels.retain(|key, _| key != labels::MANAGED_BY);
         }
         if id.kind.is_policy {
             let role = labels::role(&resource.spec, Some(Namespace { name: &namespace, is_system: false }));
@@ -132,6 +146,8 @@ impl StoredObject {
             (status, Value::Null)
         } else if kind.is_policy {
             (spec, policy_status::extract_resource_status(status))
+        } else if kind == MESH_ROLLOUT {
+            (spec, policy_status::extract_rollout_status(status))
         } else {
             (spec, status)
         };

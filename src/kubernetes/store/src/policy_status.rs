@@ -1,4 +1,4 @@
-//! The `Ready` condition of policies, and `observedGeneration`. They belong to the object and not to its resource, so writing
+//! The `Ready` condition of policies and rollouts, and `observedGeneration`. They belong to the object and not to its resource, so writing
 //! them changes nothing for proxies, zones and the history.
 
 use kubernetes_client::{ApiError, KubernetesApi};
@@ -11,10 +11,12 @@ use serde_json::{Value, json};
 use crate::location::ObjectNameError;
 
 const OBSERVED_GENERATION: &str = "observedGeneration";
+/// The fields in the status of a rollout that belong to its object.
+const OBJECT_FIELDS: [&str; 2] = [OBSERVED_GENERATION, "conditions"];
 /// The keys of a MeshRequestAuthentication. Other policies have only conditions.
 const KEY_SETS: &str = "keySets";
 
-/// One version of the object of a policy. The object may be invalid, and then has no resource.
+/// One version of the object of a policy or rollout. The object may be invalid, and then has no resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicyObject {
     /// The key of its resource.
@@ -91,6 +93,21 @@ pub(crate) fn extract_resource_status(status: Value) -> Value {
     }
     let others: Vec<_> = conditions(&status).filter(|it| !is_ready(it)).collect();
     if others.is_empty() { Value::Null } else { json!({"conditions": others}) }
+}
+
+/// The part of a rollout's status that belongs to its resource; `null` if there is none.
+pub(crate) fn extract_rollout_status(status: Value) -> Value {
+    let Value::Object(mut fields) = status else { return Value::Null };
+    fields.retain(|name, _| !OBJECT_FIELDS.contains(&name.as_str()));
+    if fields.is_empty() { Value::Null } else { fields.into() }
+}
+
+/// The `wanted` status of a rollout with the conditions of the `stored` one; `None` if it is stored.
+pub(crate) fn with_rollout_status(stored: &Value, mut wanted: Value) -> Option<Value> {
+    for name in OBJECT_FIELDS {
+        wanted.as_object_mut()?.extend(stored.get(name).map(|value| (name.to_owned(), value.clone())));
+    }
+    (wanted != *stored).then_some(wanted)
 }
 
 /// A merge patch that gives the `stored` status the conditions and keys of `wanted`, the status of the resource; `None` if it has them.

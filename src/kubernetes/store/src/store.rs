@@ -51,13 +51,15 @@ struct Inner {
 }
 
 impl KubernetesStore {
-    /// Reads all resources, begins to follow them, and takes part in the election of the leader.
+    /// Reads all resources, begins to follow them, and takes part in the election of the leader. `origin` is the value of
+    /// `kuma.io/origin` on the resources of this control plane.
     ///
     /// # Errors
     /// When definitions, credentials or rights are missing. It waits for an API server that is unavailable.
     pub async fn open(
         api: KubernetesApi,
         system_namespace: &str,
+        origin: &'static str,
         election: ElectionSettings,
     ) -> Result<Self, KubernetesStoreError> {
         let locations = Locations { system_namespace: system_namespace.into() };
@@ -80,7 +82,7 @@ impl KubernetesStore {
         let candidate = Candidate::new(api.clone(), system_namespace, election);
         let inner = Arc::new(Inner {
             api,
-            mirror: Mirror::new(locations.clone(), listed),
+            mirror: Mirror::new(locations.clone(), origin, listed),
             locations,
             leadership: candidate.leadership(),
             renewals: candidate.renewals.clone(),
@@ -106,7 +108,7 @@ impl KubernetesStore {
         self.inner.api.stalled_watch().or_else(|| self.inner.renewals.overdue())
     }
 
-    /// The objects of the policies, by kind. A snapshot that is taken afterwards has these generations, or later ones.
+    /// The objects of the policies and rollouts, by kind. A snapshot that is taken afterwards has these generations, or later ones.
     pub fn policy_objects(&self) -> Vec<Arc<PolicyObject>> {
         self.inner.mirror.policies()
     }

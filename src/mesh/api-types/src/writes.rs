@@ -1,6 +1,6 @@
 //! `POST /apply`: several writes in one transaction, or in stages.
 
-use model::kinds::mesh_rollout::RolloutStrategy;
+use model::kinds::mesh_rollout::{CallPair, RolloutStrategy};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -21,6 +21,9 @@ pub struct WriteRequest {
     pub set: Option<ApplySet>,
     /// Creates a MeshRollout with the changes instead of writing them. They must all be policies of one mesh.
     pub rollout: Option<RolloutStrategy>,
+    /// With `rollout`, the calls that the changes are meant to break.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub accept: Vec<CallPair>,
 }
 
 /// Resources that are applied together, such as those of a directory.
@@ -44,6 +47,9 @@ pub struct ApplyReport {
     pub resources: Vec<WriteOutcome>,
     /// The MeshRollout that will make them.
     pub rollout: Option<NamedResource>,
+    /// The automatic rollouts that hold stored policies of the request back.
+    #[serde(default, rename = "heldBy", skip_serializing_if = "Vec::is_empty")]
+    pub held_by: Vec<NamedResource>,
 }
 
 /// The error of a request of which some writes were refused. Nothing was written.
@@ -68,4 +74,11 @@ pub struct RefusedWrite {
 pub struct PromoteRequest {
     /// The stages up to this number end now. So a request that is repeated or late skips no further stage.
     pub stage: u32,
+}
+
+/// The answer of `GET /meshes/{mesh}/meshrollouts/{name}/_changes`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct RolloutChanges {
+    /// One for each policy. A zone does not know the previous versions in a rollout of its global control plane.
+    pub items: Vec<WriteOutcome>,
 }

@@ -1,4 +1,4 @@
-//! What can be wrong with a call. Findings and rollouts count calls by the same measures.
+//! The measures by which findings and rollouts count unhealthy calls.
 
 use crate::cause::FailureCause;
 use crate::tally::CallTally;

@@ -14,6 +14,7 @@ use crate::status::ResponseStatus;
 use crate::tally::{CallTally, STATUS_BITS};
 
 /// The bytes below it are the indexes of `CallTally::counters`.
+const DURATION: u8 = 30;
 const STATUS: u8 = 31;
 const FIRST_CAUSE: u8 = 32;
 const FIRST_LATENCY_CLASS: u8 = 128;
@@ -23,7 +24,8 @@ impl CallTally {
         let failures = self.failures.iter().map(|it| (FIRST_CAUSE + it.cause as u8, it.count));
         let latencies = self.latency_classes().map(|(class, count)| (FIRST_LATENCY_CLASS + class as u8, count));
         let statuses = self.statuses.iter().map(|(status, count)| (STATUS, count << STATUS_BITS | status.code()));
-        let items = (0..).zip(self.counters()).chain(statuses).chain(failures).chain(latencies);
+        let durations = self.durations.iter().map(|(class, count)| (DURATION, count << STATUS_BITS | u64::from(*class)));
+        let items = (0..).zip(self.counters()).chain(durations).chain(statuses).chain(failures).chain(latencies);
         let mut packed = Vec::with_capacity(64);
         for (code, count) in items.filter(|(_, count)| *count > 0) {
             packed.push(code);
@@ -47,6 +49,8 @@ impl CallTally {
                 self.add_to_class(class.into(), count);
             } else if let Some(cause) = code.checked_sub(FIRST_CAUSE) {
                 self.add_failures(FailureCause::try_from(i32::from(cause)).unwrap_or_default(), count);
+            } else if code == DURATION {
+                self.add_to_duration_class((count % (1 << STATUS_BITS)) as u32, count >> STATUS_BITS);
             } else if code == STATUS {
                 if let Some(status) = ResponseStatus::from_code(count % (1 << STATUS_BITS)) {
                     self.add_statuses(status, count >> STATUS_BITS);
@@ -104,7 +108,7 @@ mod tests {
         #[test]
         fn any_bytes_give_a_small_tally_that_survives_packing(forged in prop::collection::vec(any::<u8>(), 0..3000)) {
             let tally = CallTally::unpack(&forged);
-            prop_assert!(tally.pack().len() < 2100);
+            prop_assert!(tally.pack().len() < 3000);
             prop_assert_eq!(CallTally::unpack(&tally.pack()), tally);
         }
     }

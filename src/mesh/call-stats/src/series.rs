@@ -18,7 +18,7 @@ pub const OTHER_ROUTES: &str = "other";
 pub struct ReportedPort {
     /// The identifier of the service, or [`PASSTHROUGH`].
     pub service: String,
-    /// Its name or number. For the passthrough it is the name or IP address of a host, or empty for all further hosts.
+    /// The name or number of the port. For the passthrough it is the name or IP address of a host, or empty for all further hosts.
     pub section: Arc<str>,
     pub mesh: Arc<str>,
 }

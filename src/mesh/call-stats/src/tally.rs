@@ -1,5 +1,7 @@
 //! The counts of many calls.
 
+use std::ops::Range;
+
 use crate::cause::FailureCause;
 use crate::status::{ResponseStatus, StatusClass};
 
@@ -7,7 +9,7 @@ use crate::status::{ResponseStatus, StatusClass};
 const LATENCY_CLASSES: u32 = 80;
 /// Room for responses whose latencies differ by a factor of 60.
 const USUAL_CLASSES: usize = 24;
-/// The packed form has a status in so many low bits of a varint, and its count above them.
+/// The packed form has a status, or the class of a duration, in so many low bits of a varint, and its count above them.
 pub(crate) const STATUS_BITS: u32 = 10;
 const STATUS_COUNT_MAX: u64 = u64::MAX >> STATUS_BITS;
 const COUNTERS: usize = 14;
@@ -38,7 +40,7 @@ pub struct CallTally {
     pub stalled: u64,
     /// Open TCP connections. Each counts once in [`crate::PENDING_INTERVAL_S`].
     pub open_connections: u64,
-    /// Those of them on which the server sent bytes in that interval.
+    /// The open TCP connections on which the server sent bytes in that interval.
     pub active_connections: u64,
     /// The bytes that the clients of TCP connections sent.
     pub client_bytes: u64,
@@ -50,6 +52,9 @@ pub struct CallTally {
     pub first_latency_class: u32,
     /// Responses by the time until their first byte, in four classes for each power of two milliseconds.
     pub latencies: Vec<u64>,
+    /// Responses that lasted much longer than until their first byte, by the latency class of their duration. One that has not
+    /// ended counts once in [`crate::PENDING_INTERVAL_S`].
+    pub durations: Vec<(u8, u64)>,
 }
 
 /// The calls that failed for one reason.
@@ -114,10 +119,11 @@ impl CallTally {
         other.failures.iter().for_each(|failure| self.add_failures(failure.cause, failure.count));
         other.statuses.iter().for_each(|(status, count)| self.add_statuses(*status, *count));
         other.latency_classes().for_each(|(class, count)| self.add_to_class(class, count));
+        other.durations.iter().for_each(|(class, count)| self.add_to_duration_class((*class).into(), *count));
     }
 
-    /// Removes a part of its calls.
-    pub(crate) fn subtract(&mut self, part: &Self) {
+    /// Removes a part of its calls, and all durations.
+    pub fn subtract(&mut self, part: &Self) {
         let whole = std::mem::take(self);
         for (index, (all, removed)) in whole.counters().into_iter().zip(part.counters()).enumerate() {
             self.add_to_counter(index, all.saturating_sub(removed));
@@ -155,8 +161,31 @@ impl CallTally {
 
     /// Records so many responses that began after `millis`.
     pub fn add_latencies(&mut self, millis: u64, count: u64) {
-        let shift = millis.max(4).ilog2() - 2;
-        self.add_to_class(4 * shift + (millis >> shift) as u32, count);
+        self.add_to_class(classify_millis(millis), count);
+    }
+
+    /// Records a response that has lasted for `millis` so far.
+    pub fn add_duration(&mut self, millis: u64) {
+        self.add_to_duration_class(classify_millis(millis), 1);
+    }
+
+    pub(crate) fn add_to_duration_class(&mut self, class: u32, count: u64) {
+        let class = class.min(LATENCY_CLASSES - 1) as u8;
+        match self.durations.iter_mut().find(|(known, _)| *known == class) {
+            Some((_, sum)) => *sum = sum.saturating_add(count).min(STATUS_COUNT_MAX),
+            None if count > 0 => self.durations.push((class, count.min(STATUS_COUNT_MAX))),
+            None => {}
+        }
+    }
+
+    /// The responses that certainly began after a time in this range of milliseconds, and those that lasted so long.
+    pub fn count_longer(&self, millis: &Range<f64>) -> [u64; 2] {
+        let durations = self.durations.iter().map(|(class, count)| (u32::from(*class), *count));
+        let sum_in_range = |classes: &mut dyn Iterator<Item = (u32, u64)>| {
+            let within = classes.filter(|(class, _)| millis.contains(&lower_bound_ms(*class)));
+            within.fold(0_u64, |sum, (_, count)| sum.saturating_add(count))
+        };
+        [sum_in_range(&mut self.latency_classes()), sum_in_range(&mut { durations })]
     }
 
     #[inline]
@@ -237,6 +266,11 @@ impl CallTally {
         }
         None
     }
+}
+
+fn classify_millis(millis: u64) -> u32 {
+    let shift = millis.max(4).ilog2() - 2;
+    4 * shift + (millis >> shift) as u32
 }
 
 fn lower_bound_ms(class: u32) -> f64 {

@@ -233,6 +233,13 @@ impl StoredTimeline {
         }
     }
 
+    /// The sum of the buckets that start in this period.
+    pub(crate) fn sum_period(&self, period: &std::ops::Range<UnixSeconds>) -> CallTally {
+        let mut sum = CallTally::default();
+        self.add_period_to(&mut sum, period);
+        sum
+    }
+
     /// Whether the newest bucket meets a condition, or the sum of the newest two, and so on back to `start`.
     pub(crate) fn has_recent_sum(&self, start: UnixSeconds, condition: impl Fn(&CallTally) -> bool) -> bool {
         let (mut sum, mut older) = (self.open.tally.clone(), Vec::from_iter(self.iter_closed(start)));

@@ -1,6 +1,6 @@
 //! Kinds as Kubernetes stores them: one CustomResourceDefinition a kind.
 //!
-//! Names, scopes and the place of fields are those of Kuma 3.0. Only policies have a status subresource, which Kuma's lack.
+//! Names, scopes and the place of fields are those of Kuma 3.0. Only policies and rollouts have a status subresource, which Kuma's lack.
 
 use serde_json::{Value, json};
 
@@ -53,6 +53,11 @@ pub fn is_namespaced(kind: Kind) -> bool {
     kind.form == Form::Spec || [registry::DATAPLANE, registry::DATAPLANE_INSIGHT].contains(&kind)
 }
 
+/// Whether objects of a kind have the condition `Ready`, and with it a status subresource.
+pub fn has_ready_condition(kind: Kind) -> bool {
+    kind.is_policy || kind == registry::MESH_ROLLOUT
+}
+
 /// The name of a kind in paths of the Kubernetes API and in access rules.
 pub fn plural(kind: Kind) -> String {
     kind.path.replace('-', "")
@@ -84,7 +89,7 @@ fn definition(kind: Kind) -> Value {
         }
         Form::Spec => {
             fields["spec"] = (kind.codec.shape)().map_or_else(anything, Schema::openapi);
-            if kind.is_policy {
+            if has_ready_condition(kind) {
                 fields["status"] = policy_status_schema();
             } else if kind.has_status {
                 fields["status"] = anything();
@@ -106,7 +111,7 @@ fn definition(kind: Kind) -> Value {
     };
     let names = Names { kind: kind.name, plural: &plural(kind), short: kind.short };
     let mut definition = object(&names, is_namespaced(kind), &fields, columns);
-    if kind.is_policy {
+    if has_ready_condition(kind) {
         // Without it, each write of the status would be a new generation.
         definition["spec"]["versions"][0]["subresources"] = json!({"status": {}});
     }

@@ -215,7 +215,7 @@ pub fn check_size(labels: &Labels) -> Violations {
     violations
 }
 
-fn field(key: &str) -> String {
+pub(crate) fn field(key: &str) -> String {
     format!("labels[{key:?}]")
 }
 

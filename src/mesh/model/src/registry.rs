@@ -190,7 +190,7 @@ kinds! {
     MESH_RETRY = policy(1400, "MeshRetry", "mr", ["meshretry", "meshretries", "Mesh Retry", "Mesh Retries"],
         Traits { since: Since::Kuma, parts: Parts::To, may_deny: false, fails_closed: false, checks_requests: false, at_gateway: GatewayRules::Never, reaches_ingress: false }, kinds::mesh_retry::CODEC);
     /// `MeshRollout`: policies that reach the proxies in stages.
-    MESH_ROLLOUT = Descriptor { name: "MeshRollout", kds: G2Z.and(KdsFlags::PROVIDED_BY_ZONE), path: "meshrollouts", short: "mrollout", kumactl_arg: "meshrollout", kumactl_list_arg: "meshrollouts", singular: "Mesh Rollout", plural: "Mesh Rollouts", has_status: true, system_namespace_only: true, codec: kinds::mesh_rollout::CODEC, ..base(Since::Release0_2) };
+    MESH_ROLLOUT = Descriptor { name: "MeshRollout", kds: G2Z.and(KdsFlags::PROVIDED_BY_ZONE), path: "meshrollouts", short: "mrollout", kumactl_arg: "meshrollout", kumactl_list_arg: "meshrollouts", singular: "Mesh Rollout", plural: "Mesh Rollouts", has_status: true, codec: kinds::mesh_rollout::CODEC, ..base(Since::Release0_2) };
     /// `MeshScope`: the services that proxies can call.
     MESH_SCOPE = policy(50, "MeshScope", "mscope", ["meshscope", "meshscopes", "Mesh Scope", "Mesh Scopes"],
         Traits { since: Since::Release0_1, parts: Parts::Default, may_deny: true, fails_closed: false, checks_requests: false, at_gateway: GatewayRules::Never, reaches_ingress: false }, kinds::mesh_scope::CODEC);

@@ -69,7 +69,7 @@ impl Feed {
     pub fn watch(&self, from: Option<Revision>, filter: KindFilter) -> Watch {
         let mut receiver = self.sender.subscribe();
         receiver.mark_changed();
-        Watch { receiver, cursor: from, filter, pending: Vec::new() }
+        Watch { receiver, cursor: from, filter, shows_effect: false, pending: Vec::new() }
     }
 }
 
@@ -80,11 +80,18 @@ pub struct Watch {
     receiver: watch::Receiver<Snapshot>,
     cursor: Option<Revision>,
     filter: KindFilter,
+    shows_effect: bool,
     /// Batches that were read but not delivered yet, newest first.
     pending: Vec<Arc<ChangeBatch>>,
 }
 
 impl Watch {
+    /// A reader of [`State::in_effect`], which lacks the changes of policies until their rollouts complete.
+    #[must_use]
+    pub fn in_effect(self) -> Self {
+        Self { shows_effect: true, ..self }
+    }
+
     /// The next event; `None` when the store has stopped. Cancel-safe.
     pub async fn next(&mut self) -> Option<Event> {
         loop {
@@ -92,7 +99,8 @@ impl Watch {
                 return Some(Event::Batch(batch));
             }
             self.receiver.changed().await.ok()?;
-            let snapshot = Arc::clone(&self.receiver.borrow_and_update());
+            let stored = Arc::clone(&self.receiver.borrow_and_update());
+            let snapshot = if self.shows_effect { Arc::new(stored.in_effect()) } else { stored };
             let newest = snapshot.revision();
             let from = self.cursor.replace(newest);
             let Some(missed) = from.and_then(|from| self.missed(&snapshot, from)) else {

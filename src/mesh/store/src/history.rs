@@ -23,40 +23,61 @@ pub fn memory_of(labels: &Labels, spec: &Spec, status: Option<&Spec>) -> usize {
     RESOURCE_BYTES + labels + as_text_and_parsed(spec) + status.map_or(0, as_text_and_parsed)
 }
 
-/// Batches, oldest first, each with the memory of the versions that it replaced, and the fingerprint before it. Clones share their data.
+/// Batches, oldest first. Clones share their data.
 #[derive(Clone, Default)]
 pub(crate) struct History {
-    batches: Vector<(Arc<ChangeBatch>, usize, Fingerprint)>,
+    entries: Vector<Entry>,
     bytes: usize,
+    /// Whether readers get the changes of the versions in effect, instead of the stored ones.
+    shows_effect: bool,
+}
+
+#[derive(Clone)]
+struct Entry {
+    batch: Arc<ChangeBatch>,
+    /// Set if the batch holds a policy back, or releases one.
+    in_effect: Option<Arc<ChangeBatch>>,
+    /// The memory of the versions that it replaced.
+    bytes: usize,
+    before: Fingerprint,
 }
 
 impl History {
-    pub(crate) fn push(&mut self, batch: Arc<ChangeBatch>, before: Fingerprint) {
+    pub(crate) fn push(&mut self, batch: Arc<ChangeBatch>, in_effect: Option<ChangeBatch>, before: Fingerprint) {
         let replaced = batch.changes.iter().filter_map(|change| change.before.as_ref());
         let bytes = replaced.map(|old| memory_of(&old.meta.labels, &old.spec, old.status.as_ref())).sum();
         self.bytes += bytes;
-        while (self.batches.len() >= BATCHES_MAX || self.bytes > BYTES_MAX)
-            && let Some((_, freed, _)) = self.batches.pop_front()
+        while (self.entries.len() >= BATCHES_MAX || self.bytes > BYTES_MAX)
+            && let Some(oldest) = self.entries.pop_front()
         {
-            self.bytes -= freed;
+            self.bytes -= oldest.bytes;
         }
-        self.batches.push_back((batch, bytes, before));
+        self.entries.push_back(Entry { batch, in_effect: in_effect.map(Arc::new), bytes, before });
+    }
+
+    /// The history of the versions in effect.
+    pub(crate) fn in_effect(&self) -> Self {
+        Self { shows_effect: true, ..self.clone() }
+    }
+
+    fn select<'a>(&self, entry: &'a Entry) -> &'a Arc<ChangeBatch> {
+        entry.in_effect.as_ref().filter(|_| self.shows_effect).unwrap_or(&entry.batch)
     }
 
     pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Arc<ChangeBatch>> {
-        self.batches.iter().rev().map(|(batch, ..)| batch)
+        self.entries.iter().rev().map(|entry| self.select(entry))
     }
 
     /// The fingerprint before the newest `count` batches; `None` if fewer are kept, and for 0.
     pub(crate) fn fingerprint_before(&self, count: usize) -> Option<Fingerprint> {
-        self.batches.get(self.batches.len().checked_sub(count)?).map(|(.., before)| *before)
+        self.entries.get(self.entries.len().checked_sub(count)?).map(|entry| entry.before)
     }
 
     /// The newest batches, oldest first; `None` if fewer are kept.
     pub(crate) fn last(&self, count: usize) -> Option<impl Iterator<Item = &Arc<ChangeBatch>>> {
-        let start = self.batches.len().checked_sub(count)?;
+        let start = self.entries.len().checked_sub(count)?;
         // By index, because an iterator would visit the skipped batches.
-        Some((start..self.batches.len()).map(|position| &self.batches[position].0))
+        Some((start..self.entries.len()).map(|position| self.select(&self.entries[position])))
     }
 }
 

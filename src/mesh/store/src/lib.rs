@@ -7,7 +7,7 @@
 //!
 //! - `txn` defines transactions, with their guards and operations. `draft` applies them to a copy of a state without
 //!   committing.
-//! - `state` has the state, and `query` lists resources with filters and pages.
+//! - `state` has the state, including the policies that rollouts hold back. `query` lists resources with filters and pages.
 //! - `feed` publishes changes to readers, and `history` keeps the latest ones for readers that are behind.
 //! - `fingerprint` tells apart states that have the same revision, as they can after a rollback.
 //! - `leadership` tells which replica is the leader, and runs tasks only there.
@@ -42,7 +42,7 @@ pub use query::{Page, Query};
 pub use quota::{Quota, QuotaExceeded, QuotaTracker, QuotaUsage, Tenant};
 pub use reconnect_period::ReconnectPeriod;
 pub use span::in_commit_span;
-pub use state::{Observation, Revision, Snapshot, State};
+pub use state::{HeldPolicy, Observation, Revision, Snapshot, State};
 pub use timers::{ExpiredRecords, MonotonicClock, ResourceTimers};
 pub use txn::{Guard, GuardFailure, Op, Put, StatusChange, Txn};
 

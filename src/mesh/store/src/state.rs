@@ -1,5 +1,7 @@
 //! The whole store at one revision.
 
+mod held;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -9,6 +11,7 @@ use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::DATAPLANE_INSIGHT;
 use model::{Change, Key, Kind, Meta, Resource, Timestamp};
 
+pub use self::held::HeldPolicy;
 use crate::feed::ChangeBatch;
 use crate::fingerprint::Fingerprint;
 use crate::history::History;
@@ -34,6 +37,7 @@ pub struct State {
     owned: OrdSet<(Key, Option<Key>)>,
     counts: OrdMap<Kind, usize>,
     history: History,
+    held: OrdMap<Key, HeldPolicy>,
 }
 
 /// Shows only revision and size, because a state is large.
@@ -69,6 +73,7 @@ impl State {
             state.insert(Arc::new(resource));
         }
         state.resources.values().for_each(|resource| state.fingerprint.toggle(resource));
+        state.restore_held();
         state
     }
 
@@ -174,6 +179,23 @@ impl State {
     /// # Errors
     /// The first guard that fails.
     pub fn apply(&mut self, txn: &Txn, at: Timestamp, term: u64) -> Result<Arc<ChangeBatch>, GuardFailure> {
+        let changes = self.execute(txn, at, term)?;
+        Ok(self.finish(at, changes, None))
+    }
+
+    /// The state after a transaction, in which the changes that ask for stages are held back. `origin` is that of this control
+    /// plane.
+    ///
+    /// # Errors
+    /// The first guard that fails, in term 0.
+    pub fn predict_holds(&self, txn: &Txn, at: Timestamp, origin: &str) -> Result<Self, GuardFailure> {
+        let mut state = self.without_history();
+        let changes = state.execute(txn, at, 0)?;
+        state.finish(at, changes, Some(origin));
+        Ok(state)
+    }
+
+    fn execute(&mut self, txn: &Txn, at: Timestamp, term: u64) -> Result<BTreeMap<Key, Change>, GuardFailure> {
         for guard in &txn.guards {
             self.check(guard, term)?;
         }
@@ -195,12 +217,24 @@ impl State {
                 return Err(failure);
             }
         }
-        Ok(self.finish(revision, at, changes))
+        Ok(changes)
     }
 
     /// Applies what another system says, which keeps the resources and has the last word on them. Owners need not
     /// exist, and nothing is deleted together with its owner: that system says so for each resource.
     pub fn observe(&mut self, observations: Vec<Observation>, at: Timestamp) -> Arc<ChangeBatch> {
+        let changes = self.copy_observed(observations);
+        self.finish(at, changes, None)
+    }
+
+    /// The same for a system that users write to directly. Their changes are held back if they ask for stages. `origin` is that
+    /// of this control plane.
+    pub fn observe_users(&mut self, observations: Vec<Observation>, at: Timestamp, origin: &str) -> Arc<ChangeBatch> {
+        let changes = self.copy_observed(observations);
+        self.finish(at, changes, Some(origin))
+    }
+
+    fn copy_observed(&mut self, observations: Vec<Observation>) -> BTreeMap<Key, Change> {
         let revision = Revision(self.revision.0 + 1);
         let mut changes = BTreeMap::new();
         for Observation { key, resource } in observations {
@@ -216,15 +250,17 @@ impl State {
                 }
             }
         }
-        self.finish(revision, at, changes)
+        changes
     }
 
     /// Ends a revision: its changes are kept for readers that are behind.
-    fn finish(&mut self, revision: Revision, at: Timestamp, changes: BTreeMap<Key, Change>) -> Arc<ChangeBatch> {
+    fn finish(&mut self, at: Timestamp, changes: BTreeMap<Key, Change>, origin: Option<&str>) -> Arc<ChangeBatch> {
+        let revision = Revision(self.revision.0 + 1);
         let is_change = |change: &Change| change.before.is_some() || change.after.is_some();
         let batch = Arc::new(ChangeBatch { revision, at, changes: changes.into_values().filter(is_change).collect() });
         self.revision = revision;
-        self.history.push(Arc::clone(&batch), self.fingerprint);
+        let in_effect = self.update_held(&batch.changes, origin).map(|changes| ChangeBatch { revision, at, changes });
+        self.history.push(Arc::clone(&batch), in_effect, self.fingerprint);
         let versions = batch.changes.iter().flat_map(|change| [&change.before, &change.after]).flatten();
         versions.for_each(|resource| self.fingerprint.toggle(resource));
         batch

@@ -28,6 +28,7 @@ mod endpoints;
 mod in_flight;
 mod known_versions;
 mod message;
+mod renewals;
 mod resent_filters;
 mod retention;
 mod subscription;
@@ -48,6 +49,7 @@ pub use retention::RETENTION_TICK;
 
 use crate::proxy_config::{ProxyConfig, ResourceType, TypeConfig};
 use ResourceType::{Cluster, Endpoint, ExtensionConfig, Listener, Route, Runtime, Secret};
+use renewals::Renewals;
 use retention::RevokedGrants;
 use trials::Trials;
 use type_state::{Part, TypeState};
@@ -84,6 +86,7 @@ pub struct Session {
     hurries: [bool; ResourceType::ALL.len()],
     retains_clusters: bool,
     revoked_grants: RevokedGrants,
+    renewals: Renewals,
     /// Whether the proxy has resources from an earlier stream.
     is_resumed: bool,
     /// See [`Self::with_seed`].
@@ -95,7 +98,9 @@ struct Offer {
     revision: u64,
     /// What is sent: `intended`, with `trials` instead of their listeners.
     config: Arc<ProxyConfig>,
+    /// `generated`, with the runtime keys that are retained and the routes that renew connections.
     intended: Arc<ProxyConfig>,
+    generated: Arc<ProxyConfig>,
     trials: Arc<Trials>,
 }
 
@@ -122,6 +127,7 @@ impl Session {
             hurries: Default::default(),
             retains_clusters: false,
             revoked_grants: RevokedGrants::default(),
+            renewals: Renewals::default(),
             is_resumed: false,
             seed: 0,
         }
@@ -137,8 +143,9 @@ impl Session {
 
     /// The configuration that the proxy should run from now on, and its revision.
     pub fn offer(&mut self, revision: u64, config: Arc<ProxyConfig>) {
-        let intended = self.with_revoked_grants(config);
-        self.replace_offer(self.build_offer(revision, intended));
+        let with_grants = self.with_revoked_grants(Arc::clone(&config));
+        let intended = self.with_renewals(with_grants);
+        self.replace_offer(self.build_offer(revision, intended, config));
     }
 
     fn replace_offer(&mut self, next: Offer) {

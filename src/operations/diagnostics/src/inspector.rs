@@ -77,6 +77,7 @@ impl Inspector {
 
     /// The view of a mesh: the one that proxies are served from, with the changes that it lacks of this state; otherwise a new one.
     pub(crate) fn mesh_view(&self, state: &State, mesh: &str) -> Arc<MeshView> {
+        let state = &state.in_effect();
         let served = self.status.running.as_ref().and_then(|running| running.view(mesh));
         let current = served.and_then(|(view, revision)| {
             let missed = state.since(revision.min(state.revision()))?;
@@ -86,6 +87,7 @@ impl Inspector {
     }
 
     fn build_view(&self, state: &State, mesh: &str) -> Arc<MeshView> {
+        let state = state.in_effect();
         let resources = state.iter().filter(|resource| MeshView::holds(mesh, &resource.key));
         Arc::new(MeshView::build(mesh, resources, &self.view_settings))
     }

@@ -51,7 +51,7 @@ pub use explain::ExplainFailure;
 pub use history_questions::{ChangeQuestion, HistoryQuestion};
 pub use inspector::{Inspector, ONLY_GLOBAL};
 pub use neighbors::CollectedNeighbors;
-pub use preview::{EffectsError, PreviewQuestion};
+pub use preview::{DraftEffects, EffectsError, PreviewQuestion};
 pub use proxy_in_zone::ProxyInZone;
 pub use search::{HITS_MAX, SearchQuestion, keep_best};
 pub use traffic::report::TrafficOptions;

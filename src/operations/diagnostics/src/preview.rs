@@ -3,15 +3,16 @@
 //! The node metadata of all proxies is in their insights, so one replica answers for those of all replicas.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use analysis::observed::list_newly_denied;
-use analysis::preview::{MeshComparison, compare, omit_active_callers, rank_by_rate};
-use api_types::{MeshPreview, NamedResource, UnappliedStatus, ZoneEffects};
+use analysis::preview::{LIMITING_KINDS, MeasuredTraffic, MeshComparison, compare, list_exceeded_limits, omit_active_callers, rank_by_rate};
+use api_types::{MeshEffect, MeshPreview, NamedResource, UnappliedStatus, ZoneEffects};
 use model::registry::{DATAPLANE, MESH, MESH_TRUST};
 use model::{Change, FaultReason, KdsFlags, Key, Resource, Timestamp};
 use serde::{Deserialize, Serialize};
-use status::{GlobalNames, Question};
+use status::{GlobalNames, Question, run_blocking};
 use store::{DraftState, GuardFailure, State};
 use xds::MeshView;
 use zones::flow::{ZoneIdentity, ZonePeer, to_global, to_zone};
@@ -43,20 +44,27 @@ pub enum EffectsError {
     Decode(#[from] xds::json::JsonError),
 }
 
+/// The effects of a draft that follow from the resources alone. Complete them with [`Inspector::add_measurements`].
+#[derive(Default)]
+pub struct DraftEffects {
+    pub effects: ZoneEffects,
+    /// The views before and after of the meshes in which timeouts or limits change.
+    limited: Vec<[Arc<MeshView>; 2]>,
+}
+
 impl Inspector {
-    /// Adds the writes of the controllers to a draft, and compares the proxies of this zone. Complete the result with
-    /// [`Self::add_call_rates`].
+    /// Adds the writes of the controllers to a draft, and compares the proxies of this zone.
     ///
     /// # Errors
     /// If a write of the controllers fails, or a generated resource cannot be read.
-    pub fn preview_draft(&self, draft: &mut DraftState) -> Result<ZoneEffects, EffectsError> {
-        let mut effects = ZoneEffects::default();
+    pub fn preview_draft(&self, draft: &mut DraftState) -> Result<DraftEffects, EffectsError> {
+        let DraftEffects { mut effects, mut limited } = DraftEffects::default();
         if let Some(settings) = &self.controllers
             && !controllers::forecast(draft, settings, &self.controller_index)?
         {
             effects.not_covered.push("some derived resources: preview fewer MeshIdentities at a time".to_owned());
         }
-        let Some(zone) = self.status.site.zone() else { return Ok(effects) };
+        let Some(zone) = self.status.site.zone() else { return Ok(DraftEffects { effects, limited }) };
         let mut changes = draft.changes();
         if self.status.site.is_federated_zone() {
             let kinds: BTreeSet<_> =
@@ -74,14 +82,25 @@ impl Inspector {
             changes.iter().map(|Change { key, .. }| if key.kind == MESH { &key.name } else { &key.mesh }).collect();
         for mesh in meshes {
             if changes.iter().any(|change| MeshView::holds(mesh, &change.key)) {
-                self.add_mesh(draft.base(), mesh, &changes, &mut effects)?;
+                let views = self.add_mesh(draft.base(), mesh, &changes, &mut effects)?;
+                limited.extend(changes_limits(&changes).then_some(views));
             }
         }
-        Ok(effects)
+        Ok(DraftEffects { effects, limited })
     }
 
-    /// Adds the current rates to the broken calls of this zone, and keeps the busiest.
-    pub async fn add_call_rates(&self, effects: &mut ZoneEffects) {
+    /// Adds the calls of this zone that exceed a new limit. Then it adds the current rates to all broken calls, and keeps the busiest.
+    pub async fn add_measurements(&self, DraftEffects { mut effects, limited }: DraftEffects) -> ZoneEffects {
+        for views in limited {
+            let mesh = Arc::clone(views[0].mesh());
+            let Ok(traffic) = tokio::time::timeout(RATES_TIMEOUT, self.measure_traffic(&mesh)).await else {
+                effects.not_covered.push("whether calls exceed the new limits: a replica answers too slowly".to_owned());
+                continue;
+            };
+            if let Some(preview) = effects.meshes.iter_mut().find(|it| *it.mesh == *mesh) {
+                add_exceeded_limits(&mut preview.effect, views, Arc::new(traffic)).await;
+            }
+        }
         let deadline = tokio::time::Instant::now() + RATES_TIMEOUT;
         for MeshPreview { mesh, effect, .. } in effects.meshes.iter_mut().filter(|it| it.effect.broken_calls.total > 0)
         {
@@ -90,24 +109,32 @@ impl Inspector {
             rank_by_rate(&mut effect.broken_calls, rates.ok().flatten().as_ref());
         }
         effects.meshes.iter_mut().for_each(|preview| omit_active_callers(&mut preview.effect));
+        effects
     }
 
+    /// Compares a mesh with itself after some changes, including the callers that were seen and would be denied.
+    pub(crate) fn compare_mesh(&self, state: &State, view: &MeshView, changes: &[Change]) -> Result<MeshComparison, xds::json::JsonError> {
+        let mesh = &**view.mesh();
+        let metadata = |name: &str| read_metadata(state, &Key::new(DATAPLANE, mesh, name)).unwrap_or_default();
+        let mut comparison = compare(view, changes, metadata, |name| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name)))?;
+        if comparison.effect.denied_calls.total > 0 {
+            let read_callers = |is_wanted: &dyn Fn(&_) -> bool| self.status.read_callers(mesh, is_wanted);
+            comparison.effect.denied_callers = list_newly_denied([view, &comparison.after], &comparison.servers, read_callers);
+        }
+        Ok(comparison)
+    }
+
+    /// Returns the views before and after.
     fn add_mesh(
         &self,
         state: &State,
         mesh: &str,
         changes: &[Change],
         effects: &mut ZoneEffects,
-    ) -> Result<(), EffectsError> {
-        let metadata = |name: &str| read_metadata(state, &Key::new(DATAPLANE, mesh, name)).unwrap_or_default();
+    ) -> Result<[Arc<MeshView>; 2], EffectsError> {
         let is_connected = |name: &str| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name));
         let view = self.mesh_view(state, mesh);
-        let MeshComparison { mut effect, unapplied, distrusted, after, servers } =
-            compare(&view, changes, metadata, is_connected)?;
-        if effect.denied_calls.total > 0 {
-            effect.denied_callers =
-                list_newly_denied([&view, &after], &servers, |is_wanted| self.status.read_callers(mesh, is_wanted));
-        }
+        let MeshComparison { effect, unapplied, distrusted, after, .. } = self.compare_mesh(state, &view, changes)?;
         for (item, proxy) in unapplied {
             let status = UnappliedStatus::from(&item);
             let list = if item.reason.is_warning() { &mut effects.warnings } else { &mut effects.unapplied };
@@ -118,7 +145,7 @@ impl Inspector {
         effects.not_covered.extend(failing.chain(effect.unchecked_calls.iter().cloned()));
         let offline_proxies = effect.changed_proxies.iter().filter(|name| !is_connected(name)).count();
         effects.meshes.push(MeshPreview { zone: String::new(), mesh: mesh.to_owned(), offline_proxies, effect });
-        Ok(())
+        Ok([view, Arc::new(after)])
     }
 
     /// The effects in this zone of writes at its global control plane.
@@ -126,8 +153,7 @@ impl Inspector {
         let mut draft = DraftState::new(self.status.store.snapshot(), Timestamp::now());
         let (txn, refused) = copies.receive(draft.base(), self.status.store.namespace_of_copies());
         draft.apply(&txn)?;
-        let mut effects = self.preview_draft(&mut draft)?;
-        self.add_call_rates(&mut effects).await;
+        let mut effects = self.add_measurements(self.preview_draft(&mut draft)?).await;
         let names = GlobalNames { state: draft.state(), status: &self.status };
         for item in effects.unapplied.iter_mut().chain(&mut effects.warnings) {
             *item = names.replace_item(std::mem::take(item));
@@ -143,6 +169,16 @@ impl Inspector {
         }));
         Ok(effects)
     }
+}
+
+pub(crate) fn changes_limits(changes: &[Change]) -> bool {
+    changes.iter().any(|change| LIMITING_KINDS.contains(&change.key.kind))
+}
+
+pub(crate) async fn add_exceeded_limits(effect: &mut MeshEffect, views: [Arc<MeshView>; 2], traffic: Arc<MeasuredTraffic>) {
+    let exceeded = run_blocking(move || list_exceeded_limits([&views[0], &views[1]], &traffic)).await;
+    effect.broken_calls.total += exceeded.len();
+    effect.broken_calls.items.extend(exceeded);
 }
 
 /// Whether the global control plane would pass a change of this zone on to others.

@@ -5,13 +5,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use analysis::preview::list_seen_breaks;
+use api_types::MeshEffect;
 use call_stats::{CallViewpoint, StageQuery};
 use model::kinds::dataplane::ListenerType;
-use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy, StagedPolicy, UnstagedPolicy, list_changes};
+use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy, RolloutStatus, StagedPolicy, UnstagedPolicy, find_stop, list_changes};
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::kri::display_name;
 use model::labels::ZONE;
-use model::registry::{DATAPLANE, MESH_ZONE_ADDRESS};
+use model::registry::{DATAPLANE, MESH_ROLLOUT, MESH_ZONE_ADDRESS};
 use model::{Change, Key};
 use rollouts::{
     RolloutZones, StageFacts, StageObservation, StageRequest, ZoneCandidates, ZoneResults, rate_candidates,
@@ -23,11 +25,10 @@ use xds::generators::dataplane::{inbounds, zone_listeners};
 use xds::view::{DataplaneEntry, Details, PolicyReach, name_workload};
 use zones::flow::{ZonePeer, copy_staged_policies};
 
-use crate::config::read_metadata;
 use crate::inspector::Inspector;
-use crate::preview::PreviewQuestion;
+use crate::preview::{PreviewQuestion, add_exceeded_limits, changes_limits};
 
-/// Asks a zone which of its proxies these policies would change.
+/// Asks a zone which of its proxies these policies would change, and which calls they would break.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct CandidatesQuestion {
     mesh: String,
@@ -50,6 +51,14 @@ impl Question for StageQuestion {
     type Answer = StageObservation;
     const NAME: &'static str = "stage";
     const TIMEOUT: Duration = Duration::from_secs(5);
+}
+
+/// The policies of a rollout, compared with those in effect.
+struct RolloutPreview {
+    /// Before and after.
+    views: [Arc<MeshView>; 2],
+    changes: Vec<Change>,
+    effect: MeshEffect,
 }
 
 /// Why a zone cannot say anything about a rollout.
@@ -105,33 +114,41 @@ impl Inspector {
 
     pub(crate) async fn list_own_candidates(&self, question: CandidatesQuestion) -> Result<ZoneCandidates, StageError> {
         let zone = self.clone();
-        let (query, reach) = run_blocking(move || zone.find_changed(question)).await?;
-        let report = self.status.collect_stage(query.clone(), None).await?;
-        Ok(run_blocking(move || {
-            rate_candidates(&query, &report.traffic, &reach, |it| report.answered.contains_key(it))
-        })
-        .await)
+        let RolloutPreview { views, changes, mut effect } = run_blocking(move || zone.preview_policies(question)).await?;
+        let changed = effect.changed_proxies.iter().filter_map(|name| views[0].dataplane(name));
+        let proxies = changed.map(|entry| with_workload(entry)).collect();
+        let query = StageQuery { mesh: views[0].mesh().to_string(), proxies, ..StageQuery::default() };
+        let (report, traffic) = futures::join!(self.status.collect_stage(query.clone(), None), self.measure_traffic(&query.mesh));
+        let (report, traffic) = (report?, Arc::new(traffic));
+        if changes_limits(&changes) {
+            add_exceeded_limits(&mut effect, views.clone(), Arc::clone(&traffic)).await;
+        }
+        let rate = move || {
+            let reach = list_reach([&views[0], &views[1]], &changes);
+            let mut candidates = rate_candidates(&query, &report.traffic, &reach, |it| report.answered.contains_key(it));
+            candidates.broken = list_seen_breaks(&effect, &traffic.hour);
+            candidates
+        };
+        Ok(run_blocking(rate).await)
     }
 
-    /// The proxies that a preview finds.
-    fn find_changed(&self, question: CandidatesQuestion) -> Result<(StageQuery, Vec<PolicyReach>), StageError> {
+    fn preview_policies(&self, question: CandidatesQuestion) -> Result<RolloutPreview, StageError> {
         let (CandidatesQuestion { mesh, policies, copies }, state) = (question, self.status.store.snapshot());
         let (view, namespace) =
             (self.mesh_view(&state, &mesh), self.status.store.namespace_of_copies().filter(|_| copies));
         let changes = list_changes(&mesh, policies.iter().map(|(new, staged)| (new, staged)), namespace, |key| {
             view.resource(key)
         })?;
-        let metadata = |name: &str| read_metadata(&state, &Key::new(DATAPLANE, &mesh, name)).unwrap_or_default();
-        let changed = analysis::preview::compare(&view, &changes, metadata, |_| false)?.effect.changed_proxies;
-        let proxies =
-            changed.iter().filter_map(|name| view.dataplane(name)).map(|entry| with_workload(entry)).collect();
-        let reach = list_reach([&view, &view.fold(&changes).0], &changes);
-        Ok((StageQuery { mesh, proxies, ..StageQuery::default() }, reach))
+        let comparison = self.compare_mesh(&state, &view, &changes)?;
+        Ok(RolloutPreview { views: [view, Arc::new(comparison.after)], changes, effect: comparison.effect })
     }
 
     pub(crate) async fn observe_own_stage(&self, request: StageRequest) -> Result<StageObservation, StageError> {
         let state = self.status.store.snapshot();
         let view = self.mesh_view(&state, &request.mesh);
+        if let Some(problems) = explain_stop(&view, &request.rollout) {
+            return Ok(StageObservation::from_stop(problems));
+        }
         let members = request.members.get(&*view.settings().zone).cloned();
         let staged = match (&members, view.staged()) {
             (None, _) => None,
@@ -142,19 +159,27 @@ impl Inspector {
             (Some(_), _) => return Err(StageError::NotReceived),
         };
         let (members, thresholds) = (members.unwrap_or_default(), self.traffic_thresholds);
-        let entries = Vec::from_iter(view.dataplanes().filter(|entry| members.contains(entry.name())).cloned());
-        let query = build_query(&view, &request, &entries);
+        let compared = (Arc::clone(&view), staged.clone());
+        let reach = run_blocking(move || compared.1.map(|it| list_reach([&compared.0, &it.view], &it.changes))).await.unwrap_or_default();
+        let is_affected = |name: &str| members.proxies.contains(name) || members.all && reach.iter().any(|it| it.proxies.contains(name));
+        let entries = Vec::from_iter(view.dataplanes().filter(|entry| is_affected(entry.name())).cloned());
+        let served = list_served(&view, &entries);
+        let mut query = build_query(&view, &request, &entries);
+        if reach.iter().any(|it| it.inbound) {
+            query.served.clone_from(&served);
+        }
         let report = self.status.collect_stage(query.clone(), staged.as_ref().map(|it| &it.rollout.key)).await?;
         let observe = move || {
             let StageReport { traffic, answered, rejections } = report;
             let facts = StageFacts {
+                request: &request,
                 query: &query,
                 members: &members,
                 traffic: &traffic,
-                reach: &staged.map(|it| list_reach([&view, &it.view], &it.changes)).unwrap_or_default(),
+                reach: &reach,
                 answered: &answered,
                 rejections,
-                served: list_served(&view, &entries),
+                served,
                 others: view.dataplanes().count() - entries.len(),
                 is_online: &|name| state.is_proxy_online(&Key::new(DATAPLANE, &query.mesh, name)),
                 thresholds,
@@ -163,6 +188,14 @@ impl Inspector {
         };
         Ok(run_blocking(observe).await)
     }
+}
+
+/// Why this zone has taken back the rollout of its global control plane with this name; `None` if it has not.
+fn explain_stop(view: &MeshView, name: &str) -> Option<Vec<String>> {
+    let mut copies = view.list_kind(MESH_ROLLOUT).filter(|it| display_name(it) == name);
+    let status = RolloutStatus::from_rollout(copies.find_map(|copy| find_stop(copy, view.list_kind(MESH_ROLLOUT)))?);
+    let aborted = || vec!["a user of the zone aborted the rollout".to_owned()];
+    Some(if status.problems.is_empty() { aborted() } else { status.problems.clone() })
 }
 
 fn with_workload(entry: &DataplaneEntry) -> (Arc<str>, Arc<str>) {
@@ -174,8 +207,8 @@ fn list_reach(views: [&MeshView; 2], changes: &[Change]) -> Vec<PolicyReach> {
 }
 
 fn build_query(view: &MeshView, request: &StageRequest, members: &[Arc<DataplaneEntry>]) -> StageQuery {
-    let StageRequest { rollout_age_s, stage_age_s, .. } = *request;
-    let mut query = StageQuery { mesh: request.mesh.clone(), rollout_age_s, stage_age_s, ..StageQuery::default() };
+    let StageRequest { rollout_age_s, stage_age_s, selection_age_s, .. } = *request;
+    let mut query = StageQuery { mesh: request.mesh.clone(), rollout_age_s, stage_age_s, selection_age_s, ..StageQuery::default() };
     for entry in members {
         let (name, workload) = with_workload(entry);
         let egresses =

@@ -51,6 +51,7 @@ impl Evaluator for ScriptedChecks {
 
 fn failing(service: &str, root_cause: Option<&str>, duration_s: u32) -> (CheckCode, CheckItem) {
     let calls = ProblemScope {
+        cause: None,
         port: ReportedPort { service: service.to_owned(), section: "80".into(), mesh: "m".into() },
         is_denial: false,
         root_cause: root_cause.map(str::to_owned),

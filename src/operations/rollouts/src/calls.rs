@@ -6,20 +6,31 @@
 
 use std::collections::BTreeMap;
 
-use call_stats::FailureCause::{AuthorizationSkipped, AuthorizationUnavailable, NoRoute};
+use call_stats::FailureCause::{self, AuthorizationSkipped, AuthorizationUnavailable, NoRoute, RateLimit, Timeout};
 use call_stats::{
     CallTally, CallViewpoint, ComparedCalls, Measure, MeasuredCalls, ReportedPort, StageTraffic, TrafficThresholds,
 };
 use model::Kri;
-use model::kinds::mesh_rollout::{CallCounts, StageCounts};
+use model::kinds::mesh_rollout::CallPair;
 use xds::view::PolicyReach;
 
 /// So many calls must succeed before a stage or a policy counts as tested.
 pub(crate) const EVIDENCE_CALLS: u64 = 20;
 /// Fewer calls are not compared with.
-const REFERENCE_CALLS_MIN: f64 = 10.0;
+pub(crate) const REFERENCE_CALLS_MIN: f64 = 10.0;
 /// One comparison exceeds this log-likelihood ratio by chance about once in 250,000.
-const LOG_RATIO_MIN: f64 = 10.0;
+pub(crate) const LOG_RATIO_MIN: f64 = 10.0;
+/// The causes of failures that come from the configuration of a proxy, and not from an application or the network.
+const POLICY_CAUSES: [FailureCause; 8] = [
+    FailureCause::Blocked,
+    FailureCause::CircuitBreaker,
+    FailureCause::Denied,
+    FailureCause::InjectedFault,
+    FailureCause::ProxyError,
+    NoRoute,
+    RateLimit,
+    Timeout,
+];
 
 /// The calls of one workload or zone to one port.
 #[derive(Clone, Copy)]
@@ -28,8 +39,10 @@ pub(crate) struct CallRow<'a> {
     pub(crate) viewpoint: CallViewpoint,
     pub(crate) group: &'a str,
     pub(crate) calls: &'a ComparedCalls,
+    /// Set if these are only the calls that a route has led from that port to this one.
+    pub(crate) routed_from: Option<&'a ReportedPort>,
     /// The other proxies of the same workload, or else of other workloads.
-    others: &'a CallTally,
+    pub(crate) others: &'a CallTally,
 }
 
 /// The rows of the proxies of a stage, by group.
@@ -37,11 +50,13 @@ pub(crate) fn list_rows(traffic: &StageTraffic) -> BTreeMap<&str, Vec<CallRow<'_
     let mut rows = BTreeMap::<_, Vec<_>>::new();
     for (port, viewpoints) in &traffic.ports {
         for (&viewpoint, groups) in viewpoints {
+            // A caller is compared with all calls to the instances outside the stage.
+            let control = if viewpoint == CallViewpoint::Caller { CallViewpoint::Reached } else { viewpoint };
+            let unnamed = viewpoints.get(&control).and_then(|groups| groups.get(""));
             for (group, calls) in groups.iter().filter(|(group, _)| !group.is_empty()) {
-                let rest =
-                    groups.get("").filter(|it| calls.others.calls() < it.others.calls().min(REFERENCE_CALLS_MIN));
+                let rest = unnamed.filter(|it| calls.others.calls() < it.others.calls().min(REFERENCE_CALLS_MIN));
                 let others = &rest.unwrap_or(calls).others;
-                rows.entry(&**group).or_default().push(CallRow { port, viewpoint, group, calls, others });
+                rows.entry(&**group).or_default().push(CallRow { port, viewpoint, group, calls, routed_from: None, others });
             }
         }
     }
@@ -52,16 +67,10 @@ pub(crate) fn count_successes(tally: &CallTally) -> u64 {
     (tally.calls() - tally.failed(|_| true)) as u64
 }
 
-pub(crate) fn add_counts(sum: &mut StageCounts, StageCounts { staged, before, others }: StageCounts) {
-    for (sum, added) in [(&mut sum.staged, staged), (&mut sum.before, before), (&mut sum.others, others)] {
-        (sum.total, sum.failed) = (sum.total.saturating_add(added.total), sum.failed.saturating_add(added.failed));
-    }
-}
-
 /// By how much the share of a measure must rise. Real traffic varies more than independent calls would, and failures vary least.
-fn choose_rise_min(measure: Measure) -> f64 {
+pub(crate) fn choose_rise_min(measure: Measure) -> f64 {
     match measure {
-        // Only gateways are measured by cause. One port has all their routes, so even a small share counts.
+        // A gateway has all its routes on one port, and a caller reaches only some staged instances, so a small share counts.
         Measure::FailedWith(_) => 0.0,
         Measure::Failed | Measure::FailedByDenial(_) => 0.02,
         _ => 0.2,
@@ -90,7 +99,7 @@ fn format_percent(calls: MeasuredCalls) -> String {
 }
 
 /// How much better two shares explain both samples than one.
-fn compute_log_ratio(first: MeasuredCalls, second: MeasuredCalls) -> f64 {
+pub(crate) fn compute_log_ratio(first: MeasuredCalls, second: MeasuredCalls) -> f64 {
     let log_likelihood = |MeasuredCalls { bad, all }| -> f64 {
         [bad, all - bad].into_iter().filter(|it| *it > 0.0).map(|it| it * (it / all).ln()).sum()
     };
@@ -109,6 +118,19 @@ fn has_abandoned_backend(group: &[CallRow<'_>]) -> bool {
     })
 }
 
+/// `NAME[.NAMESPACE]` of the service or gateway of a port; `None` for a host outside the mesh.
+pub(crate) fn name_service(port: &ReportedPort) -> Option<String> {
+    Kri::parse(&port.service).map(|kri| analysis::namespaced_name(&kri))
+}
+
+pub(crate) fn name_port(port: &ReportedPort) -> String {
+    match (name_service(port), &*port.section) {
+        (Some(service), section) => format!("{service}:{section}"),
+        (None, "") => "addresses that are no service".to_owned(),
+        (None, host) => host.to_owned(),
+    }
+}
+
 /// Calls that are worse in a stage.
 pub(crate) struct Regression {
     pub(crate) message: String,
@@ -122,21 +144,26 @@ impl CallRow<'_> {
         match self.viewpoint {
             CallViewpoint::Sent => reach.outbound || reach.services.contains(&self.port.service),
             // A zone egress applies the rules for an external service to the calls that it receives.
-            CallViewpoint::Received => {
+            CallViewpoint::Received | CallViewpoint::Reached | CallViewpoint::Caller => {
                 let is_external = || {
                     Kri::parse(&self.port.service).is_some_and(|it| it.kind == model::registry::MESH_EXTERNAL_SERVICE)
                 };
                 reach.inbound || (reach.services.contains(&self.port.service) && is_external())
             }
-            CallViewpoint::Reached | CallViewpoint::ReachedZone => false,
+            CallViewpoint::ReachedZone => false,
         }
     }
 
-    pub(crate) fn count(&self) -> StageCounts {
-        let [staged, before, others] = [&self.calls.staged, &self.calls.before, self.others]
-            .map(|it| Measure::Failed.count(it))
-            .map(|it| CallCounts { total: it.all as u64, failed: it.bad as u64 });
-        StageCounts { staged, before, others }
+    /// Whether the operator has accepted that these calls fail. A server cannot tell its callers apart, and the preview has
+    /// named all callers that it would deny.
+    pub(crate) fn is_accepted(&self, accepted: &[CallPair]) -> bool {
+        let service = if accepted.is_empty() { None } else { name_service(self.port) };
+        let service = service.as_deref().unwrap_or(&self.port.section);
+        let is_denied = || self.calls.staged.main_cause(|_| true).is_some_and(FailureCause::is_denial);
+        accepted.iter().any(|pair| match self.viewpoint {
+            CallViewpoint::Sent | CallViewpoint::Caller => pair.to == service && (pair.from == self.group || is_denied()),
+            _ => pair.to == service || pair.to == self.group,
+        })
     }
 
     /// Whether these are all requests to a port of a gateway.
@@ -145,21 +172,20 @@ impl CallRow<'_> {
             && Kri::parse(&self.port.service).is_some_and(|it| it.kind == model::registry::MESH_GATEWAY)
     }
 
-    /// The requests of a gateway that no row of a backend has, because they have no route.
-    pub(crate) fn count_unrouted(&self) -> StageCounts {
-        let [staged, before, others] = [&self.calls.staged, &self.calls.before, self.others]
-            .map(|it| it.failed(|cause| cause == NoRoute) as u64)
-            .map(|failed| CallCounts { total: failed, failed });
-        StageCounts { staged, before, others }
-    }
-
     /// Scanners cause 404s in bursts. So a few more count only at a port that had none, or if a backend has lost its requests.
     fn list_gateway_measures(&self, group: &[Self]) -> impl Iterator<Item = Measure> {
-        let is_suspicious = self.count_unrouted().before.failed == 0 || has_abandoned_backend(group);
+        let is_suspicious = self.calls.before.failed(|cause| cause == NoRoute) == 0.0 || has_abandoned_backend(group);
         [AuthorizationUnavailable, AuthorizationSkipped]
             .into_iter()
             .chain(is_suspicious.then_some(NoRoute))
             .map(Measure::FailedWith)
+    }
+
+    /// The measure for responses that are much slower than usual; `None` without enough responses to compare with.
+    pub(crate) fn find_slow_measure(&self, thresholds: &TrafficThresholds) -> Option<Measure> {
+        let usual = [&self.calls.before, self.others].into_iter().filter(|it| it.responses() >= REFERENCE_CALLS_MIN);
+        let usual_ms = usual.filter_map(|it| it.latency_ms(0.9)).reduce(f64::max)?;
+        Some(Measure::Slow(thresholds.slow_limit_ms(usual_ms)))
     }
 
     /// `group` has all rows of its group, and `rows` is the number of rows that are judged at the same time.
@@ -169,29 +195,38 @@ impl CallRow<'_> {
         thresholds: &TrafficThresholds,
         rows: usize,
     ) -> Option<Regression> {
-        let usual = [&self.calls.before, self.others].into_iter().filter(|it| it.responses() >= REFERENCE_CALLS_MIN);
-        let usual_ms = usual.filter_map(|it| it.latency_ms(0.9)).reduce(f64::max);
-        let slow = usual_ms.map(|usual_ms| Measure::Slow(thresholds.slow_limit_ms(usual_ms)));
-        let measures = [
-            Measure::Failed,
-            Measure::Waiting,
-            Measure::Cancelled,
-            Measure::Stalled,
-            Measure::Unreachable,
-            Measure::Unanswered,
-            Measure::ClientError,
-        ];
-        let of_gateway = self.is_of_gateway().then(|| self.list_gateway_measures(group)).into_iter().flatten();
-        let found = measures
-            .into_iter()
-            .chain(slow)
-            .chain(of_gateway)
-            .filter_map(|measure| self.compare(measure, thresholds, rows));
-        found.chain(self.find_stop()).min_by_key(|regression| !regression.is_certain)
+        // Other failures of one caller may come from that caller, or from instances outside the stage.
+        let mut measures = vec![Measure::FailedByDenial(true), Measure::FailedWith(RateLimit), Measure::FailedWith(Timeout)];
+        if self.viewpoint != CallViewpoint::Caller {
+            measures = vec![
+                Measure::Failed,
+                Measure::Waiting,
+                Measure::Cancelled,
+                Measure::Stalled,
+                Measure::Unreachable,
+                Measure::Unanswered,
+                Measure::ClientError,
+            ];
+            measures.extend(self.find_slow_measure(thresholds));
+            measures.extend(self.is_of_gateway().then(|| self.list_gateway_measures(group)).into_iter().flatten());
+        }
+        let found = measures.into_iter().filter_map(|it| self.compare(it, choose_rise_min(it), thresholds, rows));
+        found.chain(self.find_first_failures()).min_by_key(|regression| !regression.is_certain)
+    }
+
+    /// A rare caller may have only one call in a stage. If a proxy has refused it, and never did so before, the stage waits.
+    fn find_first_failures(&self) -> Option<Regression> {
+        let ComparedCalls { staged, before, .. } = self.calls;
+        let cause = staged.main_cause(|cause| POLICY_CAUSES.contains(&cause))?;
+        let is_new = [before, self.others].iter().all(|it| it.failed(|other| other == cause) == 0.0);
+        (is_new && count_successes(staged) == 0 && count_successes(before) > 0).then(|| Regression {
+            message: format!("{} worked before, and have only failed in this stage ({})", self.describe(), cause.label()),
+            is_certain: false,
+        })
     }
 
     /// A change can stop calls before they reach the proxy, as when it removes the name of a service from DNS.
-    fn find_stop(&self) -> Option<Regression> {
+    pub(crate) fn find_stop(&self) -> Option<Regression> {
         (self.calls.has_stopped && self.calls.staged.activity() == 0.0 && self.calls.others.activity() == 0.0).then(
             || {
                 let message = format!("{} were steady, and have stopped with this stage", self.describe());
@@ -200,16 +235,18 @@ impl CallRow<'_> {
         )
     }
 
-    fn compare(&self, measure: Measure, thresholds: &TrafficThresholds, rows: usize) -> Option<Regression> {
+    /// `rise_min` is the least rise of the share that matters, from 0 to 1.
+    pub(crate) fn compare(&self, measure: Measure, rise_min: f64, thresholds: &TrafficThresholds, rows: usize) -> Option<Regression> {
         let staged = Some(measure.count(&self.calls.staged)).filter(|it| it.bad > 0.0)?;
         let mut others = measure.count(self.others);
         // Another workload that is always denied does not explain timeouts.
         if matches!(measure, Measure::Failed) {
             others.bad = self.others.failed(|cause| self.calls.staged.failed(|own| own == cause) > 0.0);
         }
-        let mut references = vec![("before", measure.count(&self.calls.before)), ("at other proxies", others)];
+        let elsewhere = if self.routed_from.is_some() { "at the other backends" } else { "at other proxies" };
+        let mut references = vec![("before", measure.count(&self.calls.before)), (elsewhere, others)];
         let is_better =
-            |reference: &MeasuredCalls| staged.share() >= 1.1 * reference.share() + choose_rise_min(measure);
+            |reference: &MeasuredCalls| staged.share() >= 1.1 * reference.share() + rise_min;
         // Even a few calls can show that the change may not be the cause.
         let is_alone = references.iter().all(|(_, sample)| sample.all == 0.0 || is_better(sample));
         references.retain(|(_, sample)| sample.all >= REFERENCE_CALLS_MIN);
@@ -235,15 +272,13 @@ impl CallRow<'_> {
         })
     }
 
-    fn describe(&self) -> String {
-        let (ReportedPort { service, section, .. }, group) = (self.port, self.group);
-        let port = Kri::parse(service).map(|kri| format!("{}:{section}", analysis::namespaced_name(&kri)));
-        let outside = if section.is_empty() { "addresses that are no service" } else { section };
-        let port = port.as_deref().unwrap_or(outside);
-        match self.viewpoint {
-            CallViewpoint::Sent => format!("the calls from {group} to {port}"),
-            CallViewpoint::Received | CallViewpoint::Reached => format!("the calls to {port} at the staged proxies"),
-            CallViewpoint::ReachedZone => format!("the calls to {port} in zone {group}"),
+    pub(crate) fn describe(&self) -> String {
+        let (port, group) = (name_port(self.port), self.group);
+        match (self.viewpoint, self.routed_from) {
+            (_, Some(called)) => format!("the calls to {} that go from {group} to the backend {port}", name_port(called)),
+            (CallViewpoint::Sent | CallViewpoint::Caller, _) => format!("the calls from {group} to {port}"),
+            (CallViewpoint::Received | CallViewpoint::Reached, _) => format!("the calls to {port} at the staged proxies"),
+            (CallViewpoint::ReachedZone, _) => format!("the calls to {port} in zone {group}"),
         }
     }
 }

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use call_stats::{CallViewpoint, ProxyActivity, StageQuery, StageTraffic, TrafficThresholds};
-use model::kinds::mesh_rollout::{StageCounts, StageMembers};
+use model::kinds::mesh_rollout::{CallPair, StageCounts, StageMembers};
 use serde::{Deserialize, Serialize};
 use xds::view::PolicyReach;
 
-use crate::calls::{add_counts, count_successes, list_rows};
+use crate::calls::{CallRow, Regression, list_rows};
+use crate::evidence::StageCalls;
 
 /// A proxy whose stream broke has crashed unless it is back within this time, with the configuration that it had.
 const RECONNECT_S: u32 = 10;
@@ -16,6 +17,8 @@ const RECONNECT_S: u32 = 10;
 pub(crate) const TOLERATED_ONE_IN: usize = 20;
 /// A report names at most so many problems.
 const PROBLEMS_MAX: usize = 10;
+/// The same for the calls that were not exercised.
+pub(crate) const UNTESTED_MAX: usize = 20;
 
 /// Keeps the first problems, and says so if there were others.
 pub(crate) fn shorten_problems(problems: &mut Vec<String>) {
@@ -45,6 +48,15 @@ pub struct StageRequest {
     pub rollout_age_s: u32,
     /// The seconds since the proxies of this stage accepted the change; until then, since they were chosen.
     pub stage_age_s: u32,
+    /// The seconds since they were chosen.
+    #[serde(default)]
+    pub selection_age_s: u32,
+    /// The calls that may fail.
+    #[serde(default)]
+    pub accept: Vec<CallPair>,
+    /// The backend whose weight this stage has raised.
+    #[serde(default)]
+    pub backend: Option<String>,
 }
 
 /// The answer of a zone.
@@ -65,10 +77,25 @@ pub struct StageObservation {
     pub(crate) calls: StageCounts,
     /// For each policy, the successful calls that it applies to.
     pub(crate) evidence: Vec<u64>,
+    /// The first of the calls that the change applies to, and that were not exercised.
+    pub(crate) untested: Vec<String>,
+    /// The number of all these.
+    pub(crate) untested_total: usize,
+    /// One of them that is frequent.
+    pub(crate) awaited: Option<String>,
+}
+
+impl StageObservation {
+    /// The answer of a zone that has taken the stage back by itself.
+    pub fn from_stop(problems: Vec<String>) -> Self {
+        Self { problems, ..Self::default() }
+    }
 }
 
 /// What the replicas of a zone know about a stage.
 pub struct StageFacts<'a> {
+    pub request: &'a StageRequest,
+    /// It has the members that the change affects.
     pub query: &'a StageQuery,
     pub members: &'a StageMembers,
     pub traffic: &'a StageTraffic,
@@ -107,7 +134,9 @@ impl StageFacts<'_> {
         for (name, ProxyActivity { has_started, end, .. }) in &self.traffic.proxies {
             let Some((age_s, false)) = end.filter(|(age_s, _)| *age_s <= self.query.stage_age_s) else { continue };
             let is_back = is_connected(name);
-            match (self.members.contains(name), *has_started || (!is_back && age_s >= RECONNECT_S)) {
+            let is_affected = self.members.proxies.contains(&**name)
+                || self.members.all && self.reach.iter().any(|reach| reach.proxies.contains(name));
+            match (is_affected, *has_started || (!is_back && age_s >= RECONNECT_S)) {
                 (true, true) => crashed.push(name),
                 (true, false) => pending.extend((!is_back).then_some(name)),
                 (false, has_crashed) => crashed_others += usize::from(has_crashed || !is_back),
@@ -125,13 +154,20 @@ impl StageFacts<'_> {
     }
 
     fn observe_calls(&self, observation: &mut StageObservation) {
-        let rows = list_rows(self.traffic);
-        let busy = Vec::from_iter(rows.values().flatten().filter(|row| row.calls.staged != Default::default()));
+        let calls = StageCalls {
+            query: self.query,
+            rows: list_rows(self.traffic),
+            reach: self.reach,
+            accepted: &self.request.accept,
+            backend: self.request.backend.as_deref(),
+        };
+        let mut judged = Vec::from_iter(calls.rows.values().flatten().filter(|row| self.is_judged(row)));
+        // The report of a proxy in the stage names more than that of its callers.
+        judged.sort_by_key(|row| row.viewpoint);
+        let busy = judged.iter().filter(|row| row.calls.staged != Default::default()).count().max(1);
         let mut named = BTreeSet::new();
-        for row in &busy {
-            let Some(regression) = row.find_regression(&rows[row.group], &self.thresholds, busy.len()) else {
-                continue;
-            };
+        for row in judged {
+            let Some(regression) = self.find_regression(row, &calls.rows[row.group], busy) else { continue };
             match (row.viewpoint, regression.is_certain) {
                 (CallViewpoint::ReachedZone, true) => {
                     let of_zone = observation.remote_problems.entry(row.group.to_owned()).or_default();
@@ -144,25 +180,29 @@ impl StageFacts<'_> {
                 (_, false) => observation.doubt = Some(regression.message),
             }
         }
-        let mut counted = BTreeSet::new();
-        for reach in self.reach {
-            let reached = self.query.proxies.iter().filter(|(name, _)| reach.proxies.contains(name));
-            let workloads = BTreeSet::from_iter(reached.map(|(_, workload)| &**workload));
-            let mut successes = 0_u64;
-            for row in workloads.iter().filter_map(|it| rows.get(it)).flatten().filter(|row| row.is_reached_by(reach)) {
-                // Most calls may fail everywhere, and then say nothing about the change.
-                let worked = count_successes(&row.calls.staged);
-                successes =
-                    successes.saturating_add(if 2.0 * worked as f64 > row.calls.staged.calls() { worked } else { 0 });
-                if counted.insert((row.port, row.viewpoint, row.group)) {
-                    add_counts(&mut observation.calls, row.count());
-                }
-            }
-            observation.evidence.push(successes);
-        }
-        let uncounted = rows.values().flatten().filter(|row| !counted.contains(&(row.port, row.viewpoint, row.group)));
-        for row in uncounted.filter(|row| row.is_of_gateway()) {
-            add_counts(&mut observation.calls, row.count_unrouted());
-        }
+        let untested = calls.list_untested();
+        observation.untested_total = untested.names.len();
+        observation.untested = untested.names.into_iter().take(UNTESTED_MAX).collect();
+        observation.awaited = untested.awaited;
+        observation.evidence = calls.count_evidence();
+        observation.calls = calls.count_calls();
+    }
+
+    /// Calls that the change does not apply to count only if other proxies show that they would otherwise work. In a large
+    /// stage, some application is always failing for reasons of its own.
+    fn is_judged(&self, row: &CallRow<'_>) -> bool {
+        let is_reached = self.reach.iter().any(|reach| row.is_reached_by(reach)) || row.is_of_gateway();
+        let is_compared = row.viewpoint == CallViewpoint::ReachedZone || row.others.calls() > 0.0;
+        (is_reached || is_compared) && !row.is_accepted(&self.request.accept)
+    }
+
+    fn find_regression<'a>(&self, row: &CallRow<'a>, group: &[CallRow<'a>], rows: usize) -> Option<Regression> {
+        let may_stop = self.reach.iter().any(|reach| reach.may_stop_calls && row.is_reached_by(reach));
+        let found = [
+            row.find_bad_backend(group, &self.thresholds, rows),
+            row.find_regression(group, &self.thresholds, rows),
+            row.find_stop().filter(|_| may_stop),
+        ];
+        found.into_iter().flatten().min_by_key(|regression| !regression.is_certain)
     }
 }

@@ -4,14 +4,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::mesh_rollout::{
-    MeshRollout, PolicyVersion, RolloutPhase, RolloutPolicy, RolloutStatus, StageSize, StagedPolicy, UnstagedPolicy,
-    list_changes,
+    CREATED_BY_APPLY, MeshRollout, PolicyVersion, RolloutPhase, RolloutPolicy, RolloutStatus, StageSize, StagedPolicy,
+    UnstagedPolicy, is_automatic, list_changes, name_rollout,
 };
 use model::kinds::references::explain_foreign_origin;
+use model::kri::display_name;
 use model::labels::{self, KDS_SYNC, LabelSubject, Namespace, Site};
 use model::registry::{MESH, MESH_ROLLOUT, ZONE};
-use model::{Change, Key, Labels, Resource, Spec, Violations};
-use store::{State, Txn};
+use model::{Change, Key, Labels, Resource, Spec, Timestamp, Violations};
+use store::{Put, State, StatusChange, Txn};
+
+/// Why the write of a rollout cannot be built.
+#[derive(Debug, thiserror::Error)]
+pub enum RolloutWriteError {
+    #[error(transparent)]
+    Encode(#[from] serde_json::Error),
+    #[error(transparent)]
+    Labels(#[from] labels::MixedRoles),
+}
 
 /// The control plane at which rollouts were created, in one state.
 #[derive(Clone, Copy)]
@@ -30,36 +40,60 @@ impl<'a> RolloutHome<'a> {
         open.filter_map(|rollout| Some((rollout, rollout.spec()?)))
     }
 
-    /// Those of them that will write this resource.
+    /// Those of them that will write this resource. Automatic rollouts write nothing.
     pub fn list_writing(self, key: &Key) -> impl Iterator<Item = &'a Arc<Resource>> {
-        let writing = self.list_open().filter(move |(rollout, spec)| {
+        let writes = move |rollout: &&Arc<Resource>| {
             let is_same = |it: &RolloutPolicy| it.key(&rollout.key.mesh, self.system_namespace).as_ref() == Some(key);
-            key.kind.is_policy && !spec.abort && spec.policies.iter().any(is_same)
-        });
-        writing.map(|(rollout, _)| rollout)
-    }
-
-    /// The warnings for a direct write of a resource.
-    pub fn warn_of_superseded(self, key: &Key) -> impl Iterator<Item = String> {
-        self.list_writing(key).map(|it| format!("this ends rollout {}, and takes back all its changes", it.key.name))
+            rollout.spec::<MeshRollout>().is_some_and(|spec| !spec.abort && spec.policies.iter().any(is_same))
+                && self.site.is_origin_of(&rollout.meta.labels)
+                && !is_automatic(rollout)
+                && !RolloutStatus::from_rollout(rollout).phase.has_ended()
+        };
+        key.kind.is_policy.then(|| self.state.list_kind(MESH_ROLLOUT)).into_iter().flatten().filter(writes)
     }
 
     /// Adds the end of their rollouts to a direct write of these resources, even if it changes nothing.
-    ///
-    /// # Errors
-    /// If a status cannot be encoded.
-    pub fn supersede(self, keys: &[Key], mut txn: Txn) -> Result<Txn, serde_json::Error> {
+    pub(crate) fn supersede(self, keys: &[Key], mut txn: Txn, now: Timestamp) -> Result<Txn, serde_json::Error> {
         let ended =
             keys.iter().flat_map(|key| self.list_writing(key).map(move |rollout| (&rollout.key, (rollout, key))));
         for (rollout, key) in BTreeMap::from_iter(ended).into_values() {
             let mut status = Arc::unwrap_or_clone(RolloutStatus::from_rollout(rollout));
-            status.phase = RolloutPhase::Superseded;
-            status.message = UnstagedPolicy::Overwritten(key.clone()).to_string();
+            status.end(RolloutPhase::Superseded, UnstagedPolicy::Overwritten(key.clone()).to_string(), now);
             txn = txn
                 .require_as_in(self.state, rollout.key.clone())
                 .put_status(rollout.key.clone(), Spec::from_typed(status)?);
         }
         Ok(txn)
+    }
+
+    /// The write of a new rollout that the control plane deletes when it is old. `manager` is the value of `kuma.io/managed-by`.
+    ///
+    /// # Errors
+    /// If it cannot be encoded.
+    pub fn build_creation(self, mesh: &str, rollout: MeshRollout, manager: &str, now: Timestamp) -> Result<Put, RolloutWriteError> {
+        let name = name_rollout(&rollout, now);
+        let suffix = self.system_namespace.map(|namespace| format!(".{namespace}")).unwrap_or_default();
+        let spec = Spec::from_typed(rollout)?;
+        let own = [(labels::MANAGED_BY.to_owned(), manager.to_owned())].into();
+        Ok(Put {
+            key: Key::new(MESH_ROLLOUT, mesh, &format!("{name}{suffix}")),
+            labels: labels::compute(&own, &LabelSubject::new(MESH_ROLLOUT, &spec, mesh, &name), self.site)?,
+            spec,
+            status: StatusChange::Keep,
+            owner: Some(Key::global(MESH, mesh)),
+            times: None,
+        })
+    }
+
+    /// The write with which a zone takes the stage of a `copy` from its global control plane back. `status` says why.
+    ///
+    /// # Errors
+    /// If it cannot be encoded.
+    pub fn build_stop(self, copy: &Resource, status: RolloutStatus, now: Timestamp) -> Result<Txn, RolloutWriteError> {
+        let stop = MeshRollout { stops: Some(display_name(copy).to_owned()), ..MeshRollout::default() };
+        let put = self.build_creation(&copy.key.mesh, stop, CREATED_BY_APPLY, now)?;
+        let txn = Txn::new().require_present(copy.key.clone()).require_absent(put.key.clone());
+        Ok(txn.put_with(Put { status: StatusChange::Set(Spec::from_typed(status)?), ..put }))
     }
 
     /// How the policies of a new rollout will be stored, and their changes.
@@ -130,12 +164,10 @@ impl<'a> RolloutHome<'a> {
         if *self.site == Site::Global && (is_unsent(&all) || stored_labels.is_some_and(is_unsent)) {
             violations.add("labels", format!("{KDS_SYNC} keeps a version from the zones: apply it without stages"));
         }
-        StagedPolicy {
-            name: key.name.to_string(),
-            labels: all,
-            previous: stored.map(Into::into),
-            ..StagedPolicy::default()
+        if self.state.find_held(key).is_some() {
+            violations.add("name", "its stored version is held back: write it directly, because all its changes are staged");
         }
+        StagedPolicy::new(key, all, stored)
     }
 
     fn compute_labels(self, key: &Key, policy: &RolloutPolicy, spec: &Spec) -> Result<Labels, labels::MixedRoles> {
@@ -153,12 +185,18 @@ impl<'a> RolloutHome<'a> {
     }
 
     /// The changes of a rollout. Unlike a zone, it also notices a direct write of labels.
-    pub(crate) fn list_changes(
+    ///
+    /// # Errors
+    /// If one of its policies was written since it began, or cannot be read.
+    pub fn list_changes(
         self,
         mesh: &str,
         spec: &MeshRollout,
         policies: &[StagedPolicy],
     ) -> Result<Vec<Change>, UnstagedPolicy> {
+        if policies.iter().any(|policy| policy.held) {
+            return list_changes(mesh, spec.policies.iter().zip(policies), None, |key| self.state.get_in_effect(key));
+        }
         let changes = list_changes(mesh, spec.policies.iter().zip(policies), None, |key| self.state.get(key))?;
         for (change, policy) in changes.iter().zip(policies) {
             if change.alters_content() && change.before.as_deref().map(PolicyVersion::from) != policy.previous {
@@ -169,7 +207,7 @@ impl<'a> RolloutHome<'a> {
     }
 }
 
-/// The write of the last stage. It fails if one of the policies has changed since `state`.
+/// The write after the last stage. It fails if one of the policies has changed since `state`.
 pub fn build_write(state: &State, changes: &[Change]) -> Txn {
     changes.iter().filter(|change| change.alters_content()).fold(Txn::new(), |txn, Change { key, after, .. }| {
         let (txn, mesh) = (txn.require_as_in(state, key.clone()), Key::global(MESH, &key.mesh));
@@ -187,10 +225,4 @@ pub(crate) fn build_undo(state: &State, changes: &[Change]) -> Txn {
         (!rest.alters_content()).then(|| Change { after: before.clone(), ..rest })
     });
     build_write(state, &Vec::from_iter(undone))
-}
-
-/// Whether more changes than labels that no proxy depends on.
-pub(crate) fn may_change_proxies(Change { before, after, .. }: &Change) -> bool {
-    let [before, after] = [before, after].map(|policy| policy.as_ref().map(|it| (&it.spec, it.label(labels::EFFECT))));
-    before != after
 }

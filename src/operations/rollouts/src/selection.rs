@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use call_stats::{CallViewpoint, StageQuery, StageTraffic};
-use model::kinds::mesh_rollout::{StageMembers, StageSize};
+use model::kinds::mesh_rollout::{CallPair, StageMembers, StageSize};
 use serde::{Deserialize, Serialize};
 use xds::view::PolicyReach;
 
@@ -18,6 +18,9 @@ pub struct ZoneCandidates {
     pub(crate) proxies: Vec<Candidate>,
     /// The policies that change any proxy, connected or not.
     pub(crate) policies: BTreeSet<usize>,
+    /// The calls that were seen and that the policies would break, each with the reason.
+    #[serde(default)]
+    pub broken: Vec<(CallPair, String)>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -30,6 +33,9 @@ pub(crate) struct Candidate {
     pub(crate) http: bool,
     /// The policies that apply to it, and whether it has calls for them.
     pub(crate) policies: BTreeMap<usize, bool>,
+    /// Whether its workload had calls in the last hour that the change applies to.
+    #[serde(default)]
+    pub(crate) is_used: bool,
 }
 
 /// `query` has the proxies that would change, and `traffic` is its answer. `reach` has an item for each policy.
@@ -43,12 +49,11 @@ pub fn rate_candidates(
     query.proxies.values().for_each(|workload| *sizes.entry(workload).or_default() += 1);
     for (name, workload) in &query.proxies {
         let activity = traffic.proxies.get(name).copied().unwrap_or_default();
-        let (mut calls, mut http, mut policies) = (0, false, BTreeMap::new());
+        let (mut calls, mut http, mut is_used, mut policies) = (0, false, false, BTreeMap::new());
         for (index, reach) in reach.iter().enumerate().filter(|(_, reach)| reach.proxies.contains(name)) {
-            let own = rows.get(&**workload).into_iter().flatten().filter(|row| {
-                row.is_reached_by(reach)
-                    && if row.viewpoint == CallViewpoint::Sent { activity.sends } else { activity.receives }
-            });
+            let reached = rows.get(&**workload).into_iter().flatten().filter(|row| row.is_reached_by(reach));
+            is_used |= reached.clone().next().is_some();
+            let own = reached.filter(|row| if row.viewpoint == CallViewpoint::Sent { activity.sends } else { activity.receives });
             let sum = call_stats::CallTally::sum(own.map(|row| &row.calls.before));
             (calls, http) = (count_successes(&sum).div_ceil(sizes[workload]).max(calls), http || sum.requests > 0);
             policies.insert(index, count_successes(&sum) > 0);
@@ -61,6 +66,7 @@ pub fn rate_candidates(
                 calls,
                 http,
                 policies,
+                is_used,
             });
         }
     }
@@ -87,41 +93,72 @@ fn rank(zones: &BTreeMap<String, ZoneCandidates>) -> Vec<(&String, &Candidate)> 
     ranked.into_iter().map(|(_, zone, candidate)| (zone, candidate)).collect()
 }
 
-/// Adds the proxies of a stage to those of earlier ones, and one for each of the policies in `untested` that has none. Returns
-/// how many candidates are members now.
-pub(crate) fn add_members(
-    members: &mut BTreeMap<String, StageMembers>,
-    size: &StageSize,
-    zones: &BTreeMap<String, ZoneCandidates>,
-    untested: &[usize],
-) -> usize {
-    let ranked = rank(zones);
-    let wanted = match size {
-        StageSize::Count(count) => *count as usize,
-        StageSize::Percent(percent) => (ranked.len() * usize::from(*percent)).div_ceil(100),
-        StageSize::All => ranked.len(),
-        StageSize::Zone(named) => {
-            let open =
-                zones.iter().filter(|(zone, it)| !it.proxies.is_empty() && members.get(*zone).is_none_or(|it| !it.all));
-            let smallest = open.min_by_key(|(_, it)| (it.proxies.iter().all(|it| it.calls == 0), it.proxies.len()));
-            let zone = named.as_ref().or(smallest.map(|(zone, _)| zone));
-            members.extend(zone.map(|zone| (zone.clone(), StageMembers { all: true, proxies: BTreeSet::new() })));
-            0
+/// Which proxies a stage gets besides those of earlier stages.
+pub(crate) struct StageSelection<'a> {
+    pub(crate) size: &'a StageSize,
+    /// It gets a proxy for each of these policies, unless it has one with calls.
+    pub(crate) untested: &'a [usize],
+    /// Whether it gets a proxy of each zone, and of each workload with calls in each zone.
+    pub(crate) is_covering: bool,
+}
+
+impl StageSelection<'_> {
+    /// Adds the proxies to the members. Returns how many candidates were members before, and how many are now.
+    pub(crate) fn add_members(
+        &self,
+        members: &mut BTreeMap<String, StageMembers>,
+        zones: &BTreeMap<String, ZoneCandidates>,
+    ) -> [usize; 2] {
+        let (mut chosen, mut rest): (Vec<_>, Vec<_>) =
+            rank(zones).into_iter().partition(|(zone, it)| members.get(*zone).is_some_and(|own| own.contains(&it.name)));
+        let known = chosen.len();
+        let whole_zones = self.choose_zones(&rest, zones);
+        let wanted = match self.size {
+            StageSize::Count(count) => *count as usize,
+            StageSize::Percent(percent) => ((known + rest.len()) * usize::from(*percent)).div_ceil(100),
+            StageSize::Zone(_) | StageSize::All => 0,
+        };
+        if self.is_covering {
+            let mut workloads = BTreeSet::from_iter(chosen.iter().map(|(zone, it)| (*zone, &it.workload)));
+            chosen.extend(rest.extract_if(.., |(zone, it)| it.is_used && workloads.insert((*zone, &it.workload))));
+            let mut covered = BTreeSet::from_iter(chosen.iter().map(|(zone, _)| *zone));
+            chosen.extend(rest.extract_if(.., |(zone, _)| covered.insert(*zone)));
         }
-    };
-    let (mut chosen, mut rest): (Vec<_>, Vec<_>) =
-        ranked.into_iter().partition(|(zone, it)| members.get(*zone).is_some_and(|own| own.contains(&it.name)));
-    let known = chosen.len();
-    chosen.extend(rest.drain(..wanted.saturating_sub(known).min(rest.len())));
-    for policy in untested {
-        let fit = |(_, candidate): &(_, &Candidate)| candidate.policies.get(policy).copied();
-        let best = rest.iter().map(fit).enumerate().min_by_key(|(_, fit)| Reverse(*fit));
-        if let Some((index, _)) = best.filter(|(_, best)| *best > chosen.iter().filter_map(fit).max()) {
-            chosen.push(rest.remove(index));
+        let missing = wanted.saturating_sub(chosen.len()).min(rest.len());
+        chosen.extend(rest.drain(..missing));
+        chosen.extend(rest.extract_if(.., |(zone, _)| whole_zones.contains(zone)));
+        for policy in self.untested {
+            let fit = |(_, candidate): &(_, &Candidate)| candidate.policies.get(policy).copied();
+            let best = rest.iter().map(fit).enumerate().min_by_key(|(_, fit)| Reverse(*fit));
+            if let Some((index, _)) = best.filter(|(_, best)| *best > chosen.iter().filter_map(fit).max()) {
+                chosen.push(rest.remove(index));
+            }
+        }
+        for (zone, candidate) in chosen[known..].iter().filter(|(zone, _)| !whole_zones.contains(zone)) {
+            members.entry((*zone).clone()).or_default().proxies.insert(candidate.name.to_string());
+        }
+        for zone in whole_zones {
+            members.entry(zone.clone()).or_default().all = true;
+        }
+        [known, chosen.len()]
+    }
+
+    /// The zones that get the change as a whole. `rest` has the candidates that are no members yet.
+    fn choose_zones<'z>(
+        &self,
+        rest: &[(&'z String, &Candidate)],
+        zones: &'z BTreeMap<String, ZoneCandidates>,
+    ) -> BTreeSet<&'z String> {
+        let open = BTreeSet::from_iter(rest.iter().map(|(zone, _)| *zone));
+        match self.size {
+            StageSize::Count(_) | StageSize::Percent(_) => BTreeSet::new(),
+            StageSize::All => open,
+            StageSize::Zone(Some(named)) => zones.keys().filter(|zone| *zone == named).collect(),
+            StageSize::Zone(None) => {
+                let open = zones.iter().filter(|(zone, _)| open.contains(zone));
+                let smallest = open.min_by_key(|(_, it)| (it.proxies.iter().all(|it| it.calls == 0), it.proxies.len()));
+                smallest.map(|(zone, _)| zone).into_iter().collect()
+            }
         }
     }
-    for (zone, candidate) in &chosen[known..] {
-        members.entry((*zone).clone()).or_default().proxies.insert(candidate.name.to_string());
-    }
-    chosen.len()
 }

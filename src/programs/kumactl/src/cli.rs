@@ -36,7 +36,7 @@ pub(crate) use resources::{
     ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, FilterFlags, GetFlags, InspectFlags, Subdirectories,
     WaitFlags,
 };
-pub(crate) use rollout::{RolloutCommand, RolloutName};
+pub(crate) use rollout::{CanaryFlags, RolloutCommand, RolloutName, SKIP_STAGES_QUERY};
 pub(crate) use rotate::{RotateCommand, RotateFlags};
 pub(crate) use top::{CheckFlags, TopCommand, TopFlags};
 pub(crate) use values::Format;

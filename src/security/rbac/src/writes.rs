@@ -7,8 +7,9 @@ use model::kinds::mesh_identity;
 use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy};
 use model::kinds::references::{is_reserved_for_tokens, is_stored_secret};
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, ZONE_MEMBERSHIP};
+use model::kri::display_name;
 use model::labels::{GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, WORKLOAD};
-use model::registry::{DATAPLANE, KINDS, MESH, MESH_IDENTITY, MESH_PROXY_PATCH, SECRET};
+use model::registry::{DATAPLANE, KINDS, MESH, MESH_IDENTITY, MESH_PROXY_PATCH, MESH_ROLLOUT, SECRET};
 use model::{Key, Labels, Spec};
 use store::State;
 
@@ -69,7 +70,11 @@ impl Permissions {
             }
             self.check_granted(state, spec)
                 .map_err(|denied| denied.explain("because nobody may grant more than they have"))?;
-            let mut policies = spec.get::<MeshRollout>().into_iter().flat_map(|rollout| &rollout.policies);
+            let rollout = spec.get::<MeshRollout>();
+            let stopped = rollout.and_then(|it| it.stops.as_deref()).into_iter().flat_map(|name| {
+                state.in_mesh(MESH_ROLLOUT, &key.mesh).filter(move |it| display_name(it) == name).filter_map(|it| it.spec())
+            });
+            let mut policies = rollout.into_iter().chain(stopped).flat_map(|rollout| &rollout.policies);
             let staged = policies.try_for_each(|policy| self.check_staged(state, &key.mesh, policy, system_namespace));
             staged.map_err(|denied| denied.explain("because the rollout changes that policy"))
         };

@@ -14,7 +14,7 @@ use kubernetes_convert::objects::ServiceView;
 use model::kri::display_name;
 use model::labels::{HTTP_ROUTE_OWNER, namespace_of_http_route, short_namespace};
 use model::registry::{MESH, ROUTES};
-use model::{Key, Labels, Resource};
+use model::{Fault, Key, Labels, Resource};
 use policy::backend::Referrer;
 use policy::{Policy, PolicyTargets};
 use store::State;
@@ -39,6 +39,8 @@ pub(super) struct RoutePlan {
     pub(super) changes: Vec<Change>,
     /// The route and its status, unless it is gone.
     pub(super) status: Option<(Arc<HttpRouteView>, RouteReport)>,
+    /// Why proxies do not run one of its stored policies.
+    pub(super) hold: Option<Fault>,
 }
 
 /// The writes for the route with this owner label; without inputs it is gone. Unless the control plane `knows_gateways`, their
@@ -64,6 +66,8 @@ pub(super) fn plan(
                 Err(error) => report.not_stored(&name, &error.to_string()),
             }
         }
+        plan.hold = find_hold(owner, state, &settings.system_namespace);
+        plan.hold.iter().for_each(|hold| report.set_hold(hold));
         plan.status = Some((route, report));
     }
     let stored = ROUTES
@@ -75,6 +79,13 @@ pub(super) fn plan(
         surplus.filter(|stored| knows_gateways || !Policy::read(stored).is_ok_and(|it| it.spec.is_gateway_route));
     plan.changes.extend(surplus.map(|stored| Change::Delete(stored.key.clone())));
     plan
+}
+
+fn find_hold(owner: &str, state: &State, system_namespace: &str) -> Option<Fault> {
+    let mut own = state.list_held().filter(|(key, held)| {
+        state.get(key).or(held.in_effect.as_ref()).is_some_and(|it| owner_of(it, system_namespace) == Some(owner))
+    });
+    own.find_map(|(key, _)| state.describe_hold(key))
 }
 
 impl RouteInputs {

@@ -1,7 +1,10 @@
 //! Reconciles routes, and the BackendTLSPolicies that become part of them.
 
+use kubernetes_convert::controllers::gateway_api::HttpRouteView;
 use kubernetes_convert::controllers::gateway_api::gateways::BackendTlsPolicy;
 use kubernetes_convert::objects::ObjectMeta;
+use model::Fault;
+use serde::de::IgnoredAny;
 use serde_json::json;
 use store::Store;
 
@@ -10,6 +13,7 @@ use super::discovery::{GATEWAYS, TLS_POLICIES};
 use super::inputs::{RoutePlan, plan};
 use super::queue::Subject;
 use super::reconciler::{Reconciler, format_now};
+use crate::events::Report;
 use crate::objects::ObjectId;
 use crate::write::{WriteError, write};
 
@@ -35,7 +39,7 @@ impl Reconciler<'_> {
         // A large route takes long, and this thread also renews the lease and answers webhooks.
         let (label, state, conversion) = (owner.to_owned(), self.store.snapshot(), self.settings.dataplane.clone());
         let knows_gateways = self.served.has(GATEWAYS);
-        let RoutePlan { changes, mut status } =
+        let RoutePlan { changes, mut status, hold } =
             tokio::task::spawn_blocking(move || plan(&label, inputs, knows_gateways, &state, &conversion)).await?;
         let mut written = Ok(());
         for change in &changes {
@@ -55,8 +59,28 @@ impl Reconciler<'_> {
         if let Some((route, report)) = status.filter(|_| written.is_ok() || !awaits_retry) {
             let status = report.parents(&route, &format_now()).map(|parents| json!({"parents": parents}));
             self.write_status(route.kind.plural(), &route.metadata, status).await?;
+            self.report_hold(&route, hold).await;
         }
         written
+    }
+
+    /// Writes an event when the rollout of a route begins, fails or completes.
+    async fn report_hold(&mut self, route: &HttpRouteView, hold: Option<Fault>) {
+        let is_new = route.find_hold_reason() != hold.as_ref().map(|hold| hold.reason.name());
+        let Some(version) = self.served.versions.get(route.kind.plural()).filter(|_| is_new) else { return };
+        let report = Report {
+            kind: route.kind.name(),
+            object: route.metadata.clone(),
+            is_warning: hold.as_ref().is_some_and(|hold| !hold.reason.is_warning()),
+            reason: hold.as_ref().map_or("Applied", |hold| hold.reason.name()),
+            action: "Apply",
+            note: hold.map_or_else(|| "all proxies get its current version".to_owned(), |hold| hold.message),
+            reporter: "kuma.io/control-plane",
+        };
+        let (directory, event) = report.event(version, &self.settings.instance);
+        if let Err(error) = self.api.create::<IgnoredAny>(&directory, &event).await {
+            tracing::debug!(%error, reason = report.reason, "could not create an event");
+        }
     }
 
     /// Writes only its status.

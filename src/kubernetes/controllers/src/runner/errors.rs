@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kubernetes_convert::objects::CallerKind;
-use model::registry::{DATAPLANE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_SERVICE, WORKLOAD, ZONE};
+use model::kinds::mesh_rollout::STAGED_NAMESPACES;
+use model::registry::{CONFIG, DATAPLANE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_SERVICE, WORKLOAD, ZONE};
 use model::{Fault, FaultReason, Key};
 
 use crate::plan::refusals::Refusals;
@@ -82,6 +83,11 @@ impl GenerationErrors {
     /// Sets or clears the error of the Gateway whose MeshGateway has this name.
     pub(crate) fn set_gateway(&self, name: &str, error: Option<&str>) {
         set_message(&mut self.lock().not_generated, Key::new(MESH_GATEWAY, "", name), error);
+    }
+
+    /// Sets or clears why the labels of namespaces that ask for stages are not in effect.
+    pub(crate) fn set_staged_namespaces(&self, error: Option<&str>) {
+        set_message(&mut self.lock().not_generated, Key::global(CONFIG, STAGED_NAMESPACES), error);
     }
 
     pub(crate) fn clear_gateway_api(&self) {

@@ -96,7 +96,7 @@ pub(crate) async fn start_as(
         lease_duration: Duration::from_secs(15),
         renew_deadline: Duration::from_secs(10),
     };
-    let store = KubernetesStore::open(api.clone(), "kuma-system", election).await.unwrap();
+    let store = KubernetesStore::open(api.clone(), "kuma-system", "zone", election).await.unwrap();
     let (names, asked) = mpsc::unbounded_channel();
     let sidecars = Arc::new(AskedSidecars { names, has_answered: AtomicBool::new(false) });
     let (leadership, controlled) = (store::Store::leadership(&store), store.clone());

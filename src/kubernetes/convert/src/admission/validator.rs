@@ -1,5 +1,6 @@
 //! Whether a resource keeps the rules: those of its kind, and those that need to know the cluster.
 
+use model::kinds::mesh_rollout::MeshRollout;
 use model::kinds::mesh_service::{MeshService, MeshServiceSelector};
 use model::labels::{self, Namespace};
 use model::{Document, Form, Key, Labels, Scope, Spec, Violations, names, producer, registry};
@@ -61,6 +62,9 @@ pub fn check_resource(
     if is_for_clients && !is_privileged && !settings.trusts_producers {
         violations.append(producer::validate(resource.kind, &resource.spec, &request.namespace));
     }
+    if let Some(rollout) = resource.spec.get::<MeshRollout>().filter(|_| !is_of_operator(request, settings)) {
+        violations.append(check_team_rollout(rollout, &request.namespace, settings));
+    }
     if let Some(service) = resource.spec.get::<MeshService>() {
         violations.append(service.check_site(&settings.site));
     }
@@ -112,6 +116,14 @@ pub fn written_by_tenant(request: &AdmissionRequest, settings: &AdmissionSetting
 
 fn is_of_operator(request: &AdmissionRequest, settings: &AdmissionSettings) -> bool {
     settings.is_privileged(&request.user_info.username) || request.namespace == settings.system_namespace
+}
+
+fn check_team_rollout(rollout: &MeshRollout, namespace: &str, settings: &AdmissionSettings) -> Violations {
+    let mut violations = rollout.check_namespace(namespace);
+    if !settings.trusts_producers {
+        violations.append(rollout.check_producers(namespace));
+    }
+    violations
 }
 
 /// A service selects only Dataplanes of its namespace. Otherwise its owner could write policies for calls to the

@@ -57,7 +57,7 @@ impl Fixture {
 
     /// Opens the store as one of several processes.
     pub(crate) async fn open(&self, identity: &str) -> KubernetesStore {
-        KubernetesStore::open(self.api().await, SYSTEM, election(identity)).await.unwrap()
+        KubernetesStore::open(self.api().await, SYSTEM, "zone", election(identity)).await.unwrap()
     }
 
     /// A request of somebody else.

@@ -18,7 +18,7 @@ async fn open(fixture: &Fixture, identity: &str, lease_s: u64) -> KubernetesStor
     let lease_duration = Duration::from_secs(lease_s);
     let election =
         ElectionSettings { identity: identity.to_owned(), lease_duration, renew_deadline: lease_duration * 4 / 5 };
-    KubernetesStore::open(fixture.api().await, SYSTEM, election).await.unwrap()
+    KubernetesStore::open(fixture.api().await, SYSTEM, "zone", election).await.unwrap()
 }
 
 async fn until(store: &KubernetesStore, leads: bool) -> Leadership {

@@ -53,7 +53,7 @@ async fn the_store_outlives_its_api_server() {
     cluster.create_namespace(SYSTEM, json!({})).await.unwrap();
     cluster.install_definitions().await.unwrap();
     let api = kubernetes_client::connect(Some(cluster.config().await.unwrap())).await.unwrap();
-    let store = KubernetesStore::open(api, SYSTEM, election("test")).await.unwrap();
+    let store = KubernetesStore::open(api, SYSTEM, "zone", election("test")).await.unwrap();
     let mut watch = store.watch(Some(store.commit(config("c", "1")).await.unwrap().revision), KindFilter::All);
     cluster.stop_api_server().await.unwrap();
     assert_eq!(store.snapshot().count(CONFIG), 1);
@@ -75,7 +75,7 @@ async fn the_store_outlives_its_api_server() {
 async fn missing_definitions_and_rights_are_named_with_what_mends_them(fixture: &Fixture) {
     let config = fixture.cluster.config_of("system:serviceaccount:kuma-system:nobody", &["system:authenticated"]).await;
     let api = kubernetes_client::connect(Some(config.unwrap())).await.unwrap();
-    let error = KubernetesStore::open(api, SYSTEM, election("nobody")).await.err().unwrap();
+    let error = KubernetesStore::open(api, SYSTEM, "zone", election("nobody")).await.err().unwrap();
     assert!(matches!(&error, KubernetesStoreError::MissingRights(missing) if missing.len() > 30), "{error}");
     let text = error.to_string();
     assert!(text.contains("list meshes") && text.contains("kumactl install control-plane"), "{text}");
@@ -86,7 +86,7 @@ async fn missing_definitions_and_rights_are_named_with_what_mends_them(fixture: 
         fixture.cluster.request(Method::GET, DEFINITION, &Value::Null).await.is_err()
     });
     error.await.unwrap();
-    let error = KubernetesStore::open(fixture.api().await, SYSTEM, election("test")).await.err().unwrap().to_string();
+    let error = KubernetesStore::open(fixture.api().await, SYSTEM, "zone", election("test")).await.err().unwrap().to_string();
     fixture.cluster.install_definitions().await.unwrap();
     assert!(error.contains("workloads.kuma.io") && error.contains("kumactl install crds"), "{error}");
 }

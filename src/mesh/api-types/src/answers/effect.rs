@@ -54,6 +54,9 @@ pub struct BrokenCalls {
     pub callers: Excerpt<AffectedCaller>,
     /// The sum of the known rates of all callers. It is 0 only if all are known.
     pub calls_per_second: Option<f64>,
+    /// Whether the calls fail because their measured durations, rates or connections exceed a new limit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub measured: bool,
 }
 
 /// A caller whose calls would fail.

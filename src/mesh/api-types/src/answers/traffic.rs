@@ -302,6 +302,8 @@ pub struct ProblemScope {
     pub services: Vec<String>,
     /// The routes that have it.
     pub routes: Vec<Arc<str>>,
+    /// The resource whose change has caused it, if the evidence is decisive.
+    pub cause: Option<NamedResource>,
     /// The seconds from the first to the latest call that had it.
     pub duration_s: u32,
     /// The earlier calls of the affected series, as a result of [`call_stats::Episode::to_baseline`].

@@ -87,6 +87,7 @@ impl CallCollector {
                 self.count(line, host, |tally| {
                     tally.streaming += 1;
                     tally.stalled += u64::from(is_stalled);
+                    line.find_long_duration().into_iter().for_each(|millis| tally.add_duration(millis));
                 });
             }
             Event::RequestPending => self.count(line, host, |it| it.waiting += 1),
@@ -135,7 +136,10 @@ impl CallCollector {
         };
         // An unchecked request is still a call of the backend.
         let counted = if host.is_empty() { blamed } else { line };
-        self.count(counted, host, add_to);
+        self.count(counted, host, |tally| {
+            add_to(tally);
+            line.find_long_duration().into_iter().for_each(|millis| tally.add_duration(millis));
+        });
         if let Some(target) = self.targets.get_mut(counted.target) {
             latency_ms.into_iter().for_each(|millis| target.usual_latency.add_response(self.now, millis));
             if matches!(line.side, CallSide::Inbound | CallSide::Egress) || line.target.contains(GATEWAY_PORT_PREFIX) {

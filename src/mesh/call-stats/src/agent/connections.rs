@@ -14,7 +14,7 @@ const CONNECTIONS_MAX: usize = 50_000;
 /// So many samples can reverse the opinion about a protocol.
 const SCORE_MAX: i32 = 100;
 
-/// What the kernel knows about a connection.
+/// The kernel's counters for one connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ConnectionSample {
     pub client_bytes: u64,
@@ -62,7 +62,7 @@ impl OpenConnections {
 pub(super) struct ProtocolScore(i32);
 
 impl OpenConnection {
-    /// What has happened since the previous sample. Without a sample, the connection only counts as open.
+    /// Counts the activity of the connection since the previous sample. Without a sample, the connection only counts as open.
     pub(super) fn update(&mut self, sample: Option<ConnectionSample>, score: &mut ProtocolScore) -> CallTally {
         let mut tally = CallTally { open_connections: 1, ..CallTally::default() };
         let Some(sample) = sample else { return tally };

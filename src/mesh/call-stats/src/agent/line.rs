@@ -91,7 +91,7 @@ impl LogFormat {
         let progress = match (self, side) {
             (Self::Request | Self::FailOpenRequest, _) => "%BYTES_SENT% %DURATION%",
             (Self::Connection, CallSide::Inbound) => "%BYTES_SENT% - %BYTES_RECEIVED% %UPSTREAM_LOCAL_ADDRESS%",
-            // Its connections carry TLS, whose own messages would look like requests.
+            // The connections of a zone egress carry TLS, whose own messages would look like requests.
             (Self::Connection, CallSide::Egress) => "",
             (Self::Connection, _) => "%BYTES_SENT% - %BYTES_RECEIVED% %DOWNSTREAM_DIRECT_REMOTE_ADDRESS%",
             _ => "",
@@ -176,6 +176,15 @@ impl<'a> CallLine<'a> {
             client_bytes: next().parse().unwrap_or_default(),
             client: next().parse().ok(),
         }
+    }
+
+    /// The milliseconds that a response has lasted, if that is much longer than until its first byte. Timeouts of requests do
+    /// not apply to a WebSocket.
+    pub(super) fn find_long_duration(&self) -> Option<u64> {
+        const DURATION_MIN_MS: u64 = 100;
+        let duration_ms: u64 = self.progress.split(' ').nth(1)?.parse().ok()?;
+        let is_long = duration_ms >= DURATION_MIN_MS.max(self.latency_ms?.saturating_mul(2));
+        (is_long && self.result != Some(101)).then_some(duration_ms)
     }
 
     /// The address that the application has called, if the passthrough could not connect to it.

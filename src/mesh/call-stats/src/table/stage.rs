@@ -1,7 +1,8 @@
 //! Divides calls into those of the proxies in the stages of a rollout, the same calls before it, and those of other proxies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -11,10 +12,12 @@ use crate::series::{ReportedPort, SeriesSubject};
 use crate::symptoms::CURRENT_S;
 use crate::symptoms::stops::may_have_stopped;
 use crate::tally::CallTally;
-use crate::timeline::{UnixSeconds, window_start};
+use crate::timeline::{RETENTION_S, StoredTimeline, UnixSeconds, window_start};
 
 /// So much of the time before a rollout is compared with.
 const BASELINE_S: u32 = 600;
+/// With fewer calls in that time, all earlier calls are used.
+const BASELINE_CALLS_MIN: f64 = 10.0;
 
 /// Which calls belong to a stage. It has ages instead of times, because the clocks of control planes differ.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -25,8 +28,14 @@ pub struct StageQuery {
     pub proxies: BTreeMap<Arc<str>, Arc<str>>,
     /// The addresses that lead to proxies of the stage, each with the viewpoint and the group of its calls.
     pub addresses: BTreeMap<SocketAddr, (CallViewpoint, Arc<str>)>,
+    /// The services whose calls are also compared for each caller, because the change applies to their instances.
+    #[serde(default)]
+    pub served: BTreeSet<String>,
     /// The seconds since the proxies got the change.
     pub stage_age_s: u32,
+    /// The seconds since the proxies were chosen.
+    #[serde(default)]
+    pub selection_age_s: u32,
     /// The seconds since the first stage began.
     pub rollout_age_s: u32,
 }
@@ -43,6 +52,8 @@ pub enum CallViewpoint {
     Reached,
     /// Callers that only see the ingress of the zone of those proxies.
     ReachedZone,
+    /// One calling workload of the same zone, with its calls to all instances of the service.
+    Caller,
 }
 
 /// The calls of one group to one port. For [`CallViewpoint::Sent`] that is the called port, wherever routes led them.
@@ -55,6 +66,86 @@ pub struct ComparedCalls {
     /// Whether a replica had steady calls of the workload until the stage began, and none since.
     #[serde(default, rename = "hasStopped", skip_serializing_if = "std::ops::Not::not")]
     pub has_stopped: bool,
+    /// The calls of the stage that came too early for `staged`, because their reports may include earlier calls.
+    #[serde(default)]
+    pub early: CallTally,
+    /// The successful calls of the proxies that ran the change, in all stages.
+    #[serde(default)]
+    pub tested: u64,
+    /// The parts of `staged` that a route has led to each backend.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backends: Vec<(Arc<ReportedPort>, CallTally)>,
+}
+
+impl ComparedCalls {
+    fn add_backend(&mut self, backend: &Arc<ReportedPort>, tally: &CallTally) {
+        match self.backends.iter_mut().find(|(known, _)| known == backend) {
+            Some((_, sum)) => sum.add(tally),
+            None => self.backends.push((Arc::clone(backend), tally.clone())),
+        }
+    }
+
+    fn add(&mut self, other: &Self) {
+        self.staged.add(&other.staged);
+        self.before.add(&other.before);
+        self.others.add(&other.others);
+        self.early.add(&other.early);
+        self.has_stopped |= other.has_stopped;
+        self.tested = self.tested.saturating_add(other.tested);
+        other.backends.iter().for_each(|(backend, tally)| self.add_backend(backend, tally));
+    }
+}
+
+/// The periods of a query, by the clock of the table.
+struct Periods {
+    now: UnixSeconds,
+    stage_start: UnixSeconds,
+    /// The calls by which the stage is judged.
+    current: Range<UnixSeconds>,
+    early: Range<UnixSeconds>,
+    /// The calls of all stages.
+    rollout: Range<UnixSeconds>,
+    baseline: Range<UnixSeconds>,
+}
+
+impl Periods {
+    fn new(now: UnixSeconds, query: &StageQuery, report_interval_s: u32) -> Self {
+        let stage_start = now.saturating_sub(query.stage_age_s);
+        // The first report after a change still has calls from before it.
+        let current = stage_start + report_interval_s..u32::MAX;
+        let start = window_start(now, query.rollout_age_s);
+        Self {
+            now,
+            stage_start,
+            early: window_start(now, query.selection_age_s.max(query.stage_age_s))..current.start,
+            current,
+            rollout: now.saturating_sub(query.rollout_age_s) + report_interval_s..u32::MAX,
+            baseline: start.saturating_sub(BASELINE_S)..if query.rollout_age_s == 0 { u32::MAX } else { start },
+        }
+    }
+
+    /// Adds the calls of proxies that run the change, and returns those of the current stage.
+    fn add_staged(&self, timeline: &StoredTimeline, calls: &mut ComparedCalls, tested: &Range<UnixSeconds>) -> CallTally {
+        let [current, tested] = [&self.current, tested].map(|period| timeline.sum_period(period));
+        calls.staged.add(&current);
+        calls.tested = calls.tested.saturating_add((tested.calls() - tested.failed(|_| true)) as u64);
+        timeline.add_period_to(&mut calls.early, &self.early);
+        current
+    }
+
+    fn add_baseline(&self, timeline: &StoredTimeline, calls: &mut ComparedCalls) {
+        let mut before = timeline.sum_period(&self.baseline);
+        if before.calls() < BASELINE_CALLS_MIN {
+            timeline.add_period_to(&mut before, &(window_start(self.now, RETENTION_S)..self.baseline.start));
+        }
+        calls.before.add(&before);
+    }
+
+    fn has_stopped(&self, timeline: &StoredTimeline) -> bool {
+        let changes = [self.stage_start];
+        may_have_stopped(timeline.last_report(), &changes, self.now)
+            && timeline.read_since(self.baseline.start).find_stop(&changes, self.now).is_some()
+    }
 }
 
 /// By viewpoint and group: a workload, or for [`CallViewpoint::ReachedZone`] a zone. The group without a name has all others.
@@ -86,15 +177,19 @@ pub struct StageTraffic {
 impl TrafficTable {
     /// It reads all series of a mesh, so call it on a blocking thread.
     pub fn compare_stage(&self, now: UnixSeconds, query: &StageQuery) -> StageTraffic {
-        // The first report after a change still has calls from before it.
-        let current = now.saturating_sub(query.stage_age_s) + self.request().interval_s..u32::MAX;
-        let stage_start = [now.saturating_sub(query.stage_age_s)];
-        let start = window_start(now, query.rollout_age_s);
-        let baseline = start.saturating_sub(BASELINE_S)..if query.rollout_age_s == 0 { u32::MAX } else { start };
+        let periods = Periods::new(now, query, self.request().interval_s);
         let workloads: BTreeMap<&str, _> = query.proxies.values().map(|name| (&**name, name)).collect();
         let (mut ports, mut proxies) = (BTreeMap::<_, Groups>::new(), self.list_activity(now, query));
         for stored in self.list_ports().iter().filter(|it| *it.port.mesh == query.mesh) {
             for (subject, timeline) in &self.lock_series(stored).series {
+                if let SeriesSubject::Caller(workload, _) = subject
+                    && query.served.contains(&stored.port.service)
+                {
+                    let callers = ports.entry(Arc::clone(&stored.port)).or_default().entry(CallViewpoint::Caller);
+                    let calls = callers.or_default().entry(workload.name.as_str().into()).or_default();
+                    periods.add_staged(timeline, calls, &periods.current);
+                    periods.add_baseline(timeline, calls);
+                }
                 let (viewpoint, group, called) = match subject {
                     SeriesSubject::Caller(workload, called) | SeriesSubject::StagedCaller(workload, called) => {
                         (CallViewpoint::Sent, workloads.get(&*workload.name).copied(), called.as_ref())
@@ -116,17 +211,21 @@ impl TrafficTable {
                 };
                 let groups = ports.entry(Arc::clone(called.unwrap_or(&stored.port))).or_default();
                 let calls = groups.entry(viewpoint).or_default().entry(group.cloned().unwrap_or_default()).or_default();
-                let (is_staged, has_baseline) = match subject {
-                    SeriesSubject::StagedCaller(..) => (true, false),
-                    SeriesSubject::Caller(..) => (false, group.is_some()),
-                    _ => (group.is_some(), group.is_some()),
-                };
-                timeline.add_period_to(if is_staged { &mut calls.staged } else { &mut calls.others }, &current);
-                if has_baseline {
-                    timeline.add_period_to(&mut calls.before, &baseline);
-                    calls.has_stopped |= viewpoint == CallViewpoint::Sent
-                        && may_have_stopped(timeline.last_report(), &stage_start, now)
-                        && timeline.read_since(baseline.start).find_stop(&stage_start, now).is_some();
+                match (subject, group) {
+                    (SeriesSubject::StagedCaller(..), _) => {
+                        let current = periods.add_staged(timeline, calls, &periods.rollout);
+                        calls.add_backend(&stored.port, &current);
+                    }
+                    (_, None) => timeline.add_period_to(&mut calls.others, &periods.current),
+                    (SeriesSubject::Caller(..), Some(_)) => {
+                        timeline.add_period_to(&mut calls.others, &periods.current);
+                        periods.add_baseline(timeline, calls);
+                        calls.has_stopped |= periods.has_stopped(timeline);
+                    }
+                    (_, Some(_)) => {
+                        periods.add_staged(timeline, calls, &periods.current);
+                        periods.add_baseline(timeline, calls);
+                    }
                 }
             }
         }
@@ -161,11 +260,7 @@ impl StageTraffic {
             let known = ports.entry(port).or_default();
             for (viewpoint, groups) in viewpoints {
                 for (group, calls) in groups {
-                    let sum = known.entry(viewpoint).or_default().entry(group).or_default();
-                    sum.staged.add(&calls.staged);
-                    sum.before.add(&calls.before);
-                    sum.others.add(&calls.others);
-                    sum.has_stopped |= calls.has_stopped;
+                    known.entry(viewpoint).or_default().entry(group).or_default().add(&calls);
                 }
             }
         }

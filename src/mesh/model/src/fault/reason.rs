@@ -45,10 +45,14 @@ reasons! {
     NoIdentity,
     /// A MeshPassthrough restricts a proxy to which only the addresses of the mesh are redirected.
     PassthroughBypassed,
-    /// Some proxies run the policies of a MeshRollout instead of the stored ones.
+    /// Some proxies run the policies of a MeshRollout instead of the previous ones.
     RolloutInProgress,
     /// A MeshRollout waits for an operator.
     RolloutPaused,
+    /// Warning: a stored change is passing through its stages, and the other proxies keep the previous version.
+    Progressing,
+    /// Proxies keep the previous version of a policy, because the rollout of the stored one was reverted or aborted.
+    HeldBack,
     /// A MeshIdentity cannot issue certificates.
     IdentityNotReady,
     /// An intermediate CA from Vault was not replaced in time. All calls fail when it expires.
@@ -211,6 +215,7 @@ impl FaultReason {
                 | Self::IngressReleaseDiffers
                 | Self::RolloutInProgress
                 | Self::RolloutPaused
+                | Self::Progressing
         )
     }
 

@@ -6,6 +6,7 @@ use super::{
     IS_HEADLESS_SERVICE, KDS_SYNC, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, MANAGED_BY, MESH, NAMESPACE, ORIGIN,
     POLICY_ROLE, PROPAGATED_KEY_PREFIX, SERVICE_ACCOUNT, SERVICE_NAME, WORKLOAD, ZONE, field, is_reserved,
 };
+use crate::kinds::mesh_rollout::check_staging_labels;
 use crate::kinds::mesh_trust::rollout::{TRUST_PREFIX, TRUST_ZONES, TRUSTED_ZONE, is_rollout_label};
 use crate::meta::Labels;
 use crate::violation::Violations;
@@ -32,7 +33,7 @@ pub fn is_set_by_controller(key: &str) -> bool {
 
 /// Refuses unknown reserved labels, and unknown values of the labels that users set.
 pub fn check_known(given: &Labels) -> Violations {
-    let mut violations = Violations::new();
+    let mut violations = check_staging_labels(given);
     let is_owned = |key: &str| COMPUTED.contains(&key) || is_set_by_controller(key) || is_rollout_label(key);
     let is_checked = |key: &str| (is_reserved(key) || key.starts_with(TRUST_PREFIX)) && !is_owned(key);
     let is_misspelled_zones = |key: &str, value: &str| key == TRUSTED_ZONE && value == ENABLED;

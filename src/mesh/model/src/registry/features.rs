@@ -3,14 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use super::{KINDS, MESH_SERVICE, MESH_TRAFFIC_PERMISSION};
+use super::{KINDS, MESH_ROLLOUT, MESH_SERVICE, MESH_TRAFFIC_PERMISSION};
 use crate::descriptor::{Kind, Since};
+use crate::kinds::mesh_rollout::MeshRollout;
 use crate::kinds::mesh_service::MeshService;
 use crate::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
 use crate::resource::Spec;
 
 /// The fields that must not be ignored. Add a line for each new one; new kinds need none.
-const FIELDS: [ReleaseFeature; 2] = [
+const FIELDS: [ReleaseFeature; 3] = [
     ReleaseFeature {
         name: "conditions of permissions",
         since: Since::Release0_2,
@@ -22,6 +23,12 @@ const FIELDS: [ReleaseFeature; 2] = [
         since: Since::Release0_3,
         kind: MESH_SERVICE,
         is_used_by: |spec| spec.get::<MeshService>().is_some_and(|spec| !spec.instances_without_sidecar.is_empty()),
+    },
+    ReleaseFeature {
+        name: "weights and stops of rollouts",
+        since: Since::Release0_3,
+        kind: MESH_ROLLOUT,
+        is_used_by: |spec| spec.get::<MeshRollout>().is_some_and(|it| it.strategy.backend.is_some() || it.stops.is_some()),
     },
 ];
 

@@ -37,16 +37,15 @@ impl Session {
 
     /// Whether anything waits for [`Self::tick_retained`].
     pub fn has_retained(&self) -> bool {
-        self.type_states[Cluster as usize].has_retained() || !self.revoked_grants.is_empty()
+        self.type_states[Cluster as usize].has_retained() || !self.revoked_grants.is_empty() || !self.renewals.hooks.is_empty()
     }
 
     /// A [`RETENTION_TICK`] has passed.
     pub fn tick_retained(&mut self) {
         self.type_state(Cluster).tick_retained();
-        self.revoked_grants.values_mut().for_each(|ticks| *ticks -= 1);
-        let has_expired = self.revoked_grants.extract_if(.., |_, ticks| *ticks == 0).count() > 0;
+        let has_expired = [count_down(&mut self.revoked_grants), count_down(&mut self.renewals.hooks)].contains(&true);
         match self.offer.clone().filter(|_| has_expired) {
-            Some(Offer { revision, intended, .. }) => self.offer(revision, self.replace_runtime(&intended)),
+            Some(Offer { revision, generated, .. }) => self.offer(revision, generated),
             None => self.settle(),
         }
     }
@@ -68,4 +67,10 @@ impl Session {
         let layers = config.resources(Runtime).iter().map(|it| extend_grants(it.resource, self.revoked_grants.keys()));
         Arc::new(config.with(Runtime, layers.map(|layer| VersionedResource::new(Arc::new(layer))).collect()))
     }
+}
+
+/// Takes a tick from each entry, and returns whether any has expired.
+fn count_down<K: Ord>(entries: &mut BTreeMap<K, u8>) -> bool {
+    entries.values_mut().for_each(|ticks| *ticks -= 1);
+    entries.extract_if(.., |_, ticks| *ticks == 0).count() > 0
 }

@@ -32,10 +32,10 @@ impl Offer {
 
 impl Session {
     /// The offer of a configuration, with the trials that the proxy needs for it.
-    pub(super) fn build_offer(&self, revision: u64, intended: Arc<ProxyConfig>) -> Offer {
+    pub(super) fn build_offer(&self, revision: u64, intended: Arc<ProxyConfig>, generated: Arc<ProxyConfig>) -> Offer {
         let trials = self.list_trials(&intended);
         if trials.is_empty() {
-            return Offer { revision, config: Arc::clone(&intended), intended, trials: Arc::default() };
+            return Offer { revision, config: Arc::clone(&intended), intended, generated, trials: Arc::default() };
         }
         let listeners = intended.resources(Listener);
         let choose = |listener: ProxyResource<'_>| {
@@ -44,7 +44,7 @@ impl Session {
         };
         let offered: TypeConfig = listeners.iter().map(choose).collect();
         let config = Arc::new(intended.with(Listener, offered.with_values(listeners.values())));
-        Offer { revision, config, intended, trials: Arc::new(trials) }
+        Offer { revision, config, intended, generated, trials: Arc::new(trials) }
     }
 
     /// Offers the same configuration again if a request may have changed which trials it needs.
@@ -54,7 +54,7 @@ impl Session {
         };
         let may_change = !request.initial_versions.is_empty() || request.nonce.is_some() && !offer.trials.is_empty();
         if may_change && self.list_trials(&offer.intended) != *offer.trials {
-            self.replace_offer(self.build_offer(offer.revision, offer.intended));
+            self.replace_offer(self.build_offer(offer.revision, offer.intended, offer.generated));
         }
     }
 

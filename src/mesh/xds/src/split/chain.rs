@@ -3,7 +3,7 @@
 use prost::{Message, Name};
 
 use super::identities::AcceptedIdentities;
-use super::{http, request_checks, revocation};
+use super::{http, renewal, request_checks, revocation};
 use crate::bootstrap::ProxyMetadata;
 use crate::encode::encode;
 use crate::envoy::core::{ExtensionConfigSource, TypedExtensionConfig};
@@ -157,7 +157,9 @@ impl<'a> ChainSplit<'a> {
         let filter = if self.has_moved_http {
             http::limit_connection_age(&mut hcm);
             if self.origin == Origin::Inbound {
-                http::renew_outdated_connections(&mut hcm, &mut routes, handshake);
+                renewal::renew_outdated_connections(&mut hcm, &mut routes, handshake);
+            } else {
+                renewal::add_hook(&mut hcm);
             }
             self.move_filter(&http::name_role(&hcm), pack(&*hcm), Some(pack(&http::build_fallback(&hcm))))
         } else {

@@ -11,9 +11,8 @@ use crate::envoy::hcm::{HttpConnectionManager, HttpFilter, Rds};
 use crate::envoy::http::filter_chain::v3::FilterChainConfig;
 use crate::envoy::http::jwt_authn::v3::{JwtAuthentication, jwt_provider::JwksSourceSpecifier};
 use crate::envoy::http::rbac::v3::{Rbac, RbacPerRoute};
-use crate::envoy::route::{FilterConfig, RouteConfiguration};
+use crate::envoy::route::RouteConfiguration;
 use crate::envoy::{Any, UInt32Value, duration, is_packed, pack, required_ads_source, seconds, unpack};
-use crate::generators::envoy_builders::lua_filter;
 use crate::names::CONNECTION_MANAGER;
 use crate::proxy_config::ContentHash;
 use crate::resource_set::route_config_mut;
@@ -105,21 +104,6 @@ pub(super) fn limit_connection_age(hcm: &mut HttpConnectionManager) {
     let age = &mut hcm.common_http_protocol_options.get_or_insert_default().max_connection_duration;
     hcm.http1_safe_max_connection_duration |= age.is_none();
     age.get_or_insert(seconds(CONNECTION_AGE_S));
-}
-
-/// Asks for a new connection with the first response after a change. The filter that does so is named after the version of the
-/// connection manager, and the routes disable only the current name. It needs too much memory for hundreds of outbounds.
-pub(super) fn renew_outdated_connections(
-    hcm: &mut HttpConnectionManager,
-    routes: &mut RouteConfiguration,
-    handshake: ContentHash,
-) {
-    let name = format!("kuma.filters.http.renew.{}", ContentHash::from_content(&canonical(hcm)).mix(handshake));
-    let script = "function envoy_on_request(handle) handle:streamInfo():drainConnectionUponCompletion() end \
-                  function envoy_on_response(handle) end";
-    routes.typed_per_filter_config.insert(name.clone(), pack(&FilterConfig { disabled: true, ..Default::default() }));
-    let config_type = Some(ConfigType::TypedConfig(lua_filter(script.to_owned())));
-    hcm.http_filters.insert(0, HttpFilter { name, config_type, ..Default::default() });
 }
 
 /// What a new listener runs if Envoy rejects its first connection manager. It has no router, so it answers 504 and closes.

@@ -18,6 +18,7 @@ mod closures;
 mod http;
 mod identities;
 mod listener;
+mod renewal;
 mod request_checks;
 mod resend;
 mod revocation;
@@ -27,6 +28,7 @@ pub use closures::{Closure, ClosureCause, find_closures, list_replaced_listeners
 pub(crate) use http::take_routes;
 pub(crate) use identities::AcceptedIdentities;
 pub(crate) use listener::{SplitResources, split_listener};
+pub(crate) use renewal::RenewalHook;
 pub(crate) use resend::make_distinct;
 #[cfg(test)]
 pub(crate) use revocation::collect_grants;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::kinds::dataplane::ListenerType;
 use model::labels::GATEWAY;
-use model::registry::{MESH_EXTERNAL_SERVICE, MESH_PASSTHROUGH, MESH_SCOPE};
+use model::registry::{MESH_EXTERNAL_SERVICE, MESH_PASSTHROUGH, MESH_PROXY_PATCH, MESH_SCOPE};
 use model::{Key, Kind, Kri};
 use policy::outbound::targets::targets_of;
 use policy::selection::{Selection, select};
@@ -56,12 +56,15 @@ pub struct PolicyReach {
     pub outbound: bool,
     /// Otherwise to those to these services, as traffic reports name them.
     pub services: BTreeSet<String>,
+    /// Whether it can stop calls before a proxy sees them, by removing a name or a listener.
+    pub may_stop_calls: bool,
 }
 
 impl PolicyReach {
     /// Compares a policy in two views. The parts that are the same in both do not count.
     pub fn compare(views: [&MeshView; 2], key: &Key) -> Self {
         let (mut reach, versions) = (Self::default(), views.map(|view| view.policies.get(key).filter(|it| !it.shadow)));
+        reach.may_stop_calls = [MESH_PASSTHROUGH, MESH_PROXY_PATCH, MESH_SCOPE].contains(&key.kind);
         for (side, view) in views.into_iter().enumerate() {
             let Some(policy) = versions[side] else { continue };
             let spec = &policy.spec;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use model::kinds::mesh_rollout::{StageMembers, find_active, list_changes};
+use model::kinds::mesh_rollout::{StageMembers, find_active, find_stop, list_changes};
 use model::registry::MESH_ROLLOUT;
 use model::{Change, Resource};
 
@@ -80,11 +80,12 @@ pub(super) fn update(before: &MeshView, after: &mut MeshView, changes: &[Change]
     touched
 }
 
-/// The oldest rollout with proxies in this zone. A direct write to one of its policies ends it here at once, before its
+/// The oldest rollout with proxies in this zone, unless the zone has stopped it. A direct write to one of its policies ends it here at once, before its
 /// controller notices.
 fn find_rollout(view: &MeshView) -> Option<(&Arc<Resource>, &StageMembers, Vec<Change>)> {
     let usable = view.list_kind(MESH_ROLLOUT).filter_map(|rollout| {
-        let (spec, status) = find_active(rollout)?;
+        let (spec, status) = find_active(rollout).filter(|_| find_stop(rollout, view.list_kind(MESH_ROLLOUT)).is_none())?;
+        let spec = spec.for_current_stage(status);
         let members = status.members.get(&*view.settings.zone)?;
         let namespace = rollout.key.name.rsplit('.').next().filter(|_| view.settings.kubernetes && !rollout.is_local());
         let policies = spec.policies.iter().zip(&status.policies);

@@ -307,6 +307,7 @@ impl<'a> CallComparison<'a> {
                     message,
                     callers: Excerpt::whole(callers.into_iter().map(to_caller).collect()),
                     calls_per_second: None,
+                    measured: false,
                 }
             },
         );

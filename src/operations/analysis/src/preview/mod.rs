@@ -8,15 +8,19 @@ mod broken_calls;
 mod connections;
 mod differences;
 mod fields;
+mod limits;
 mod permissions;
 mod proxies;
 mod rates;
 mod routes;
+mod seen;
 #[cfg(test)]
 pub(crate) mod tests;
 mod wording;
 
 pub use fields::field_changes;
+pub use limits::{LIMITING_KINDS, MeasuredTraffic, list_exceeded_limits};
 pub use permissions::denies_calls;
 pub use proxies::{MeshComparison, compare};
 pub use rates::{CallRates, omit_active_callers, rank_by_rate};
+pub use seen::list_seen_breaks;

@@ -50,8 +50,10 @@ impl TrafficFacts<'_> {
         let mut details =
             Vec::from_iter(facts.into_iter().filter_map(|(label, text)| Some(ProblemDetail::new(label, text?))));
         details.extend(problem.policies.iter().cloned());
+        let mut scope = describe_scope(self.directory, problem, self.clock.now);
         if root_cause.is_none() {
             let cited = self.cite_changes(problem, changes);
+            scope.cause = cited.first().filter(|it| it.is_decisive).map(|it| it.change.resource.clone());
             details.extend(cited.iter().map(describe_change));
             details.extend(suggest_command(&problem.port.mesh, &service, &cited));
         }
@@ -64,7 +66,7 @@ impl TrafficFacts<'_> {
             details,
             since: self.clock.to_timestamp(problem.episode.since),
             root_cause,
-            scope: Some(Arc::new(describe_scope(self.directory, problem, self.clock.now))),
+            scope: Some(Arc::new(scope)),
         }
     }
 
@@ -217,6 +219,7 @@ fn describe_scope(directory: &MeshDirectory, problem: &CallProblem<'_>, now: Uni
         dataplanes: dataplanes.map(|dataplane| Arc::clone(&dataplane.key.name)).collect(),
         services: services.map(str::to_owned).collect(),
         routes: list_failing_routes(problem).cloned().collect(),
+        cause: None,
         baselines: problem.baselines.clone(),
     }
 }

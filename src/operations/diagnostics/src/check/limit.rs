@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use analysis::explain::ExplainError;
 use api_types::checks::{CheckCode, CheckReport, codes};
-use api_types::{CheckItem, NamedResource};
+use api_types::{CheckItem, NamedResource, ProblemScope};
 use model::registry::{DATAPLANE, MESH};
 use store::State;
 
@@ -51,11 +51,10 @@ impl CheckLimit {
         report.retain(|code, item| item.find_mesh() == self.mesh || is_incomplete(code));
         let Some(ServiceLimit { identifiers, resources }) = &self.service else { return };
         let calls = report.findings.iter().flat_map(|finding| &finding.items).filter_map(|item| item.calls.as_ref());
-        let roots =
-            BTreeSet::from_iter(calls.filter(|it| it.involves(identifiers)).filter_map(|it| it.root_cause.clone()));
+        let is_selected = select_with_root_causes(calls.map(|it| &**it).collect(), |it| it.involves(identifiers));
         let is_instance = |name: &str| resources.iter().any(|it| it.kind == DATAPLANE.name && it.name == name);
         report.retain(|code, item| match &item.calls {
-            Some(calls) => calls.involves(identifiers) || roots.contains(&calls.port.service),
+            Some(calls) => is_selected(calls),
             None => {
                 is_incomplete(code)
                     || is_instance(&item.dataplane)
@@ -65,4 +64,13 @@ impl CheckLimit {
         // These rates are those of the whole mesh.
         report.traffic = None;
     }
+}
+
+/// A filter for the problems that `is_meant` accepts, and for their root causes among `all`.
+pub(crate) fn select_with_root_causes<F>(all: Vec<&ProblemScope>, is_meant: F) -> impl Fn(&ProblemScope) -> bool + use<F>
+where
+    F: Fn(&ProblemScope) -> bool,
+{
+    let roots = BTreeSet::from_iter(all.into_iter().filter(|calls| is_meant(calls)).filter_map(|calls| calls.root_cause.clone()));
+    move |calls| is_meant(calls) || roots.contains(&calls.port.service)
 }

@@ -87,8 +87,7 @@ impl Inspector {
                     format!("{} {} reached stage {number} of {outcome}rollout {name}", policy.kind, policy.name);
                 RecentChange {
                     versions: versions.clone(),
-                    // The status of a rollout is not written after its end.
-                    revert_time: is_reverted.then_some(rollout.meta.modification_time),
+                    revert_time: is_reverted.then_some(status.end_time.unwrap_or(rollout.meta.modification_time)),
                     ..RecentChange::new(stage.start_time, description, resource.clone())
                 }
             }));
@@ -104,7 +103,7 @@ impl Inspector {
         policy: &RolloutPolicy,
     ) -> Option<Vec<Arc<Resource>>> {
         let key = policy.key(&rollout.key.mesh, self.status.store.namespace_of_copies())?;
-        let mut versions = Vec::from_iter(state.get(&key).cloned());
+        let mut versions = Vec::from_iter(state.get_in_effect(&key).cloned());
         if let Some(spec) = &policy.spec {
             let spec = key.kind.codec.admit(spec.clone()).ok()?;
             let meta = Meta { labels: policy.labels.clone(), ..Meta::new(rollout.meta.creation_time) };

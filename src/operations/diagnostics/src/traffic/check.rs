@@ -25,6 +25,13 @@ struct TrafficVerdict {
     proxies: ProxyCoverage,
 }
 
+impl TrafficVerdict {
+    fn add_to(self, report: &mut CheckReport<CheckItem>) {
+        let problems = self.problems.into_iter().map(|(code, problem)| (code, to_item(problem)));
+        problems.chain(self.others).for_each(|(code, item)| report.add(code, item));
+    }
+}
+
 impl Inspector {
     /// The findings about the calls in some meshes, each with at most `items_max` items.
     pub async fn check_traffic(
@@ -42,11 +49,10 @@ impl Inspector {
         // After a check, no page shows an older result.
         self.problem_cache.lock().clear();
         for mesh in selections {
-            let TrafficVerdict { problems, others, rates, .. } = self.evaluate_traffic(state, mesh).await;
-            let problems = problems.into_iter().map(|(code, problem)| (code, to_item(problem)));
-            problems.chain(others).for_each(|(code, item)| report.add(code, item));
-            sum.calls_per_second += rates.calls_per_second;
-            sum.failures_per_second += rates.failures_per_second;
+            let verdict = self.evaluate_traffic(state, mesh).await;
+            sum.calls_per_second += verdict.rates.calls_per_second;
+            sum.failures_per_second += verdict.rates.failures_per_second;
+            verdict.add_to(&mut report);
         }
         report.findings.iter_mut().for_each(|finding| finding.items.truncate(items_max.unwrap_or(usize::MAX)));
         report.traffic = report.findings.is_empty().then_some(sum);
@@ -56,10 +62,10 @@ impl Inspector {
     /// The problems of the calls in all meshes, for findings. `None` while the proxies of this zone are offline, because an
     /// outage that nobody reports has not ended.
     pub(crate) async fn check_reported_traffic(&self, state: &State) -> Option<CheckReport<CheckItem>> {
-        let TrafficVerdict { problems, others, proxies, .. } = self.evaluate_traffic(state, None).await;
+        let verdict = self.evaluate_traffic(state, None).await;
+        let proxies = verdict.proxies;
         let mut report = CheckReport::default();
-        let problems = problems.into_iter().map(|(code, problem)| (code, to_item(problem)));
-        problems.chain(others).for_each(|(code, item)| report.add(code, item));
+        verdict.add_to(&mut report);
         // Each restart causes a gap. Replicas and proxies that stay away have their own findings.
         report.retain(|code, _| code != codes::TRAFFIC_UNKNOWN.name);
         (proxies.reporting > 0 || state.count(registry::DATAPLANE) == proxies.unsupported).then_some(report)

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use analysis::explain::{ExplainError, find_dataplane};
-use analysis::preview::CallRates;
+use analysis::preview::{CallRates, MeasuredTraffic};
 use analysis::traffic::{MeshDirectory, TrafficFilter, is_about_other_requests};
 use api_types::{ObservedCalls, ProblemScope, RequestExplanation, TrafficProblem, TrafficReport};
 use call_stats::{CURRENT_S, RETENTION_S, ReportedPort, SeriesFilter};
@@ -13,6 +13,7 @@ use model::registry::DATAPLANE;
 use store::State;
 
 use super::collect::TrafficCollector;
+use crate::check::limit::select_with_root_causes;
 use crate::inspector::Inspector;
 
 /// The window of the rates in previews.
@@ -179,6 +180,18 @@ impl Inspector {
         })
     }
 
+    /// The sums of the calls in this zone. The calls of a replica that does not answer are missing.
+    pub(crate) async fn measure_traffic(&self, mesh: &str) -> MeasuredTraffic {
+        let sum = async |window_s: u32| {
+            let mut collector = self.start_collecting();
+            let ports = collector.query(Some(mesh), None, SeriesFilter::Sums { window_s, with_callers: true }).await;
+            let seconds = collector.clock.now.saturating_sub(collector.clock.start_of(window_s)).max(1);
+            (seconds, Vec::from_iter(ports.into_iter().map(|(_, port)| port)))
+        };
+        let ((_, hour), long, short) = futures::join!(sum(RETENTION_S), sum(PREVIEW_WINDOW_S), sum(CURRENT_S / 2));
+        MeasuredTraffic { hour, recent: vec![long, short] }
+    }
+
     /// Calls per second in this zone, by the workload of the caller and the identifier of the service that it calls. A pair
     /// without calls is left out. `None` if calls are missing.
     pub(crate) async fn collect_call_rates(&self, mesh: &str, services: BTreeSet<String>) -> Option<CallRates> {
@@ -203,8 +216,6 @@ impl Inspector {
 
 /// The problems of some calls, and their root causes.
 fn select_problems(all: &[TrafficProblem], is_meant: impl Fn(&ProblemScope) -> bool) -> Vec<TrafficProblem> {
-    let meant = all.iter().filter_map(|problem| problem.scope.as_deref()).filter(|calls| is_meant(calls));
-    let roots = BTreeSet::from_iter(meant.filter_map(|calls| calls.root_cause.as_ref()));
-    let is_selected = |calls: &ProblemScope| is_meant(calls) || roots.contains(&calls.port.service);
-    all.iter().filter(|problem| problem.scope.as_deref().is_some_and(is_selected)).cloned().collect()
+    let is_selected = select_with_root_causes(all.iter().filter_map(|problem| problem.scope.as_deref()).collect(), is_meant);
+    all.iter().filter(|problem| problem.scope.as_deref().is_some_and(&is_selected)).cloned().collect()
 }

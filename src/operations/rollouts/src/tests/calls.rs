@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng};
 use xds::Touched;
 use xds::view::PolicyReach;
 
-use crate::{StageFacts, StageObservation};
+use crate::{StageFacts, StageObservation, StageRequest};
 
 const START: u32 = 1_800_000_000;
 const NOW: u32 = START + 30;
@@ -45,6 +45,7 @@ fn observe(table: &TrafficTable, is_connected: bool) -> StageObservation {
     traffic.add(serde_json::from_value(serde_json::to_value(table.compare_stage(NOW, &query)).unwrap()).unwrap());
     let services = ["kri_msvc_m___orders_".to_owned()].into();
     let facts = StageFacts {
+        request: &StageRequest::default(),
         query: &query,
         members: &StageMembers { all: false, proxies: ["web-1".to_owned()].into() },
         traffic: &traffic,

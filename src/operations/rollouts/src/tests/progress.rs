@@ -16,7 +16,7 @@ fn judge(edit: fn(&mut Value), answers: &Value, seconds: i64) -> String {
     edit(&mut spec);
     let spec: MeshRollout = serde_json::from_value(spec).unwrap();
     let status = RolloutStatus { policies: vec![Default::default(); 2], ..RolloutStatus::default() };
-    let mut progress = Progress { spec: &spec, status, now: Timestamp::UNIX_EPOCH };
+    let mut progress = Progress { spec: &spec, status, now: Timestamp::UNIX_EPOCH, is_automatic: false };
     let candidates = [("east".to_owned(), zone(&[("web-1", 99, 0), ("db-1", 99, 1)]))].into();
     progress.begin(
         0,
@@ -98,7 +98,7 @@ fn a_stage_passes_only_with_evidence() {
 fn a_zone_that_does_not_answer_neither_skips_a_stage_nor_fails_it() {
     let spec = MeshRollout { policies: vec![Default::default()], ..MeshRollout::default() };
     let status = RolloutStatus { policies: vec![Default::default()], ..RolloutStatus::default() };
-    let mut progress = Progress { spec: &spec, status, now: Timestamp::UNIX_EPOCH };
+    let mut progress = Progress { spec: &spec, status, now: Timestamp::UNIX_EPOCH, is_automatic: false };
     let offline = || [("east".to_owned(), "offline".to_owned())].into();
     let answers = [("east".to_owned(), zone(&[("web-1", 99, 0), ("web-2", 99, 0)]))].into();
     progress.begin(0, &ZoneResults { answers, missing: [].into() }, |_| true);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::selection::{Candidate, ZoneCandidates, add_members};
+use crate::selection::{Candidate, StageSelection, ZoneCandidates};
 
 /// Each proxy has its calls, and the one policy that applies to it.
 pub(super) fn zone(proxies: &[(&str, u64, usize)]) -> ZoneCandidates {
@@ -12,10 +12,12 @@ pub(super) fn zone(proxies: &[(&str, u64, usize)]) -> ZoneCandidates {
         calls,
         http: calls > 0,
         policies: [(policy, calls > 0)].into(),
+        is_used: calls > 0,
     };
     ZoneCandidates {
         proxies: proxies.iter().map(candidate).collect(),
         policies: proxies.iter().map(|it| it.2).collect(),
+        broken: Vec::new(),
     }
 }
 
@@ -32,7 +34,8 @@ fn stages_begin_with_a_busy_proxy_that_has_replicas_and_grow() {
         ("zone", &[], "4: east db-1, web-2; west all proxies"),
         ("zone=idle", &[], "5: east db-1, web-2; idle all proxies; west all proxies"),
     ] {
-        let count = add_members(&mut members, &size.parse().unwrap(), &zones, untested);
+        let selection = StageSelection { size: &size.parse().unwrap(), untested, is_covering: false };
+        let [_, count] = selection.add_members(&mut members, &zones);
         let named = Vec::from_iter(members.iter().map(|(zone, own)| format!("{zone} {own}")));
         assert_eq!(format!("{count}: {}", named.join("; ")), expected, "{size}");
     }

@@ -139,6 +139,11 @@ impl ReadinessTracker {
         if let Some(error) = faults.error(key) {
             return Condition::fails(READY, error.reason.name(), error.describe());
         }
+        if let Some(hold) = state.describe_hold(key) {
+            let is_open = hold.reason == FaultReason::Progressing;
+            let build = if is_open { Condition::undecided } else { Condition::fails };
+            return build(READY, hold.reason.name(), hold.message);
+        }
         if let Some(why) = &faults.incomplete {
             return stored.cloned().unwrap_or_else(|| Condition::undecided(READY, PENDING, why));
         }

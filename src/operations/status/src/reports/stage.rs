@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use call_stats::{StageQuery, StageTraffic};
-use model::kinds::mesh_rollout::{RolloutPhase, find_active, name_policies};
+use model::kinds::mesh_rollout::{RolloutPhase, find_active, find_stop, name_policies};
 use model::registry::MESH_ROLLOUT;
-use model::{Fault, FaultReason, Key, Timestamp};
+use model::{Fault, FaultReason, Key, Resource, Timestamp};
 use serde::{Deserialize, Serialize};
 use server::limits::short_reason;
 use store::{Revision, State};
@@ -66,10 +66,11 @@ impl StatusService {
         Ok(run_blocking(move || read_stage(&*running, &question)).await)
     }
 
-    /// The rollouts that have proxies in this zone, and those that wait for an operator here.
+    /// The rollouts that have proxies in this zone, those that wait for an operator here, and the policies that are held back.
     pub(crate) fn list_rollouts(&self, state: &State) -> Vec<Fault> {
-        let mut found = Vec::new();
-        for rollout in state.list_kind(MESH_ROLLOUT) {
+        let mut found = Vec::from_iter(state.list_held().filter_map(|(key, _)| state.describe_hold(key)));
+        let is_running = |rollout: &&Arc<Resource>| find_stop(rollout, state.in_mesh(MESH_ROLLOUT, &rollout.key.mesh)).is_none();
+        for rollout in state.list_kind(MESH_ROLLOUT).filter(is_running) {
             let Some((spec, status)) = find_active(rollout) else { continue };
             if status.phase == RolloutPhase::Paused {
                 found.push(Fault::new(&rollout.key, FaultReason::RolloutPaused, &*status.message));

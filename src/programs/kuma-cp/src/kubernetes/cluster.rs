@@ -42,6 +42,7 @@ impl Cluster {
     /// If something is missing there; with the command that fixes it.
     pub(crate) async fn open(
         namespace: &str,
+        origin: &'static str,
         lease_duration: Duration,
         renew_deadline: Duration,
         awaited: &OnceLock<KubernetesApi>,
@@ -50,7 +51,7 @@ impl Cluster {
             let api = kubernetes_client::connect(None).await?;
             awaited.get_or_init(|| api.clone());
             let election = ElectionSettings { identity: identity(), lease_duration, renew_deadline };
-            let store = KubernetesStore::open(api.clone(), namespace, election).await?;
+            let store = KubernetesStore::open(api.clone(), namespace, origin, election).await?;
             anyhow::Ok(Self {
                 api,
                 store,

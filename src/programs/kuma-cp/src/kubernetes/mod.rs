@@ -9,6 +9,7 @@ pub(crate) mod events;
 mod ipv6_ranges;
 pub(crate) mod mesh_defaults;
 mod policy_status;
+pub(crate) mod rollout_status;
 mod sidecars;
 mod token_review;
 

@@ -1,21 +1,27 @@
 //! Keeps the `Ready` condition of each policy up to date, for `kubectl wait`, Argo CD and Flux.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::UnappliedList;
+use api_types::checks::CheckSeverity;
+use diagnostics::Inspector;
 use futures::{StreamExt, stream};
 use kubernetes_store::{KubernetesStore, PolicyObject, StatusWriteError};
-use model::Key;
-use model::kinds::conditions::{Condition, ConditionStatus};
-use status::{PolicyGeneration, ReadinessTracker, StatusService};
+use model::kinds::conditions::{Condition, ConditionStatus, READY};
+use model::registry::{MESH_FAULT_INJECTION, MESH_RATE_LIMIT};
+use model::{Key, Timestamp};
+use status::{PolicyGeneration, ReadinessTracker};
 use tokio::sync::watch;
 
 /// The most writes for one kind in one update. The others are evaluated again first, so that no outdated result is written.
 const WRITES_MAX: usize = 200;
 /// How many kinds are written at the same time.
 const CONCURRENCY: usize = 4;
+/// For so many seconds after the write of a policy, the calls of its mesh are evaluated with each update.
+const WATCHED_S: i64 = 300;
+const CALLS_FAILING: &str = "CallsFailing";
 
 /// Why the status of policies cannot be written; `None` while it can.
 pub(crate) type StatusProblem = watch::Sender<Option<String>>;
@@ -38,8 +44,8 @@ impl<'a> PolicyStatusWriter<'a> {
     }
 
     /// Writes the conditions that differ. `list` is what all replicas report.
-    pub(super) async fn update(&mut self, status: &StatusService, list: UnappliedList) {
-        let mut writes = self.evaluate(status, list).await;
+    pub(super) async fn update(&mut self, inspector: &Inspector, list: UnappliedList) {
+        let mut writes = self.evaluate(inspector, list).await;
         let mut refused = std::mem::take(&mut self.refused);
         // Errors and recent changes come first. A policy whose writes are refused keeps no other back.
         writes.sort_by_key(|(policy, ready)| {
@@ -67,15 +73,22 @@ impl<'a> PolicyStatusWriter<'a> {
         }
     }
 
-    async fn evaluate(&mut self, status: &StatusService, list: UnappliedList) -> Vec<StatusWrite> {
-        let objects = self.store.policy_objects();
+    async fn evaluate(&mut self, inspector: &Inspector, list: UnappliedList) -> Vec<StatusWrite> {
+        let mut objects = self.store.policy_objects();
+        objects.retain(|object| object.key.kind.is_policy);
         let generation = |it: &PolicyObject| PolicyGeneration {
             key: it.key.clone(),
             uid: it.uid.clone(),
             generation: it.generation,
         };
         let policies: Vec<_> = objects.iter().map(|object| (generation(object), object.ready())).collect();
-        let conditions = self.tracker.evaluate(status, list, &policies).await;
+        let mut conditions = self.tracker.evaluate(&inspector.status, list, &policies).await;
+        let mut failing = list_failing(inspector, &objects).await;
+        for (object, condition) in objects.iter().zip(&mut conditions).filter(|(_, it)| it.status == ConditionStatus::True) {
+            if let Some(failure) = failing.remove(&object.key) {
+                *condition = failure;
+            }
+        }
         let all = objects.into_iter().zip(conditions).zip(policies);
         all.filter(|((_, wanted), (_, stored))| stored.as_ref() != Some(wanted)).map(|(write, _)| write).collect()
     }
@@ -86,6 +99,23 @@ impl Drop for PolicyStatusWriter<'_> {
     fn drop(&mut self) {
         self.problem.send_replace(None);
     }
+}
+
+/// The conditions of the policies whose recent change has made calls fail. Policies that are meant to refuse calls stay ready.
+async fn list_failing(inspector: &Inspector, objects: &[Arc<PolicyObject>]) -> BTreeMap<Key, Condition> {
+    let (state, now) = (inspector.status.store.snapshot(), Timestamp::now());
+    let is_recent = |key: &Key| state.get(key).is_some_and(|it| now.as_second() - it.meta.modification_time.as_second() < WATCHED_S);
+    let watched = objects.iter().filter(|it| is_recent(&it.key) || it.ready().is_some_and(|ready| ready.reason == CALLS_FAILING));
+    let mut failing = BTreeMap::new();
+    for mesh in BTreeSet::from_iter(watched.map(|object| &*object.key.mesh)) {
+        for problem in inspector.list_call_problems(&state, mesh).await.iter().filter(|it| it.severity == CheckSeverity::Error) {
+            let cause = problem.scope.as_ref().filter(|scope| !scope.is_denial).and_then(|scope| scope.cause.as_ref()?.key());
+            let Some(key) = cause.filter(|key| ![MESH_RATE_LIMIT, MESH_FAULT_INJECTION].contains(&key.kind)) else { continue };
+            let message = format!("calls to {} fail since its last change: see `kumactl check`", problem.service.display_name);
+            failing.entry(key).or_insert_with(|| Condition::fails(READY, CALLS_FAILING, message));
+        }
+    }
+    failing
 }
 
 /// Writes policies of one kind. A missing permission or an outdated CRD would fail all of them.

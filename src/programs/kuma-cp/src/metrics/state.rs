@@ -54,13 +54,13 @@ fn add_findings(scrape: &mut MetricScrape, ledger: &Ledger) {
     }
 }
 
-/// The status of a rollout is not written after its end.
 fn add_rollouts(scrape: &mut MetricScrape, state: &State) {
     for rollout in state.list_kind(MESH_ROLLOUT) {
         let Some(status) = rollout.status::<RolloutStatus>().filter(|it| it.phase.has_ended()) else { continue };
         let result = format!("{:?}", status.phase).to_lowercase();
         let labels = [&*rollout.key.mesh, &*rollout.key.name, &result];
-        scrape.sample("rollout_end_timestamp_seconds", &labels, rollout.meta.modification_time.as_second() as f64);
+        let end_time = status.end_time.unwrap_or(rollout.meta.modification_time);
+        scrape.sample("rollout_end_timestamp_seconds", &labels, end_time.as_second() as f64);
     }
 }
 

@@ -198,8 +198,12 @@ fn belongs_to_others(resource: &Resource, backup: &State, site: &Site) -> bool {
     if status::control_plane_ca::is_key(&resource.key) {
         return true;
     }
-    // A restore must not hide what was done since the backup, or resume a rollout that has been reverted.
-    if model::kinds::config::is_history(&resource.key) || resource.key.kind == registry::MESH_ROLLOUT {
+    // A restore must not resume a rollout that has been reverted, nor release a policy that the backup holds back.
+    if resource.key.kind == registry::MESH_ROLLOUT {
+        return !backup.list_held().any(|(_, held)| held.rollout.as_ref() == Some(&resource.key));
+    }
+    // A restore must not hide what was done since the backup.
+    if model::kinds::config::is_history(&resource.key) {
         return true;
     }
     // Old records would make used join tokens and revoked members valid again.

@@ -16,7 +16,7 @@ use zones::zone::GlobalStatus;
 
 use super::owner::Tasks;
 use crate::defaults;
-use crate::kubernetes::{AdmittedWrites, Cluster, definitions, events, mesh_defaults};
+use crate::kubernetes::{AdmittedWrites, Cluster, definitions, events, mesh_defaults, rollout_status};
 use crate::readiness::{Part, Readiness};
 use crate::replica::store::OpenStore;
 use crate::replica::{gossip_payload, restored_state};
@@ -231,11 +231,14 @@ fn start_kubernetes_tasks(
     // Asks all replicas every 5 seconds.
     tasks.on_leader(
         "Kubernetes events",
-        (cluster.clone(), Arc::clone(&inputs.status)),
-        |(cluster, status), _| async move {
-            events::run(&cluster, &status).await;
+        (cluster.clone(), Arc::clone(&inputs.inspector)),
+        |(cluster, inspector), _| async move {
+            events::run(&cluster, &inspector).await;
         },
     );
+    tasks.on_leader("conditions of rollouts", cluster.clone(), |cluster, _| async move {
+        rollout_status::run(&cluster).await;
+    });
     if let Some(writes) = &inputs.admitted_writes {
         tasks.graceful("admitted writes", Arc::clone(writes).record(context.drain.clone()));
     }

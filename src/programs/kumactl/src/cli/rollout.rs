@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use model::kinds::duration::GoDuration;
-use model::kinds::mesh_rollout::{RolloutStage, RolloutStrategy, StageSize, WithoutTraffic};
+use model::kinds::mesh_rollout::{CallPair, RolloutStage, RolloutStrategy, StageSize, WithoutTraffic};
 
 use super::values::{Format, duration};
 
@@ -12,7 +12,8 @@ use super::values::{Format, duration};
 #[derive(Debug, Args)]
 pub(crate) struct StageFlags {
     /// change policies in stages, and revert them if calls fail [default: 1,10%,zone,all]. A stage is a number of proxies, a share,
-    /// zone or zone=NAME. Append :5m for its own pause, and :manual to wait for `kumactl rollout promote` after it
+    /// zone or zone=NAME. Append :5m for its own pause, :manual to wait for `kumactl rollout promote` after it, and :weight=10
+    /// for the percentage of the calls that --backend gets
     #[arg(long, num_args = 0..=1, value_delimiter = ',', value_parser = parse_stage)]
     pub(crate) stages: Option<Vec<RolloutStage>>,
     /// how long the calls of each stage are observed [default: 1m]
@@ -21,9 +22,18 @@ pub(crate) struct StageFlags {
     /// what a stage does if it has too few calls to judge
     #[arg(long, requires = "stages", default_value = "hold")]
     without_traffic: IdleStage,
+    /// the calls that the change is meant to break, separated by commas
+    #[arg(long, requires = "stages", value_name = "CALLER:SERVICE", value_delimiter = ',')]
+    pub(crate) accept: Vec<CallPair>,
+    /// the backend of the routes whose weight the stages raise
+    #[arg(long, requires = "stages")]
+    backend: Option<String>,
     /// start the rollout, and do not wait for it
     #[arg(long, requires = "stages")]
     pub(crate) detach: bool,
+    /// give an urgent change to all proxies at once, even if a label asks for stages
+    #[arg(long, conflicts_with = "stages")]
+    skip_stages: bool,
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
@@ -37,33 +47,83 @@ impl StageFlags {
     pub(crate) fn to_strategy(&self) -> anyhow::Result<Option<RolloutStrategy>> {
         let Some(stages) = &self.stages else { return Ok(None) };
         let default = RolloutStrategy::default();
-        let mut strategy = RolloutStrategy {
+        let strategy = RolloutStrategy {
             stages: if stages.is_empty() { default.stages } else { stages.clone() },
             pause: self.pause.unwrap_or(default.pause),
             without_traffic: match self.without_traffic {
                 IdleStage::Hold => WithoutTraffic::Hold,
                 IdleStage::Continue => WithoutTraffic::Continue,
             },
+            backend: self.backend.clone(),
         };
-        if strategy.stages.iter().all(|stage| stage.proxies != StageSize::All) {
-            strategy.stages.push(RolloutStage { proxies: StageSize::All, pause: None, manual: false });
-        }
-        strategy.check().into_result().map_err(|violations| anyhow::anyhow!("--{violations}"))?;
-        Ok(Some(strategy))
+        complete_strategy(strategy).map(Some)
     }
+
+    /// The query of the write, with its `?`.
+    pub(crate) fn to_query(&self) -> &'static str {
+        if self.skip_stages { SKIP_STAGES_QUERY } else { "" }
+    }
+}
+
+/// The query of a write that reaches all proxies at once.
+pub(crate) const SKIP_STAGES_QUERY: &str = "?skipStages=true";
+
+/// Adds the last stage if it is missing, and checks the result.
+fn complete_strategy(mut strategy: RolloutStrategy) -> anyhow::Result<RolloutStrategy> {
+    if strategy.stages.iter().all(|stage| stage.proxies != StageSize::All || stage.weight.is_some()) {
+        strategy.stages.push(RolloutStage::new(StageSize::All));
+    }
+    strategy.check().into_result().map_err(|violations| anyhow::anyhow!("--{violations}"))?;
+    Ok(strategy)
 }
 
 fn parse_stage(text: &str) -> anyhow::Result<RolloutStage> {
     let mut parts = text.trim().split(':');
-    let mut stage = RolloutStage { proxies: parts.next().unwrap_or_default().parse()?, pause: None, manual: false };
+    let mut stage = RolloutStage::new(parts.next().unwrap_or_default().parse()?);
     for option in parts {
-        match (option, option.parse()) {
-            ("manual", _) => stage.manual = true,
-            (_, Ok(pause)) => stage.pause = Some(pause),
-            (_, Err(_)) => anyhow::bail!("expected manual or a pause such as 5m after the colon, got {option:?}"),
+        match (option, option.strip_prefix("weight=").map(str::parse), option.parse()) {
+            ("manual", ..) => stage.manual = true,
+            (_, Some(Ok(weight)), _) => stage.weight = Some(weight),
+            (.., Ok(pause)) => stage.pause = Some(pause),
+            _ => anyhow::bail!("expected manual, weight=PERCENT or a pause such as 5m after the colon, got {option:?}"),
         }
     }
     Ok(stage)
+}
+
+/// The arguments of `rollout canary`.
+#[derive(Debug, Args)]
+pub(crate) struct CanaryFlags {
+    /// the service that callers call
+    pub(crate) service: String,
+    /// the service of the new version
+    #[arg(long, value_name = "BACKEND")]
+    pub(crate) to: String,
+    /// the percentages of the calls that the new version gets before it gets all
+    #[arg(long, value_delimiter = ',', default_value = "5,25,50", value_parser = clap::value_parser!(u8).range(1..100))]
+    weights: Vec<u8>,
+    /// how long the calls of each stage are observed
+    #[arg(long, default_value = "1m")]
+    pause: GoDuration,
+    /// mesh to use
+    #[arg(short = 'm', long, default_value = "default")]
+    pub(crate) mesh: String,
+    /// start the rollout, and do not wait for it
+    #[arg(long)]
+    pub(crate) detach: bool,
+    /// print the MeshRollout, and do not start it
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+impl CanaryFlags {
+    /// A stage for each weight, in which all callers take part.
+    pub(crate) fn to_strategy(&self) -> anyhow::Result<RolloutStrategy> {
+        anyhow::ensure!(self.weights.is_sorted(), "--weights must rise");
+        let stages = self.weights.iter().map(|weight| RolloutStage { weight: Some(*weight), ..RolloutStage::new(StageSize::All) });
+        let backend = Some(self.to.clone());
+        complete_strategy(RolloutStrategy { stages: stages.collect(), pause: self.pause, backend, ..RolloutStrategy::default() })
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -77,7 +137,7 @@ pub(crate) enum RolloutCommand {
         #[arg(short = 'o', long, default_value = "table")]
         output: Format,
     },
-    /// Follow a rollout (exit code 0: written; 2: not written; 3: still running; 4: it needs an operator)
+    /// Follow a rollout (exit code 0: completed; 2: taken back; 3: still running; 4: it needs an operator)
     Status {
         #[command(flatten)]
         rollout: RolloutName,
@@ -92,12 +152,22 @@ pub(crate) enum RolloutCommand {
     Promote {
         #[command(flatten)]
         rollout: RolloutName,
-        /// skip all remaining stages, and write the policies
+        /// skip all remaining stages, and give the policies to all proxies
         #[arg(long)]
         full: bool,
     },
-    /// End a rollout, and give all proxies the stored policies
+    /// End a rollout, and give all proxies the previous policies
     Abort(RolloutName),
+    /// Restore the policies from before a completed rollout, all at once
+    Undo {
+        #[command(flatten)]
+        rollout: RolloutName,
+        /// print the MeshRollout that restores them, and do not create it
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Move the calls of a service to a new version in steps, and move them back if that version is worse
+    Canary(CanaryFlags),
 }
 
 /// Selects a rollout.

@@ -1,12 +1,14 @@
 //! `kumactl rollout`, and the wait for a rollout in other commands.
 
+mod canary;
+pub(super) mod manifest;
 mod text;
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use api_types::PromoteRequest;
+use api_types::{ApplyReport, NamedResource, PromoteRequest, RolloutChanges};
 use jiff::Timestamp;
 use model::kinds::mesh_rollout::RolloutPhase;
 use model::registry::MESH_ROLLOUT;
@@ -14,6 +16,7 @@ use model::{Key, Spec};
 use serde_json::Value;
 use tokio::time::Instant;
 
+use self::manifest::Form;
 use self::text::Rollout;
 use super::unfinished::NotEverywhere;
 use crate::cli::{Format, RolloutCommand, RolloutName};
@@ -28,10 +31,10 @@ const OUTAGE_MAX: Duration = Duration::from_secs(60);
 /// Another replica may get a new rollout a moment later.
 const ARRIVAL_MAX: Duration = Duration::from_secs(5);
 
-/// Lists, follows, promotes or aborts rollouts.
+/// Lists, follows, promotes, aborts or undoes rollouts, or starts a canary.
 ///
 /// # Errors
-/// [`NotEverywhere`] for the status of a rollout that has not written its policies.
+/// [`NotEverywhere`] for the status of a rollout that has not completed.
 pub(crate) async fn run(command: &RolloutCommand, client: &Client, now: Timestamp) -> Result<()> {
     match command {
         RolloutCommand::List { mesh, output } => {
@@ -53,10 +56,25 @@ pub(crate) async fn run(command: &RolloutCommand, client: &Client, now: Timestam
         RolloutCommand::Abort(rollout) => {
             let rollout = find(rollout, client).await?;
             client.post(&format!("{}/_abort", path(&rollout.key())), &serde_json::json!({})).await?;
-            println!("Rollout {} is aborted. Its proxies return to the stored policies.", rollout.name);
+            println!("Rollout {} is aborted. Its proxies return to the previous policies.", rollout.name);
         }
+        RolloutCommand::Undo { rollout, dry_run } => undo(&find(rollout, client).await?, *dry_run, client).await?,
+        RolloutCommand::Canary(flags) => canary::run(flags, client).await?,
     }
     Ok(())
+}
+
+async fn undo(rollout: &Rollout, dry_run: bool, client: &Client) -> Result<()> {
+    if dry_run {
+        ensure!(rollout.status.phase == RolloutPhase::Completed, "rollout {} is not completed", rollout.name);
+        let form = rollout.labels.get(model::labels::NAMESPACE).map_or(Form::Universal, |it| Form::Kubernetes(Some(it)));
+        manifest::print_rollout(&rollout.spec.build_undo(&rollout.status)?, &rollout.mesh, form);
+        return Ok(());
+    }
+    let report: ApplyReport = client.post(&format!("{}/_undo", path(&rollout.key())), &serde_json::json!({})).await?.decode()?;
+    let key = report.rollout.as_ref().and_then(NamedResource::key).context("the response names no rollout")?;
+    println!("Rollout {} restores the policies from before rollout {}.", key.name, rollout.name);
+    follow(&key, None, Format::Table, client).await
 }
 
 fn path(key: &Key) -> String {
@@ -67,7 +85,7 @@ fn path(key: &Key) -> String {
 async fn list(mesh: Option<&str>, client: &Client) -> Result<Option<(Json, Vec<Rollout>)>> {
     let path = mesh.map_or_else(|| format!("/{}", MESH_ROLLOUT.path), |mesh| list_path(MESH_ROLLOUT, mesh));
     let Some(body) = client.if_supported(pages::all(client, &path)).await? else { return Ok(None) };
-    let mut all = body.decode::<List<Rollout>>()?.items;
+    let mut all = Vec::from_iter(body.decode::<List<Rollout>>()?.items.into_iter().map(Rollout::without_outdated_status));
     all.sort_by_key(|rollout| Reverse(rollout.creation_time));
     Ok(Some((body, all)))
 }
@@ -82,6 +100,10 @@ async fn find(RolloutName { name, mesh }: &RolloutName, client: &Client) -> Resu
         Some(name) => it.name == *name || it.labels.get(model::labels::DISPLAY_NAME) == Some(name),
         None => !it.status.phase.has_ended(),
     });
+    // The others wait for the one that runs.
+    if name.is_none() && found.iter().any(|it| it.status.phase.is_active()) {
+        found.retain(|it| it.status.phase.is_active());
+    }
     if found.len() > 1 {
         let names = Vec::from_iter(found.iter().map(|it| format!("{} --mesh {}", it.name, it.mesh)));
         bail!("there are several rollouts, so name one: {}", names.join(", "));
@@ -103,7 +125,7 @@ async fn find(RolloutName { name, mesh }: &RolloutName, client: &Client) -> Resu
 pub(super) async fn follow_changes_of(
     keys: &[Key],
     expected: &[(Key, Spec)],
-    timeout: Duration,
+    timeout: Option<Duration>,
     client: &Client,
 ) -> Result<()> {
     let listed = if keys.iter().any(|key| key.kind.is_policy) { list(None, client).await? } else { None };
@@ -111,7 +133,7 @@ pub(super) async fn follow_changes_of(
     let changing = all.iter().filter(|it| !it.status.phase.has_ended() && keys.iter().any(|key| it.changes(key)));
     let named = keys.iter().filter(|key| key.kind == MESH_ROLLOUT).cloned();
     for key in Vec::from_iter(named.chain(changing.map(Rollout::key))) {
-        follow(&key, Some(timeout), Format::Table, client).await?;
+        follow(&key, timeout, Format::Table, client).await?;
     }
     for (key, spec) in expected.iter().filter(|(key, _)| key.kind.is_policy) {
         // Only a replica that may be behind needs the slower read.
@@ -140,17 +162,19 @@ async fn read_spec(key: &Key, query: &str, client: &Client) -> Result<Option<Spe
 /// Prints the progress of a rollout until it ends or needs an operator.
 ///
 /// # Errors
-/// [`NotEverywhere`], unless it has written its policies.
+/// [`NotEverywhere`], unless it has completed.
 pub(super) async fn follow(key: &Key, timeout: Option<Duration>, format: Format, client: &Client) -> Result<()> {
     let (started, mut answered, mut shown) = (Instant::now(), Instant::now(), String::new());
     loop {
         let is_late = timeout.is_some_and(|timeout| started.elapsed() >= timeout);
         match client.get_json(&path(key)).await {
             Ok(body) => {
-                let rollout: Rollout = body.decode()?;
+                let rollout = body.decode::<Rollout>()?.without_outdated_status();
                 if is_late || rollout.status.phase.has_ended() || rollout.needs_operator() {
                     let gap = if shown.is_empty() { "" } else { "\n" };
-                    print!("{}", format_body(format, &body, |it| format!("{gap}{}", text::format_details(it)))?);
+                    let changes = read_changes(key, client).await;
+                    let describe = |_: &Rollout| format!("{gap}{}", text::format_details(&rollout, &changes));
+                    print!("{}", format_body(format, &body, describe)?);
                     return Ok(to_result(&rollout)?);
                 }
                 let line = text::format_progress(&rollout);
@@ -172,9 +196,17 @@ pub(super) async fn follow(key: &Key, timeout: Option<Duration>, format: Format,
     }
 }
 
+/// The result of a rollout matters more than its differences, which release 0.2 does not serve.
+async fn read_changes(key: &Key, client: &Client) -> RolloutChanges {
+    client.fetch(&format!("{}/_changes", path(key))).await.unwrap_or_default()
+}
+
 fn to_result(rollout @ Rollout { name, status, .. }: &Rollout) -> Result<(), NotEverywhere> {
     Err(match status.phase {
         RolloutPhase::Completed => return Ok(()),
+        phase if phase.has_ended() && status.holds_policies() => {
+            NotEverywhere::Refused(format!("rollout {name} holds the stored policies back: {}", status.message))
+        }
         phase if phase.has_ended() => {
             NotEverywhere::Refused(format!("rollout {name} has not written its policies: {}", status.message))
         }

@@ -45,7 +45,7 @@ pub(crate) async fn run(flags: &WaitFlags, client: &Client) -> Result<()> {
         }
         (None, None, None) => bail!("either --revision or --file is required"),
     };
-    rollout::follow_changes_of(&keys, &expected, flags.timeout, client).await?;
+    rollout::follow_changes_of(&keys, &expected, Some(flags.timeout), client).await?;
     for_resources(&keys, flags.timeout, client).await
 }
 

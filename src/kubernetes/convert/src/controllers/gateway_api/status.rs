@@ -1,9 +1,13 @@
 //! What the route's author is told, in `status.parents`.
 
+use model::Fault;
 use serde_json::Value;
 
-use super::conditions::{Conditions, EntrySubject, ReferenceError, StatusEntry, find_conditions, replace_entries};
+use super::conditions::{Conditions, EntrySubject, ReferenceError, StatusEntry, find_conditions, is_own, replace_entries};
 use super::route_objects::{HttpRouteView, ParentObject};
+
+/// The condition that a route has only while a rollout holds it back. Argo CD knows this name.
+const PROGRAMMED: &str = "Programmed";
 
 /// The result of a route for one parent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,6 +23,8 @@ pub(super) struct ParentStatus {
     pub(super) unresolved: Option<ReferenceError>,
     /// The message of `PartiallyInvalid`.
     pub(super) dropped: Option<String>,
+    /// Why `Programmed` is false: a rollout holds a policy of the route back.
+    pub(super) hold: Option<ReferenceError>,
 }
 
 /// The status of a route, before it is known whether its policies can be stored.
@@ -45,6 +51,13 @@ impl RouteReport {
         }
     }
 
+    /// Records that proxies do not run the current version. The policies of a route pass their stages together.
+    pub fn set_hold(&mut self, hold: &Fault) {
+        for status in &mut self.0 {
+            status.hold = Some(ReferenceError::new(hold.reason.name(), &hold.message));
+        }
+    }
+
     /// The new `status.parents`: the entries of other controllers unchanged, then one for each parent. `None` if the route has
     /// them already, in any order. `now` is the time in RFC 3339 format.
     pub fn parents(&self, route: &HttpRouteView, now: &str) -> Option<Vec<Value>> {
@@ -64,11 +77,19 @@ impl ParentStatus {
         let mut conditions = vec![accepted, new.true_unless("ResolvedRefs", self.unresolved.as_ref())];
         let dropped = self.dropped.as_ref().filter(|_| self.refusal.is_none());
         conditions.extend(dropped.map(|message| new.build("PartiallyInvalid", true, "UnsupportedValue", message)));
+        conditions.extend(self.hold.as_ref().map(|hold| new.true_unless(PROGRAMMED, Some(hold))));
         StatusEntry::new(parent, conditions)
     }
 }
 
 impl HttpRouteView {
+    /// The reason for which its status says that a rollout holds it back.
+    pub fn find_hold_reason(&self) -> Option<&str> {
+        let own = self.status.parents.iter().filter(|entry| is_own(entry));
+        let mut conditions = own.filter_map(|entry| entry["conditions"].as_array()).flatten();
+        conditions.find(|condition| condition["type"] == PROGRAMMED)?["reason"].as_str()
+    }
+
     /// Our parents that have accepted it, according to its status.
     pub fn accepting_parents(&self) -> Vec<ParentObject> {
         StatusEntry::list_own(&self.status.parents).filter_map(StatusEntry::into_accepting).collect()

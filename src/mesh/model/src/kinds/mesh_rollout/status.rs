@@ -1,4 +1,4 @@
-//! The progress of a rollout, and the versions that its proxies run.
+//! The progress of a rollout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,12 +6,13 @@ use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
-use sha2::{Digest, Sha256};
 
-use super::{MeshRollout, RolloutPolicy, explain_unstageable};
-use crate::{Change, Key, Labels, Meta, Resource, Timestamp, registry};
+use super::{MeshRollout, StagedPolicy};
+use crate::kinds::conditions::{Condition, READY};
+use crate::{Resource, Timestamp};
 
 /// The progress of a rollout. It has all that a new leader needs to continue it.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RolloutStatus {
@@ -21,18 +22,37 @@ pub struct RolloutStatus {
     pub message: String,
     /// The calls and proxies because of which it was reverted.
     pub problems: Vec<String>,
-    /// The zones and policies that its stages could not test.
+    /// The zones, policies and stages that were not tested.
     pub notes: BTreeSet<String>,
+    /// The calls that the change applies to, and that its stages have not exercised.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub untested: Vec<String>,
     /// The stages that have begun.
     pub stages: Vec<StageProgress>,
     /// The proxies of these stages, by zone.
     pub members: BTreeMap<String, StageMembers>,
     /// One item for each of `spec.policies`.
     pub policies: Vec<StagedPolicy>,
+    /// The user who made the change.
+    pub author: Option<String>,
+    /// When its first stage began, in RFC 3339.
+    #[schemars(with = "Option<String>")]
+    pub start_time: Option<Timestamp>,
+    /// When its controller last wrote this status, in RFC 3339.
+    #[schemars(with = "Option<String>")]
+    pub update_time: Option<Timestamp>,
+    /// When it ended, in RFC 3339.
+    #[schemars(with = "Option<String>")]
+    pub end_time: Option<Timestamp>,
+    /// When it last gave way to a waiting rollout, in RFC 3339.
+    #[schemars(with = "Option<String>")]
+    pub requeue_time: Option<Timestamp>,
+    /// A hash of the spec that this status describes. Automatic rollouts and copies have none.
+    pub plan_hash: Option<String>,
 }
 
-/// `Pending` before the first stage, `Progressing`, or `Paused` while it needs an operator. Only a `Completed` rollout has written
-/// its policies. One is `Reverted` after failures, `Aborted` by a user, or `Superseded` by a direct write.
+/// `Pending` before the first stage, `Progressing`, or `Paused` while it needs an operator. Only a `Completed` rollout has given
+/// its policies to all proxies. One is `Reverted` because of failures, `Aborted` by a user, or `Superseded` by a later write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RolloutPhase {
     #[default]
@@ -72,26 +92,40 @@ pub struct StageProgress {
     pub proxies: usize,
     /// The calls that it was judged by.
     pub calls: StageCounts,
+    /// Whether it added no proxy, and so continues the stage before it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skipped: bool,
+    /// Whether it has a proxy of each affected zone, and of each affected workload with calls.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub covering: bool,
 }
 
 /// The calls of a stage, and those that they are compared with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StageCounts {
-    /// The calls that its proxies made or received.
+    /// The calls that its proxies made or received; in a stage with a weight, the calls to that backend.
     pub staged: CallCounts,
     /// The same calls before the rollout.
     pub before: CallCounts,
-    /// The same calls at the other proxies.
+    /// The same calls at the other proxies, or to the other backends.
     pub others: CallCounts,
 }
 
 /// Requests and TCP connections.
+#[skip_serializing_none]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct CallCounts {
     /// All of them.
     pub total: u64,
     /// Those that failed or were denied.
     pub failed: u64,
+    /// Those that got a 4xx status from the application.
+    #[serde(default)]
+    pub client_errors: u64,
+    /// The 90th percentile of the latency in milliseconds; of several zones, the highest.
+    #[serde(default)]
+    pub p90_ms: Option<u32>,
 }
 
 /// The proxies of one zone that get the new versions.
@@ -122,37 +156,6 @@ impl std::fmt::Display for StageMembers {
     }
 }
 
-/// How a policy of a rollout will be stored, and what it replaces.
-#[skip_serializing_none]
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub struct StagedPolicy {
-    /// Its stored name.
-    pub name: String,
-    /// Its labels, with those that the control plane computes.
-    pub labels: Labels,
-    /// The version that was stored when the rollout began; absent for a new policy.
-    pub previous: Option<PolicyVersion>,
-    /// Whether calls have tested it.
-    pub evidence: RolloutEvidence,
-}
-
-/// Identifies a version of a policy in all replicas and zones.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct PolicyVersion {
-    /// A hash of its spec.
-    pub spec: String,
-    /// A hash of its labels. Its copies in zones can have others.
-    pub labels: String,
-}
-
-impl From<&Resource> for PolicyVersion {
-    fn from(policy: &Resource) -> Self {
-        let hash = |text: &str| Sha256::digest(text).iter().take(16).map(|byte| format!("{byte:02x}")).collect();
-        Self { spec: hash(policy.spec.json()), labels: hash(&serde_json::json!(policy.meta.labels).to_string()) }
-    }
-}
-
 /// `NotNeeded` if a policy changes no proxy. Otherwise `Missing`, until enough calls that it applies to were `Seen` to work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub enum RolloutEvidence {
@@ -163,55 +166,53 @@ pub enum RolloutEvidence {
 }
 
 impl RolloutStatus {
-    /// The status of a rollout, which a new one does not have yet.
+    /// The status of a rollout. A new one has the default status, and so has one that was edited.
     pub fn from_rollout(rollout: &Resource) -> Arc<Self> {
-        rollout.status.as_ref().and_then(|status| status.shared()).unwrap_or_default()
+        let stored: Option<Arc<Self>> = rollout.status.as_ref().and_then(|status| status.shared());
+        stored.filter(|status| rollout.spec().is_some_and(|spec| status.describes(spec))).unwrap_or_default()
+    }
+
+    /// Whether the spec has not been edited since this status was written.
+    pub fn describes(&self, spec: &MeshRollout) -> bool {
+        self.plan_hash.as_ref().is_none_or(|hash| *hash == spec.hash_plan())
+    }
+
+    /// Whether proxies keep the previous version of a stored policy because of this rollout.
+    pub fn holds_policies(&self) -> bool {
+        self.policies.iter().any(|policy| policy.held)
+    }
+
+    /// Ends the rollout. Unless it is completed, it continues to hold its policies back.
+    pub fn end(&mut self, phase: RolloutPhase, message: impl Into<String>, now: Timestamp) {
+        (self.phase, self.message, self.end_time) = (phase, message.into(), Some(now));
+        if matches!(phase, RolloutPhase::Completed | RolloutPhase::Superseded) {
+            self.release_policies();
+        }
+    }
+
+    /// The condition `Ready` on Kubernetes. Its reason is the phase.
+    pub fn to_condition(&self) -> Condition {
+        let build = match self.phase {
+            RolloutPhase::Completed => Condition::holds,
+            phase if phase.has_ended() => Condition::fails,
+            _ => Condition::undecided,
+        };
+        // The message of a running stage changes all the time.
+        let message = match self.phase {
+            RolloutPhase::Progressing => format!("it is in stage {}", self.stages.len()),
+            _ => Vec::from_iter([&self.message].into_iter().chain(&self.problems).map(String::as_str)).join("; "),
+        };
+        build(READY, &format!("{:?}", self.phase), crate::shortened(message))
+    }
+
+    /// Stops holding its policies back.
+    pub fn release_policies(&mut self) {
+        self.policies.iter_mut().for_each(|policy| policy.held = false);
     }
 }
 
 /// The spec and status of a rollout whose stages are in effect; `None` for any other resource.
 pub fn find_active(rollout: &Resource) -> Option<(&MeshRollout, &RolloutStatus)> {
     let both = rollout.spec::<MeshRollout>().zip(rollout.status::<RolloutStatus>());
-    both.filter(|(spec, status)| status.phase.is_active() && !spec.abort)
-}
-
-/// Why no proxy gets the policies of a rollout.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum UnstagedPolicy {
-    #[error("{} {} was written directly", .0.kind, .0.name)]
-    Overwritten(Key),
-    #[error("this control plane cannot read the new version of {0}")]
-    Unreadable(String),
-}
-
-/// For each policy of a rollout, the stored and the new version. `namespace` is appended to the names, as for the copies in a
-/// zone on Kubernetes.
-///
-/// # Errors
-/// If a stored spec is neither the previous nor the new one. It can be the new one because Kubernetes, and the link to a zone,
-/// may deliver the final write in parts.
-pub fn list_changes<'a>(
-    mesh: &str,
-    policies: impl Iterator<Item = (&'a RolloutPolicy, &'a StagedPolicy)>,
-    namespace: Option<&str>,
-    find_stored: impl Fn(&Key) -> Option<&'a Arc<Resource>>,
-) -> Result<Vec<Change>, UnstagedPolicy> {
-    let suffix = namespace.map(|namespace| format!(".{namespace}")).unwrap_or_default();
-    let changes = policies.map(|(policy, staged)| {
-        let unreadable = || UnstagedPolicy::Unreadable(format!("{} {}", policy.kind, policy.name));
-        let kind = registry::by_name(&policy.kind).filter(|kind| explain_unstageable(*kind).is_none());
-        let key = Key::new(kind.ok_or_else(unreadable)?, mesh, &format!("{}{suffix}", staged.name));
-        let spec = policy.spec.clone().map(|spec| key.kind.codec.admit(spec)).transpose().map_err(|_| unreadable())?;
-        let before = find_stored(&key).cloned();
-        let version = before.as_deref().map(|stored| PolicyVersion::from(stored).spec);
-        if version.as_ref() != staged.previous.as_ref().map(|it| &it.spec)
-            && before.as_ref().map(|it| &it.spec) != spec.as_ref()
-        {
-            return Err(UnstagedPolicy::Overwritten(key));
-        }
-        let meta = Meta { labels: staged.labels.clone(), ..Meta::new(Timestamp::UNIX_EPOCH) };
-        let after = spec.map(|spec| Arc::new(Resource { key: key.clone(), meta, spec, status: None }));
-        Ok(Change { key, before, after })
-    });
-    changes.collect()
+    both.filter(|(spec, status)| status.phase.is_active() && !spec.abort && status.describes(spec))
 }

@@ -14,24 +14,28 @@ use crate::schema::scalar_schema;
 use crate::violation::Violations;
 
 /// The stages of a rollout, and when the next one begins.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RolloutStrategy {
-    /// Each stage includes those before it. The last one is `all`, and writes the policies. Default: `1`, `10%`, `zone`, `all`.
+    /// Each stage includes those before it. The last one is `all`. Default: `1`, `10%`, `zone`, `all`.
     pub stages: Vec<RolloutStage>,
     /// How long the calls of each stage are observed.
     pub pause: GoDuration,
     /// Whether a stage with too few calls to judge must `Hold` the rollout, or may `Continue`.
     pub without_traffic: WithoutTraffic,
+    /// The name of the backend of the routes whose weight the stages raise.
+    pub backend: Option<String>,
 }
 
 impl Default for RolloutStrategy {
     fn default() -> Self {
         let sizes = [StageSize::Count(1), StageSize::Percent(10), StageSize::Zone(None), StageSize::All];
         Self {
-            stages: sizes.map(|proxies| RolloutStage { proxies, pause: None, manual: false }).into(),
+            stages: sizes.map(RolloutStage::new).into(),
             pause: GoDuration::from_secs(60),
             without_traffic: WithoutTraffic::Hold,
+            backend: None,
         }
     }
 }
@@ -52,11 +56,20 @@ text_enum! {
 pub struct RolloutStage {
     /// Which of the affected proxies get the change: a number, a share such as `10%`, one more `zone`, `zone=NAME`, or `all`.
     pub proxies: StageSize,
+    /// The percentage of the calls, from 1 to 100, that the `backend` of the strategy gets in this stage.
+    pub weight: Option<u8>,
     /// Replaces the pause of the strategy for this stage.
     pub pause: Option<GoDuration>,
-    /// Whether the next stage needs an approval.
+    /// Whether the rollout needs an approval after this stage.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub manual: bool,
+}
+
+impl RolloutStage {
+    /// A stage with the pause of its strategy, and without an approval.
+    pub fn new(proxies: StageSize) -> Self {
+        Self { proxies, weight: None, pause: None, manual: false }
+    }
 }
 
 /// Which of the affected proxies a stage has.
@@ -120,11 +133,16 @@ impl<'de> Deserialize<'de> for StageSize {
 impl RolloutStrategy {
     /// Its violations, with paths that begin at its fields.
     pub fn check(&self) -> Violations {
-        let (mut violations, count) = (Violations::new(), self.stages.len());
-        if count < 2 || self.stages.iter().position(|stage| stage.proxies == StageSize::All) != Some(count - 1) {
-            violations.add("stages", "must be at least two, of which only the last is `all`");
-        } else if self.stages.last().is_some_and(|last| last.manual || last.pause.is_some()) {
-            violations.add("stages", "nothing follows `all`: move its pause or approval to the stage before it");
+        let mut violations = Violations::new();
+        let is_last = |stage: &RolloutStage| stage.proxies == StageSize::All && stage.weight.is_none();
+        if self.stages.len() < 2 || self.stages.iter().position(is_last) != Some(self.stages.len() - 1) {
+            violations.add("stages", "must be at least two, of which only the last is `all` without a weight");
+        }
+        let weights = Vec::from_iter(self.stages.iter().filter_map(|stage| stage.weight));
+        if weights.is_empty() != self.backend.is_none() {
+            violations.add("backend", "must be set if and only if a stage has a weight");
+        } else if !weights.is_sorted() || weights.iter().any(|weight| !(1..=100).contains(weight)) {
+            violations.add("stages", "must have rising weights from 1 to 100");
         }
         if self.stages.iter().filter_map(|stage| stage.pause).chain([self.pause]).any(GoDuration::is_negative) {
             violations.add("pause", "must not be negative, also not in a stage");

@@ -1,15 +1,15 @@
 //! `kumactl apply`.
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
 use api_types::{WriteAction, WriteRequest};
 use model::document::render;
-use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy, RolloutStrategy, explain_unstageable, name_rollout};
+use model::kinds::mesh_rollout::MeshRollout;
 use model::{Document, Form, Resource, labels};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{diff, send};
 use crate::cli::{ApplyFlags, DryRun};
@@ -29,12 +29,14 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
     let files = manifests::read_tree(&flags.file, flags.directory.subdirectories()).await?;
     let (variables, set, rollout) =
         (key_values::parse(&flags.vars)?, flags.directory.to_set(), flags.staging.to_strategy()?);
+    let accept = flags.staging.accept.clone();
     ensure!(
         set.is_none() || flags.dry_run != DryRun::Client,
         "--set needs the control plane, which knows the resources of the set: use --dry-run=server"
     );
     if let Some(strategy) = rollout.clone().filter(|_| flags.dry_run == DryRun::Client) {
-        return print_rollout(&manifests::parse_all(&files, &variables)?, strategy);
+        let rollout = MeshRollout { strategy, accept, ..MeshRollout::default() };
+        return rollout::manifest::print_for_files(&files, &variables, rollout);
     }
     let resources = parse(&files, &variables)?;
     if flags.dry_run == DryRun::Client {
@@ -52,17 +54,18 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
     }
     let client = client?;
     crate::version::check(&client).await;
-    let request = WriteRequest { apply: diff::documents(&resources)?, delete: Vec::new(), set, rollout };
+    let request = WriteRequest { apply: diff::documents(&resources)?, delete: Vec::new(), set, rollout, accept };
     if flags.dry_run == DryRun::Server {
         return diff::dry_run(&request, &client).await;
     }
     diff::warn_of_disruption(&request, &client).await;
-    let report = send::write(&request, &resources, &client).await?;
+    let report = send::write(&request, flags.staging.to_query(), &resources, &client).await?;
     send::follow_rollout(&report, flags.staging.detach, flags.timeout, &client).await?;
     if flags.wait {
         let timeout = flags.timeout.unwrap_or(WAIT_TIMEOUT);
-        if report.rollout.is_some() {
-            println!("\nWaiting for the proxies that were in no stage:");
+        send::follow_holds(&report, flags.timeout, &client).await?;
+        if report.rollout.is_some() || !report.held_by.is_empty() {
+            println!("\nWaiting for all proxies:");
         }
         let has_pruned =
             report.rollout.is_none() && report.resources.iter().any(|it| it.action == WriteAction::Deleted);
@@ -70,35 +73,9 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
             wait::for_revision(revision, timeout, &client).await?;
         }
         let keys = Vec::from_iter(resources.into_iter().map(|resource| resource.key));
-        rollout::follow_changes_of(&keys, &[], timeout, &client).await?;
+        rollout::follow_changes_of(&keys, &[], flags.timeout, &client).await?;
         wait::for_resources(&keys, timeout, &client).await?;
     }
-    Ok(())
-}
-
-/// Prints the MeshRollout for some policies. It is a Kubernetes object if they have namespaces.
-fn print_rollout(manifests: &[Manifest], strategy: RolloutStrategy) -> Result<()> {
-    let meshes = Vec::from_iter(BTreeSet::from_iter(manifests.iter().map(|it| &*it.resource.key.mesh)));
-    let mut rollout = MeshRollout { strategy, ..MeshRollout::default() };
-    for Manifest { resource, namespace, .. } in manifests {
-        if let Some(why) = explain_unstageable(resource.key.kind) {
-            bail!("{}: {why}", describe(resource));
-        }
-        rollout
-            .policies
-            .push(RolloutPolicy { namespace: namespace.clone(), ..RolloutPolicy::new(&resource.key, Some(resource)) });
-    }
-    let [mesh] = meshes[..] else {
-        bail!("the policies are in the meshes {}: roll out one mesh at a time", meshes.join(", "))
-    };
-    let (kind, name) = (model::registry::MESH_ROLLOUT.name, name_rollout(&rollout, jiff::Timestamp::now()));
-    let document = if manifests.iter().any(|manifest| manifest.namespace.is_some()) {
-        let metadata = json!({"name": name, "labels": {labels::MESH: mesh}});
-        model::crd::build_object(kind, &metadata, &rollout)
-    } else {
-        json!({"type": kind, "mesh": mesh, "name": name, "spec": rollout})
-    };
-    print!("{}", model::yaml::to_string(&document));
     Ok(())
 }
 

@@ -32,19 +32,23 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
     }
     let mut request = diff::request_delete(&model::Key::new(kind, &flags.mesh, &flags.name))?;
     request.rollout = flags.staging.to_strategy()?;
+    request.accept.clone_from(&flags.staging.accept);
+    let query = flags.staging.to_query();
     if flags.dry_run.is_some() {
         return diff::dry_run(&request, client).await;
     }
     diff::warn_of_disruption(&request, client).await;
     if request.rollout.is_some() {
-        return send::follow_rollout(&send::write(&request, &[], client).await?, flags.staging.detach, None, client)
+        return send::follow_rollout(&send::write(&request, query, &[], client).await?, flags.staging.detach, None, client)
             .await;
     }
     if flags.wait {
-        let revision = send::write(&request, &[], client).await?.revision.context("nothing was deleted")?;
+        let report = send::write(&request, query, &[], client).await?;
+        send::follow_holds(&report, None, client).await?;
+        let revision = report.revision.context("nothing was deleted")?;
         return wait::for_revision(revision, apply::WAIT_TIMEOUT, client).await;
     }
-    let answer = client.send(Method::DELETE, &item_path(kind, &flags.mesh, &flags.name), None).await?;
+    let answer = client.send(Method::DELETE, &(item_path(kind, &flags.mesh, &flags.name) + query), None).await?;
     let is_error_body = || serde_json::from_str::<ApiError>(&answer.body).is_ok();
     if answer.status.as_u16() == 404 && is_error_body() {
         resources::require_mesh(subject, &flags.mesh, client).await?;

@@ -43,7 +43,7 @@ pub(crate) async fn run(flags: &DiffFlags, client: &Client) -> Result<()> {
             apply: apply?.unwrap_or_default(),
             delete: delete?.unwrap_or_default(),
             set: flags.directory.to_set(),
-            rollout: None,
+            ..WriteRequest::default()
         })
     };
     // Only a control plane on Kubernetes takes objects. For others they are converted, as `apply` does.

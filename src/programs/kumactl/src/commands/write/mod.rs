@@ -6,6 +6,6 @@ pub(crate) mod diff;
 pub(crate) mod drain;
 pub(crate) mod history;
 pub(crate) mod mtls;
-mod preview_text;
+pub(super) mod preview_text;
 pub(crate) mod rollback;
-mod send;
+pub(super) mod send;

@@ -61,7 +61,7 @@ pub(crate) async fn run(flags: &MtlsFlags, client: &Client) -> Result<()> {
         "the Mesh or its zones have changed during the preview: run the command again"
     );
     let written = apply::parse(&[text.into()], &[].into())?;
-    send::write(&request, &written, client).await?;
+    send::write(&request, "", &written, client).await?;
     let keys = Vec::from_iter(written.into_iter().map(|it| it.key));
     wait::for_resources(&keys, apply::WAIT_TIMEOUT, client).await?;
     let rule = if flags.allow_all { "All workloads may call each other" } else { "Each call needs a permission" };

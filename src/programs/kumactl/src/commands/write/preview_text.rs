@@ -48,7 +48,7 @@ fn write_lines(outcome: &WriteOutcome, by: &str) -> Vec<String> {
 }
 
 /// A line for each changed field.
-pub(super) fn field_lines(changes: &Excerpt<FieldChange>) -> Vec<String> {
+pub(crate) fn field_lines(changes: &Excerpt<FieldChange>) -> Vec<String> {
     each(changes, |change| vec![format!("{}{}", clean(&change.field), format_values(change))])
 }
 
@@ -173,7 +173,7 @@ fn count_rest<T>(excerpt: &Excerpt<T>, shown: usize) -> Option<String> {
 }
 
 /// A title, and below it the lines indented and without control characters.
-pub(super) fn titled(title: String, lines: Vec<String>) -> Vec<String> {
+pub(crate) fn titled(title: String, lines: Vec<String>) -> Vec<String> {
     std::iter::once(title).chain(lines.iter().map(|line| format!("  {}", model::printable(line)))).collect()
 }
 
@@ -196,6 +196,7 @@ mod tests {
             message: "no endpoints".to_owned(),
             callers: Excerpt::new(rates.iter().enumerate().map(caller)),
             calls_per_second: rates[0],
+            measured: false,
         }
     }
 

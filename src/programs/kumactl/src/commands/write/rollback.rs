@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use super::{diff, history, preview_text};
 use crate::cli::RollbackFlags;
+use crate::cli::SKIP_STAGES_QUERY;
 use crate::client::{Client, Json};
 use crate::commands::wait;
 use crate::names::{self, Subject};
@@ -174,7 +175,8 @@ async fn send(write: &RollbackWrite, client: &Client) -> Result<u64> {
         RollbackVerb::Delete => (Method::DELETE, None),
         RollbackVerb::Apply | RollbackVerb::Unknown => (Method::PUT, write.document.as_ref().map(Value::to_string)),
     };
-    let path = item_path(kind, &resource.mesh, &resource.name);
+    // A rollback is urgent, and its version has run before.
+    let path = item_path(kind, &resource.mesh, &resource.name) + SKIP_STAGES_QUERY;
     let (answer, revision) = client.send_if_match(method, &path, body, Some(write.if_match)).await?;
     if answer.status == StatusCode::PRECONDITION_FAILED {
         let key = model::Key::new(kind, &resource.mesh, &resource.name);

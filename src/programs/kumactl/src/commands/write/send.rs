@@ -15,12 +15,13 @@ use crate::commands::rollout;
 use crate::output::variant_name;
 use crate::resources::item_path;
 
-const ON_KUBERNETES: &str = "This API is read-only. On Kubernetes, create the rollout with kubectl:\n  \
+const ON_KUBERNETES: &str = "This API is read-only. On Kubernetes, add --dry-run, and create the rollout with kubectl:\n  \
     kumactl apply -f FILE --stages --dry-run | kubectl create -n kuma-system -f -";
 
 /// Makes the writes in one transaction. A control plane that cannot do that gets the `resources` of the request one by one.
-pub(super) async fn write(request: &WriteRequest, resources: &[Resource], client: &Client) -> Result<ApplyReport> {
-    let answer = client.send(Method::POST, "/apply", Some(serde_json::to_string(request)?)).await?;
+/// `query` is empty, or begins with `?`.
+pub(crate) async fn write(request: &WriteRequest, query: &str, resources: &[Resource], client: &Client) -> Result<ApplyReport> {
+    let answer = client.send(Method::POST, &format!("/apply{query}"), Some(serde_json::to_string(request)?)).await?;
     if let Ok(ApplyRefusal { refused }) = serde_json::from_str(&answer.body) {
         let is_policy = refused.first().and_then(|it| it.resource.key()).is_some_and(|key| key.kind.is_policy);
         if request.rollout.is_some() && is_policy && answer.status == StatusCode::METHOD_NOT_ALLOWED {
@@ -49,6 +50,7 @@ pub(super) async fn write(request: &WriteRequest, resources: &[Resource], client
                 revision: None,
                 resources,
                 rollout: None,
+                held_by: Vec::new(),
             })
         }
         Err(error) => Err(explain_failure(&error)),
@@ -56,7 +58,7 @@ pub(super) async fn write(request: &WriteRequest, resources: &[Resource], client
 }
 
 /// Waits for the rollout of a write, if it has one.
-pub(super) async fn follow_rollout(
+pub(crate) async fn follow_rollout(
     report: &ApplyReport,
     detach: bool,
     timeout: Option<Duration>,
@@ -69,6 +71,14 @@ pub(super) async fn follow_rollout(
         key.name
     );
     if detach { Ok(()) } else { rollout::follow(&key, timeout, Format::Table, client).await }
+}
+
+/// Waits for the automatic rollouts of a write.
+pub(super) async fn follow_holds(report: &ApplyReport, timeout: Option<Duration>, client: &Client) -> Result<()> {
+    for key in report.held_by.iter().filter_map(NamedResource::key) {
+        rollout::follow(&key, timeout, Format::Table, client).await?;
+    }
+    Ok(())
 }
 
 pub(super) fn describe(NamedResource { kind, mesh, name }: &NamedResource) -> String {

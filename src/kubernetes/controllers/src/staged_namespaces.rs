@@ -1,0 +1,66 @@
+//! Copies the labels with which namespaces ask for stages into the store, where each replica reads them.
+
+use futures::StreamExt;
+use kubernetes_client::{API_BACKOFF, Collection, KubernetesApi};
+use kubernetes_convert::objects::MetadataView;
+use kubernetes_store::KubernetesStore;
+use model::kinds::config::Config;
+use model::kinds::mesh_rollout::{NamespaceLabels, STAGED_NAMESPACES, STAGING_PREFIX, check_staging_labels};
+use model::registry::CONFIG;
+use model::{Key, Labels, Spec};
+use store::{CommitError, Store, Txn};
+use tokio::time::Instant;
+
+use crate::objects::{Known, watch};
+use crate::runner::errors::GenerationErrors;
+use crate::runner::until;
+
+/// Why the labels were not stored.
+#[derive(Debug, thiserror::Error)]
+enum SaveError {
+    #[error(transparent)]
+    Encode(#[from] serde_json::Error),
+    #[error(transparent)]
+    Commit(#[from] CommitError),
+}
+
+/// Keeps the copy up to date while this process leads.
+pub(crate) async fn run(api: &KubernetesApi, store: &KubernetesStore, errors: &GenerationErrors) {
+    let mut events = watch(api, Collection::new("/api/v1/namespaces"));
+    let mut namespaces = Known::<MetadataView>::default();
+    let (mut backoff, mut retry_at) = (API_BACKOFF, None);
+    loop {
+        tokio::select! {
+            Some(event) = events.next() => drop(namespaces.take(event)),
+            () = until(retry_at) => {}
+        }
+        if !namespaces.is_listed() {
+            continue;
+        }
+        let labels = NamespaceLabels::from_iter(namespaces.in_namespace("").filter_map(|(_, namespace)| {
+            let mut own = namespace.metadata.labels.clone();
+            own.retain(|key, _| key.starts_with(STAGING_PREFIX));
+            (!own.is_empty()).then(|| (namespace.metadata.name.clone(), own))
+        }));
+        // No webhook checks the labels of a namespace.
+        let invalid = labels.iter().find_map(|(name, own)| {
+            let violations = check_staging_labels(own).into_result().err()?;
+            Some(format!("the changes of namespace {name} may not be staged: {violations}"))
+        });
+        let failure = save(store, &labels).await.err().map(|error| format!("the labels of namespaces are outdated: {error}"));
+        retry_at = failure.as_ref().map(|_| Instant::now() + backoff.next_pause());
+        if failure.is_none() {
+            backoff.reset();
+        }
+        errors.set_staged_namespaces(failure.or(invalid).as_deref());
+    }
+}
+
+async fn save(store: &KubernetesStore, labels: &NamespaceLabels) -> Result<(), SaveError> {
+    let (key, config) = (Key::global(CONFIG, STAGED_NAMESPACES), serde_json::to_string(labels)?);
+    if store.snapshot().spec::<Config>(&key).map_or(labels.is_empty(), |stored| stored.config == config) {
+        return Ok(());
+    }
+    store.commit(Txn::new().put(key, Labels::new(), Spec::from_typed(Config { config })?)).await?;
+    Ok(())
+}

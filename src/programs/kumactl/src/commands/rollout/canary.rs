@@ -1,0 +1,127 @@
+//! `kumactl rollout canary`: a rollout of the routes that move the calls of a service to another one.
+
+use anyhow::{Context, Result, bail, ensure};
+use api_types::WriteRequest;
+use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy};
+use model::labels::{DISPLAY_NAME, NAMESPACE};
+use model::registry::{MESH_HTTP_ROUTE, MESH_SERVICE, MESH_TCP_ROUTE};
+use model::{Kind, Labels};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::manifest::{Form, print_rollout};
+use crate::cli::CanaryFlags;
+use crate::client::{Client, ServerSettings};
+use crate::commands::write::send;
+use crate::pages::{self, List};
+use crate::resources::{item_path, list_path};
+
+#[derive(Deserialize)]
+struct Service {
+    #[serde(default)]
+    labels: Labels,
+    spec: ServiceSpec,
+}
+
+#[derive(Deserialize)]
+struct ServiceSpec {
+    #[serde(default)]
+    ports: Vec<ServicePort>,
+}
+
+#[derive(Clone, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ServicePort {
+    name: Option<String>,
+    port: u16,
+    app_protocol: Option<String>,
+}
+
+impl ServicePort {
+    fn choose_route_kind(&self) -> Kind {
+        let is_http = matches!(self.app_protocol.as_deref(), Some("http" | "http2" | "grpc"));
+        if is_http { MESH_HTTP_ROUTE } else { MESH_TCP_ROUTE }
+    }
+}
+
+/// A service that gets the calls, or will get them.
+struct Backend {
+    name: String,
+    ports: Vec<ServicePort>,
+}
+
+impl Backend {
+    async fn fetch(name: &str, mesh: &str, client: &Client) -> Result<Self> {
+        let path = format!("{}?filter[labels.{DISPLAY_NAME}]={name}", list_path(MESH_SERVICE, mesh));
+        let services = pages::all(client, &path).await?.decode::<List<Service>>()?.items;
+        let Some(first) = services.first() else {
+            bail!("there is no service {name:?} in mesh {mesh}: start its instances, and see `kumactl inspect services`")
+        };
+        let is_unique = services.iter().all(|it| it.labels.get(NAMESPACE) == first.labels.get(NAMESPACE));
+        ensure!(is_unique, "several namespaces have a service {name:?}: write its route, and apply it with --stages and --backend");
+        Ok(Self { name: name.to_owned(), ports: first.spec.ports.clone() })
+    }
+
+    /// The reference to its port for the calls to `called`: the one with the same number or name, or else its only one.
+    fn to_reference(&self, called: &ServicePort, weight: u8) -> Result<Value> {
+        let same = self.ports.iter().find(|it| it.port == called.port || it.name.is_some() && it.name == called.name);
+        let port = same.or(self.ports.first().filter(|_| self.ports.len() == 1));
+        let port = port.with_context(|| format!("service {} has no port with the number or name of port {}", self.name, called.port))?;
+        Ok(json!({"kind": MESH_SERVICE.name, "labels": {DISPLAY_NAME: self.name}, "port": port.port, "weight": weight}))
+    }
+}
+
+/// Starts the rollout, and follows it.
+pub(super) async fn run(flags: &CanaryFlags, client: &Client) -> Result<()> {
+    let (mesh, name, strategy) = (&flags.mesh, format!("{}-canary", flags.service), flags.to_strategy()?);
+    let service = Backend::fetch(&flags.service, mesh, client).await?;
+    let current = find_current_backend(mesh, &name, client).await?.unwrap_or_else(|| flags.service.clone());
+    ensure!(current != flags.to, "{} already gets the calls to {}", flags.to, flags.service);
+    let backends = [Backend::fetch(&current, mesh, client).await?, Backend::fetch(&flags.to, mesh, client).await?];
+    let routes = build_routes(&service, &backends)?;
+    if flags.dry_run {
+        let to_policy = |(kind, spec): (Kind, Value)| RolloutPolicy { kind: kind.name.to_owned(), name: name.clone(), spec: Some(spec), ..RolloutPolicy::default() };
+        let rollout = MeshRollout { policies: routes.into_iter().map(to_policy).collect(), strategy, ..MeshRollout::default() };
+        let is_kubernetes = ServerSettings::fetch(client).await?.system_namespace().is_some();
+        print_rollout(&rollout, mesh, if is_kubernetes { Form::Kubernetes(None) } else { Form::Universal });
+        return Ok(());
+    }
+    let documents = routes.into_iter().map(|(kind, spec)| json!({"type": kind.name, "mesh": mesh, "name": name, "spec": spec}));
+    let request = WriteRequest { apply: documents.collect(), rollout: Some(strategy), ..WriteRequest::default() };
+    send::follow_rollout(&send::write(&request, "", &[], client).await?, flags.detach, None, client).await
+}
+
+/// The backend that an earlier canary has given the calls.
+async fn find_current_backend(mesh: &str, route: &str, client: &Client) -> Result<Option<String>> {
+    for kind in [MESH_HTTP_ROUTE, MESH_TCP_ROUTE] {
+        let answer = client.send(reqwest::Method::GET, &item_path(kind, mesh, route), None).await?;
+        if answer.status != 404 {
+            let stored: Value = answer.json()?.decode()?;
+            let backends = stored.pointer("/spec/to/0/rules/0/default/backendRefs").and_then(Value::as_array);
+            let heaviest = backends.into_iter().flatten().max_by_key(|it| it["weight"].as_u64().unwrap_or(1));
+            return Ok(heaviest.and_then(|it| it["labels"][DISPLAY_NAME].as_str()).map(str::to_owned));
+        }
+    }
+    Ok(None)
+}
+
+/// The specs of the routes that give the second backend all calls. The first one stays in them for the stages.
+fn build_routes(service: &Backend, [current, new]: &[Backend; 2]) -> Result<Vec<(Kind, Value)>> {
+    let mut routes = Vec::new();
+    for kind in [MESH_HTTP_ROUTE, MESH_TCP_ROUTE] {
+        let mut items = Vec::new();
+        for port in service.ports.iter().filter(|port| port.choose_route_kind() == kind) {
+            let mut target = json!({"kind": MESH_SERVICE.name, "labels": {DISPLAY_NAME: service.name}});
+            if service.ports.len() > 1 {
+                target["sectionName"] = port.name.clone().unwrap_or_else(|| port.port.to_string()).into();
+            }
+            let mut rule = json!({"default": {"backendRefs": [current.to_reference(port, 0)?, new.to_reference(port, 100)?]}});
+            if kind == MESH_HTTP_ROUTE {
+                rule["matches"] = json!([{"path": {"type": "PathPrefix", "value": "/"}}]);
+            }
+            items.push(json!({"targetRef": target, "rules": [rule]}));
+        }
+        routes.extend((!items.is_empty()).then(|| (kind, json!({"to": items}))));
+    }
+    Ok(routes)
+}
