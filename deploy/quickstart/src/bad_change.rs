@@ -1,4 +1,4 @@
-//! Rolls out a permission with a typo, and shows how its first stage stops it.
+//! Rolls out a permission with a typo, and shows how the rollout stops it.
 
 use anyhow::{Context, Result, ensure};
 use sandbox::{ControlPlaneProcess, Proxy, Sandbox};
@@ -38,7 +38,7 @@ pub(crate) async fn show(
         .context("could not run kumactl")?;
     let [report, errors] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     ensure!(output.status.code() == Some(REVERTED), "the rollout was not reverted:\n{report}{errors}");
-    steps.say(format!("the first stage stops it:\n\n{report}"));
+    steps.say(format!("the rollout stops it:\n\n{report}"));
     client.call_until(CHANGE_LIMIT, |status, _| status == 200).await.context("calls still fail")?;
     let passes = |report: &Value| report["findings"][0]["severity"] != "error";
     control_plane.until("/check", CHANGE_LIMIT, passes).await.context("check still fails")?;

@@ -73,6 +73,8 @@ test("a policy is saved in stages, shows its error rates, and is aborted", async
   await button(page, "Roll out in stages").click();
   const card = page.getByRole("region", { name: /^Rollout slow-/ });
   await expect(card).toContainText(/In effect on\s*client-1/);
+  await expect(card.getByRole("insertion")).toContainText("2h");
+  await expect(card).toContainText(/Started.* by /);
   await expect(card.getByRole("row").nth(1).getByRole("cell").nth(3)).toContainText("0.0% of", { timeout: 30_000 });
   await expectAccessible();
   await picture("stages");

@@ -13,7 +13,8 @@ use crate::response::errors::Problem;
 /// The query parameter of an urgent write.
 pub(crate) const SKIP_STAGES: &str = "skipStages";
 /// Its description in the reference.
-pub(crate) const SKIP_STAGES_HELP: &str = "`true` gives the policies to all proxies at once, even if labels ask for stages.";
+pub(crate) const SKIP_STAGES_HELP: &str =
+    "`true` gives the policies to all proxies at once, even if labels ask for stages.";
 
 impl Call {
     /// Commits a transaction of the user, with its record. The outer error means that it was not sent to the store.

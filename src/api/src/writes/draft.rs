@@ -63,7 +63,8 @@ pub(super) async fn read_request(call: &Call) -> Result<WriteRequest, Problem> {
         violations.append(apply_set::check_request(&request));
         request.rollout.iter().for_each(|strategy| violations.nest("rollout", strategy.check()));
         if request.rollout.is_none() && !request.accept.is_empty() {
-            violations.add("accept", "needs `rollout`: for automatic rollouts, use the labels accept.rollout.kuma.io/CALLER");
+            violations
+                .add("accept", "needs `rollout`: for automatic rollouts, use the labels accept.rollout.kuma.io/CALLER");
         }
         violations.into_result().map(|()| request).map_err(|violations| Problem::invalid(admission::TITLE, violations))
     };

@@ -78,7 +78,8 @@ async fn preview(call: Call) -> Answer {
     let unsupported = call.api.status.find_unsupported(&puts).await;
     let own = call.clone();
     let computed = call.compute(move || report(&own, draft, resources)).await?;
-    let (mut report, own_effects, queries) = computed.map_err(|error| Problem::internal("Could not compute the preview", error))?;
+    let (mut report, own_effects, queries) =
+        computed.map_err(|error| Problem::internal("Could not compute the preview", error))?;
     report.effects = call.api.inspector.add_measurements(own_effects).await;
     let answers = join_all(queries.iter().map(|(zone, query)| call.api.status.ask_zone(zone, query))).await;
     for ((zone, _), answer) in queries.iter().zip(answers) {

@@ -80,9 +80,12 @@ pub(super) fn create(
         let why = format!("changes policies of the meshes {}: roll out one mesh at a time", meshes.join(", "));
         return Err(Problem::invalid_field(TITLE, "apply", why));
     }
-    let to_policy = |change: &Change| RolloutPolicy::from_stored(&change.key, change.after.as_deref(), home.system_namespace.is_some());
+    let to_policy = |change: &Change| {
+        RolloutPolicy::from_stored(&change.key, change.after.as_deref(), home.system_namespace.is_some())
+    };
     let policies = changes.iter().map(to_policy).collect();
-    let rollout = MeshRollout { policies, strategy: strategy.clone(), accept: accept.to_vec(), ..MeshRollout::default() };
+    let rollout =
+        MeshRollout { policies, strategy: strategy.clone(), accept: accept.to_vec(), ..MeshRollout::default() };
     let is_same = |other: &MeshRollout| other.hash_plan() == rollout.hash_plan() && other.strategy == *strategy;
     if let Some(same) = home.list_writing(first).find(|other| other.spec().is_some_and(is_same)) {
         return Ok((Some((&same.key).into()), Txn::new()));
@@ -107,12 +110,13 @@ async fn list_changes(call: Call) -> Answer {
     let state = call.api.store.snapshot();
     let stored = state.get(&key).ok_or_else(|| Problem::not_found("Could not retrieve the rollout"))?;
     let (spec, status) = (stored.spec::<MeshRollout>(), RolloutStatus::from_rollout(stored));
-    let changes = spec.into_iter().flat_map(|spec| &spec.policies).zip(&status.policies).filter_map(|(policy, staged)| {
-        let key = staged.key(&key.mesh)?;
-        let before = staged.read_baseline(&key).ok()?;
-        let after = policy.read_version(&key, &staged.labels).ok()?;
-        Some(Change { key, before, after })
-    });
+    let changes =
+        spec.into_iter().flat_map(|spec| &spec.policies).zip(&status.policies).filter_map(|(policy, staged)| {
+            let key = staged.key(&key.mesh)?;
+            let before = staged.read_baseline(&key).ok()?;
+            let after = policy.read_version(&key, &staged.labels).ok()?;
+            Some(Change { key, before, after })
+        });
     json::bounded_response(&RolloutChanges { items: changes.map(|change| describe_change(&change)).collect() })
 }
 
@@ -188,7 +192,9 @@ fn check_steering(call: &Call, state: &State, key: &Key, steering: Steering) -> 
     let status = RolloutStatus::from_rollout(stored);
     if !call.settings().site.is_origin_of(&stored.meta.labels) {
         return match steering {
-            Steering::Promote(_) => Err(Problem::read_only("the global control plane runs this rollout: promote it there")),
+            Steering::Promote(_) => {
+                Err(Problem::read_only("the global control plane runs this rollout: promote it there"))
+            }
             Steering::Abort => check_stop(call, state, stored),
         };
     } else if status.phase.has_ended() {
@@ -205,7 +211,8 @@ fn check_steering(call: &Call, state: &State, key: &Key, steering: Steering) -> 
         }
     };
     if is_read_only(MESH_ROLLOUT, call.settings()) {
-        let (name, namespace) = (display_name(stored), stored.label(NAMESPACE).unwrap_or(&call.settings().system_namespace));
+        let (name, namespace) =
+            (display_name(stored), stored.label(NAMESPACE).unwrap_or(&call.settings().system_namespace));
         let command = format!("kubectl -n {namespace} patch meshrollout {name} --type merge -p '{patch}'");
         return Err(Problem::read_only(&format!("this API is read-only. On Kubernetes, run `{command}`")));
     }
@@ -226,9 +233,12 @@ fn check_stop(call: &Call, state: &State, copy: &Resource) -> Result<Checked, Pr
     }
     if is_read_only(MESH_ROLLOUT, call.settings()) {
         let labels = json!({"kuma.io/mesh": copy.key.mesh, "kuma.io/origin": "zone"});
-        let metadata = json!({"generateName": "stop-", "namespace": call.settings().system_namespace, "labels": labels});
+        let metadata =
+            json!({"generateName": "stop-", "namespace": call.settings().system_namespace, "labels": labels});
         let stop = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshRollout", "metadata": metadata, "spec": {"stops": name}});
-        return Err(Problem::read_only(&format!("this API is read-only. On Kubernetes, run `echo '{stop}' | kubectl create -f -`")));
+        return Err(Problem::read_only(&format!(
+            "this API is read-only. On Kubernetes, run `echo '{stop}' | kubectl create -f -`"
+        )));
     }
     let mut status = RolloutStatus { author: Some(call.user.name.to_string()), ..RolloutStatus::default() };
     status.end(RolloutPhase::Aborted, format!("a user aborted rollout {name} in this zone"), Timestamp::now());

@@ -1,7 +1,9 @@
 //! `POST /apply` writes all or nothing, prunes only its own set, and creates rollouts that a direct write ends.
 
+use model::Key;
+use model::registry::MESH_TIMEOUT;
 use serde_json::{Value, json};
-use store::Store;
+use store::{State, Store};
 
 use crate::server::{Server, dataplane};
 
@@ -113,11 +115,55 @@ async fn only_valid_policies_are_staged_and_any_direct_write_ends_their_rollout(
         refuse(server, staged(timeout("a", "3s")), "already changes").await;
         let path = format!("/meshes/shop/meshrollouts/{}", first["rollout"]["name"].as_str().unwrap());
         let mut edited = server.local(&format!("GET {path}"), None).await.json();
+        edited["labels"] = json!({});
         edited["spec"]["policies"][0]["name"] = json!("b");
-        refuse(server, json!({"apply": [edited]}), "is immutable").await;
+        edited["spec"]["promoted"] = json!(1);
+        refuse(server, json!({"apply": [edited]}), "would skip the stages").await;
 
         assert!(server.local(&request, body).await.text.contains("this ends rollout"), "{request}");
         assert_eq!(server.local(&format!("GET {path}"), None).await.json()["status"]["phase"], "Superseded");
         assert_eq!(server.local(&format!("POST {path}/_promote"), Some(json!({"stage": 9}))).await.status, 409);
     }
+}
+
+#[tokio::test]
+async fn a_label_holds_each_change_back_until_its_rollout_completes() {
+    let server = &Server::new();
+    apply(server, json!({"apply": [mesh(), timeout("a", "1s")]}), "shop created, a created").await;
+    let labelled = json!({"type": "Mesh", "name": "shop", "labels": {"rollout.kuma.io/stages": "enabled"}});
+    apply(server, json!({"apply": [labelled]}), "shop updated").await;
+    let key = Key::new(MESH_TIMEOUT, "shop", "a");
+    let has_in_effect = |idle: &str| {
+        // A restarted replica has only the stored resources.
+        let state = server.store.snapshot();
+        let restored = State::restore(state.revision(), state.iter().map(|it| (**it).clone()));
+        [&*state, &restored].iter().all(|it| it.get_in_effect(&key).is_some_and(|it| it.spec.json().contains(idle)))
+    };
+    let name_rollout = || server.store.snapshot().find_held(&key).and_then(|held| held.rollout.clone()).unwrap().name;
+
+    let report =
+        apply(server, json!({"apply": [timeout("a", "2s"), timeout("b", "2s")]}), "a updated, b created").await;
+    assert_eq!(report["heldBy"], json!([{"type": "MeshRollout", "mesh": "shop", "name": name_rollout()}]));
+    assert!(has_in_effect("1s") && server.local(&format!("GET {TIMEOUTS}/a"), None).await.text.contains("2s"));
+    let path = format!("/meshes/shop/meshrollouts/{}", name_rollout());
+    assert!(server.local(&format!("GET {path}/_changes"), None).await.text.contains(r#""before":"1s""#));
+    assert!(server.local(&format!("POST {path}/_undo"), Some(json!({}))).await.text.contains("has not ended"));
+    refuse(server, json!({"apply": [timeout("a", "3s")], "rollout": {}}), "is held back").await;
+
+    for (request, body, keeps_rollout) in [
+        (format!("PUT {TIMEOUTS}/a"), Some(timeout("a", "2s")), true),
+        (format!("PUT {TIMEOUTS}/a"), Some(timeout("a", "3s")), false),
+        (format!("DELETE {TIMEOUTS}/a"), None, false),
+        (format!("PUT {TIMEOUTS}/a"), Some(timeout("a", "4s")), false),
+    ] {
+        let previous = name_rollout();
+        assert!(server.local(&request, body).await.text.contains("the change is stored, but"), "{request}");
+        assert!(has_in_effect("1s") && (name_rollout() == previous) == keeps_rollout, "{request}");
+    }
+    server.local(&format!("DELETE /meshes/shop/meshrollouts/{}", name_rollout()), None).await;
+    assert!(has_in_effect("1s"), "deleting a rollout does not release its policies");
+
+    server.local(&format!("PUT {TIMEOUTS}/a?skipStages=true"), Some(timeout("a", "4s"))).await;
+    let held = Vec::from_iter(server.store.snapshot().list_held().map(|(key, _)| key.name.to_string()));
+    assert!(has_in_effect("4s") && held == ["b"], "{held:?}");
 }

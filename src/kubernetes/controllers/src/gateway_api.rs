@@ -56,7 +56,8 @@ async fn follow(
     settings: &KubernetesControllerSettings,
     served: &ServedKinds,
 ) {
-    let kinds = [&[MESH, MESH_HTTP_ROUTE, MESH_TCP_ROUTE, MESH_GATEWAY, MESH_ROLLOUT, SECRET][..], &DESTINATION_KINDS].concat();
+    let kinds =
+        [&[MESH, MESH_HTTP_ROUTE, MESH_TCP_ROUTE, MESH_GATEWAY, MESH_ROLLOUT, SECRET][..], &DESTINATION_KINDS].concat();
     let stored = store.watch(None, KindFilter::Only(kinds)).into_stream();
     // `None` says that the store is closed.
     let stored = stored.map(|event| Some(RouteNews::Stored(event))).chain(stream::iter([None]));

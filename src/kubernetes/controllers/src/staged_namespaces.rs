@@ -47,7 +47,8 @@ pub(crate) async fn run(api: &KubernetesApi, store: &KubernetesStore, errors: &G
             let violations = check_staging_labels(own).into_result().err()?;
             Some(format!("the changes of namespace {name} may not be staged: {violations}"))
         });
-        let failure = save(store, &labels).await.err().map(|error| format!("the labels of namespaces are outdated: {error}"));
+        let failure =
+            save(store, &labels).await.err().map(|error| format!("the labels of namespaces are outdated: {error}"));
         retry_at = failure.as_ref().map(|_| Instant::now() + backoff.next_pause());
         if failure.is_none() {
             backoff.reset();

@@ -202,9 +202,15 @@ impl Writer<'_> {
     }
 
     /// Gives the fields that were just written back to their managers, whose next server-side apply would otherwise conflict.
-    async fn restore_managers(&self, path: &str, stored: Box<StoredObject>, managers: Option<Value>) -> Box<StoredObject> {
+    async fn restore_managers(
+        &self,
+        path: &str,
+        stored: Box<StoredObject>,
+        managers: Option<Value>,
+    ) -> Box<StoredObject> {
         let Some(managers) = managers else { return stored };
-        let patch = json!({"metadata": {"resourceVersion": stored.metadata.resource_version, "managedFields": managers}});
+        let patch =
+            json!({"metadata": {"resourceVersion": stored.metadata.resource_version, "managedFields": managers}});
         self.api.merge(path, &patch).await.unwrap_or_else(|error| {
             tracing::warn!(path, %error, "could not restore the field managers: the next server-side apply needs --force-conflicts");
             stored
@@ -228,7 +234,11 @@ impl Writer<'_> {
             Err(WriteError::NotFound(_)) => return Err(WriteError::Conflict),
             answer => self.restore_managers(&path, answer?, managers).await,
         };
-        if before.status == after.status { Ok(Outcome::Stored(stored)) } else { self.write_status(id, after, stored).await }
+        if before.status == after.status {
+            Ok(Outcome::Stored(stored))
+        } else {
+            self.write_status(id, after, stored).await
+        }
     }
 
     /// Deletes an object. It stays when somebody has to clean up first.

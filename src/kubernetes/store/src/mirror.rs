@@ -30,7 +30,11 @@ pub(crate) struct Mirror {
 impl Mirror {
     /// A mirror of everything that was listed. Its first revision is the time in microseconds: so those of two processes
     /// do not look alike, and grow from one process to the next.
-    pub(crate) fn new(locations: Locations, origin: &'static str, lists: Vec<(Kind, ObjectList<StoredObject>)>) -> Self {
+    pub(crate) fn new(
+        locations: Locations,
+        origin: &'static str,
+        lists: Vec<(Kind, ObjectList<StoredObject>)>,
+    ) -> Self {
         let revision = Revision(u64::try_from(Timestamp::now().as_microsecond()).unwrap_or_default());
         let (mut known, empty) = (KnownObjects::new(locations.clone()), State::new());
         let mut resources = Vec::new();

@@ -24,7 +24,8 @@ impl CallTally {
         let failures = self.failures.iter().map(|it| (FIRST_CAUSE + it.cause as u8, it.count));
         let latencies = self.latency_classes().map(|(class, count)| (FIRST_LATENCY_CLASS + class as u8, count));
         let statuses = self.statuses.iter().map(|(status, count)| (STATUS, count << STATUS_BITS | status.code()));
-        let durations = self.durations.iter().map(|(class, count)| (DURATION, count << STATUS_BITS | u64::from(*class)));
+        let durations =
+            self.durations.iter().map(|(class, count)| (DURATION, count << STATUS_BITS | u64::from(*class)));
         let items = (0..).zip(self.counters()).chain(durations).chain(statuses).chain(failures).chain(latencies);
         let mut packed = Vec::with_capacity(64);
         for (code, count) in items.filter(|(_, count)| *count > 0) {

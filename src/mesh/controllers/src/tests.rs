@@ -172,17 +172,25 @@ async fn a_service_without_dataplanes_waits_for_the_grace_period() {
 }
 
 #[tokio::test]
-async fn a_service_is_deleted_when_its_grace_period_is_over() {
+async fn a_service_is_deleted_after_its_grace_period_unless_a_route_serves_it() {
     let settings =
         ControllerSettings { deletion_grace_period: std::time::Duration::ZERO, ..ControllerSettings::default() };
     let world = World::new(settings);
     world.dataplane("web-1", "web", http_port(8080));
-    world.until(MESH_SERVICE, "web", |r| r.status.is_some()).await;
-    world.delete(DATAPLANE, "web-1");
+    world.dataplane("api-1", "api", http_port(8080));
+    let named = |name: &str| json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}, "port": 8080});
+    let route =
+        json!({"to": [{"targetRef": named("api"), "rules": [{"default": {"backendRefs": [named("api-v2")]}}]}]});
+    world.put(model::registry::MESH_TCP_ROUTE, "default", "canary", &[], route);
+    for name in ["api", "web"] {
+        world.until(MESH_SERVICE, name, |r| r.status.is_some()).await;
+        world.delete(DATAPLANE, &format!("{name}-1"));
+    }
     let mut watch = world.store.watch(None, KindFilter::All);
-    while world.store.snapshot().count(MESH_SERVICE) > 0 {
+    while world.store.snapshot().list_kind(MESH_SERVICE).any(|service| &*service.key.name == "web") {
         watch.next().await.unwrap();
     }
+    assert_eq!(world.store.snapshot().count(MESH_SERVICE), 1);
 }
 
 #[tokio::test]

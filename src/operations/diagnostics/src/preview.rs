@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use analysis::observed::list_newly_denied;
-use analysis::preview::{LIMITING_KINDS, MeasuredTraffic, MeshComparison, compare, list_exceeded_limits, omit_active_callers, rank_by_rate};
+use analysis::preview::{
+    LIMITING_KINDS, MeasuredTraffic, MeshComparison, compare, list_exceeded_limits, omit_active_callers, rank_by_rate,
+};
 use api_types::{MeshEffect, MeshPreview, NamedResource, UnappliedStatus, ZoneEffects};
 use model::registry::{DATAPLANE, MESH, MESH_TRUST};
 use model::{Change, FaultReason, KdsFlags, Key, Resource, Timestamp};
@@ -94,7 +96,9 @@ impl Inspector {
         for views in limited {
             let mesh = Arc::clone(views[0].mesh());
             let Ok(traffic) = tokio::time::timeout(RATES_TIMEOUT, self.measure_traffic(&mesh)).await else {
-                effects.not_covered.push("whether calls exceed the new limits: a replica answers too slowly".to_owned());
+                effects
+                    .not_covered
+                    .push("whether calls exceed the new limits: a replica answers too slowly".to_owned());
                 continue;
             };
             if let Some(preview) = effects.meshes.iter_mut().find(|it| *it.mesh == *mesh) {
@@ -113,13 +117,20 @@ impl Inspector {
     }
 
     /// Compares a mesh with itself after some changes, including the callers that were seen and would be denied.
-    pub(crate) fn compare_mesh(&self, state: &State, view: &MeshView, changes: &[Change]) -> Result<MeshComparison, xds::json::JsonError> {
+    pub(crate) fn compare_mesh(
+        &self,
+        state: &State,
+        view: &MeshView,
+        changes: &[Change],
+    ) -> Result<MeshComparison, xds::json::JsonError> {
         let mesh = &**view.mesh();
         let metadata = |name: &str| read_metadata(state, &Key::new(DATAPLANE, mesh, name)).unwrap_or_default();
-        let mut comparison = compare(view, changes, metadata, |name| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name)))?;
+        let mut comparison =
+            compare(view, changes, metadata, |name| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name)))?;
         if comparison.effect.denied_calls.total > 0 {
             let read_callers = |is_wanted: &dyn Fn(&_) -> bool| self.status.read_callers(mesh, is_wanted);
-            comparison.effect.denied_callers = list_newly_denied([view, &comparison.after], &comparison.servers, read_callers);
+            comparison.effect.denied_callers =
+                list_newly_denied([view, &comparison.after], &comparison.servers, read_callers);
         }
         Ok(comparison)
     }
@@ -175,7 +186,11 @@ pub(crate) fn changes_limits(changes: &[Change]) -> bool {
     changes.iter().any(|change| LIMITING_KINDS.contains(&change.key.kind))
 }
 
-pub(crate) async fn add_exceeded_limits(effect: &mut MeshEffect, views: [Arc<MeshView>; 2], traffic: Arc<MeasuredTraffic>) {
+pub(crate) async fn add_exceeded_limits(
+    effect: &mut MeshEffect,
+    views: [Arc<MeshView>; 2],
+    traffic: Arc<MeasuredTraffic>,
+) {
     let exceeded = run_blocking(move || list_exceeded_limits([&views[0], &views[1]], &traffic)).await;
     effect.broken_calls.total += exceeded.len();
     effect.broken_calls.items.extend(exceeded);

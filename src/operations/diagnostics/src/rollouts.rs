@@ -9,7 +9,9 @@ use analysis::preview::list_seen_breaks;
 use api_types::MeshEffect;
 use call_stats::{CallViewpoint, StageQuery};
 use model::kinds::dataplane::ListenerType;
-use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy, RolloutStatus, StagedPolicy, UnstagedPolicy, find_stop, list_changes};
+use model::kinds::mesh_rollout::{
+    MeshRollout, RolloutPolicy, RolloutStatus, StagedPolicy, UnstagedPolicy, find_stop, list_changes,
+};
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::kri::display_name;
 use model::labels::ZONE;
@@ -114,18 +116,21 @@ impl Inspector {
 
     pub(crate) async fn list_own_candidates(&self, question: CandidatesQuestion) -> Result<ZoneCandidates, StageError> {
         let zone = self.clone();
-        let RolloutPreview { views, changes, mut effect } = run_blocking(move || zone.preview_policies(question)).await?;
+        let RolloutPreview { views, changes, mut effect } =
+            run_blocking(move || zone.preview_policies(question)).await?;
         let changed = effect.changed_proxies.iter().filter_map(|name| views[0].dataplane(name));
         let proxies = changed.map(|entry| with_workload(entry)).collect();
         let query = StageQuery { mesh: views[0].mesh().to_string(), proxies, ..StageQuery::default() };
-        let (report, traffic) = futures::join!(self.status.collect_stage(query.clone(), None), self.measure_traffic(&query.mesh));
+        let (report, traffic) =
+            futures::join!(self.status.collect_stage(query.clone(), None), self.measure_traffic(&query.mesh));
         let (report, traffic) = (report?, Arc::new(traffic));
         if changes_limits(&changes) {
             add_exceeded_limits(&mut effect, views.clone(), Arc::clone(&traffic)).await;
         }
         let rate = move || {
             let reach = list_reach([&views[0], &views[1]], &changes);
-            let mut candidates = rate_candidates(&query, &report.traffic, &reach, |it| report.answered.contains_key(it));
+            let mut candidates =
+                rate_candidates(&query, &report.traffic, &reach, |it| report.answered.contains_key(it));
             candidates.broken = list_seen_breaks(&effect, &traffic.hour);
             candidates
         };
@@ -160,8 +165,12 @@ impl Inspector {
         };
         let (members, thresholds) = (members.unwrap_or_default(), self.traffic_thresholds);
         let compared = (Arc::clone(&view), staged.clone());
-        let reach = run_blocking(move || compared.1.map(|it| list_reach([&compared.0, &it.view], &it.changes))).await.unwrap_or_default();
-        let is_affected = |name: &str| members.proxies.contains(name) || members.all && reach.iter().any(|it| it.proxies.contains(name));
+        let reach = run_blocking(move || compared.1.map(|it| list_reach([&compared.0, &it.view], &it.changes)))
+            .await
+            .unwrap_or_default();
+        let is_affected = |name: &str| {
+            members.proxies.contains(name) || members.all && reach.iter().any(|it| it.proxies.contains(name))
+        };
         let entries = Vec::from_iter(view.dataplanes().filter(|entry| is_affected(entry.name())).cloned());
         let served = list_served(&view, &entries);
         let mut query = build_query(&view, &request, &entries);
@@ -208,7 +217,8 @@ fn list_reach(views: [&MeshView; 2], changes: &[Change]) -> Vec<PolicyReach> {
 
 fn build_query(view: &MeshView, request: &StageRequest, members: &[Arc<DataplaneEntry>]) -> StageQuery {
     let StageRequest { rollout_age_s, stage_age_s, selection_age_s, .. } = *request;
-    let mut query = StageQuery { mesh: request.mesh.clone(), rollout_age_s, stage_age_s, selection_age_s, ..StageQuery::default() };
+    let mut query =
+        StageQuery { mesh: request.mesh.clone(), rollout_age_s, stage_age_s, selection_age_s, ..StageQuery::default() };
     for entry in members {
         let (name, workload) = with_workload(entry);
         let egresses =

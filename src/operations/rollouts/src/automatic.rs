@@ -60,18 +60,27 @@ impl RolloutHome<'_> {
     ///
     /// # Errors
     /// If a rollout cannot be encoded.
-    pub fn complete_write(self, write: DirectWrite<'_>, txn: Txn, now: Timestamp) -> Result<CompletedWrite, RolloutWriteError> {
+    pub fn complete_write(
+        self,
+        write: DirectWrite<'_>,
+        txn: Txn,
+        now: Timestamp,
+    ) -> Result<CompletedWrite, RolloutWriteError> {
         let txn = self.supersede(write.keys, txn, now)?;
         let mut completed = CompletedWrite { txn, warnings: Vec::new(), holds: Vec::new() };
         for key in write.keys {
-            let ended = self.list_writing(key).map(|it| format!("this ends rollout {}, and takes back all its changes", it.key.name));
+            let ended = self
+                .list_writing(key)
+                .map(|it| format!("this ends rollout {}, and takes back all its changes", it.key.name));
             completed.warnings.extend(ended.map(|warning| (key.clone(), warning)));
         }
         if !write.keys.iter().any(|key| key.kind.is_policy || key.kind == MESH_ROLLOUT) {
             return Ok(completed);
         }
         // A guard that fails here also fails in the store, which reports it.
-        let Ok(mut after) = self.state.predict_holds(&completed.txn, now, self.site.origin()) else { return Ok(completed) };
+        let Ok(mut after) = self.state.predict_holds(&completed.txn, now, self.site.origin()) else {
+            return Ok(completed);
+        };
         let added = RolloutHome { state: &after, ..self }.plan_rollouts(Some(write), now)?;
         for op in &added.ops {
             completed.txn = completed.txn.require_as_in(self.state, op.key().clone());
@@ -86,7 +95,11 @@ impl RolloutHome<'_> {
 
     /// The writes after which each held policy has a rollout for its stored version. A policy that is written again unchanged
     /// keeps its rollout, so a reverted change is not repeated.
-    pub(crate) fn plan_rollouts(self, write: Option<DirectWrite<'_>>, now: Timestamp) -> Result<Txn, RolloutWriteError> {
+    pub(crate) fn plan_rollouts(
+        self,
+        write: Option<DirectWrite<'_>>,
+        now: Timestamp,
+    ) -> Result<Txn, RolloutWriteError> {
         let skipped = BTreeSet::from_iter(write.iter().filter(|it| it.skips_stages).flat_map(|it| it.keys));
         let unrecorded = self.state.list_held().filter(|(_, held)| held.rollout.is_none());
         let mut pending = BTreeSet::from_iter(unrecorded.map(|(key, _)| key.clone()));
@@ -98,7 +111,11 @@ impl RolloutHome<'_> {
             let held = status.policies.iter().filter(|policy| policy.held);
             pending.extend(held.filter_map(|policy| policy.key(&rollout.key.mesh)));
             if !status.phase.has_ended() {
-                status.end(RolloutPhase::Superseded, format!("{} {} was written again", written.kind, written.name), now);
+                status.end(
+                    RolloutPhase::Superseded,
+                    format!("{} {} was written again", written.kind, written.name),
+                    now,
+                );
             }
             status.release_policies();
             replaced = replaced
@@ -131,7 +148,9 @@ impl RolloutHome<'_> {
             let stored = self.state.get(&key);
             let version = spec.policies.get(index).and_then(|policy| policy.read_version(&key, &staged.labels).ok());
             let is_current = version.is_some_and(|version| is_same_for_proxies([version.as_ref(), stored]))
-                && stored.is_none_or(|stored| list_staging_labels(&stored.meta.labels).eq(list_staging_labels(&staged.labels)))
+                && stored.is_none_or(|stored| {
+                    list_staging_labels(&stored.meta.labels).eq(list_staging_labels(&staged.labels))
+                })
                 && self.state.find_held(&key).is_some_and(|held| held.rollout.as_ref() == Some(&rollout.key));
             (!is_current || skipped.contains(&key)).then_some(key)
         })
@@ -142,8 +161,13 @@ impl RolloutHome<'_> {
         let waiting = self.list_open().filter(|(rollout, _)| is_automatic(rollout)).filter_map(|(rollout, spec)| {
             let status = RolloutStatus::from_rollout(rollout);
             let keys = Vec::from_iter(status.policies.iter().filter_map(|policy| policy.key(&rollout.key.mesh)));
-            let is_untouched = status.phase == RolloutPhase::Pending && status.requeue_time.is_none() && spec.promoted.is_none() && !spec.abort;
-            let request = self.find_request(keys.first()?).filter(|_| is_untouched && keys.iter().all(|it| !pending.contains(it)))?;
+            let is_untouched = status.phase == RolloutPhase::Pending
+                && status.requeue_time.is_none()
+                && spec.promoted.is_none()
+                && !spec.abort;
+            let request = self
+                .find_request(keys.first()?)
+                .filter(|_| is_untouched && keys.iter().all(|it| !pending.contains(it)))?;
             Some(Batch {
                 mesh: Arc::clone(&rollout.key.mesh),
                 request: StagingRequest { accept: spec.accept.clone(), ..request },
@@ -175,7 +199,14 @@ impl RolloutHome<'_> {
             batch.bytes += bytes;
             batch.keys.push(key);
         } else {
-            batches.push(Batch { mesh: Arc::clone(&key.mesh), request, is_skipped, keys: vec![key], bytes, waiting: None });
+            batches.push(Batch {
+                mesh: Arc::clone(&key.mesh),
+                request,
+                is_skipped,
+                keys: vec![key],
+                bytes,
+                waiting: None,
+            });
         }
     }
 
@@ -183,7 +214,13 @@ impl RolloutHome<'_> {
         RolloutPolicy::from_stored(key, self.state.get(key).map(Arc::as_ref), self.system_namespace.is_some())
     }
 
-    fn add_rollout(self, txn: Txn, batch: Batch, author: Option<&str>, now: Timestamp) -> Result<Txn, RolloutWriteError> {
+    fn add_rollout(
+        self,
+        txn: Txn,
+        batch: Batch,
+        author: Option<&str>,
+        now: Timestamp,
+    ) -> Result<Txn, RolloutWriteError> {
         let waiting = batch.waiting.as_ref().and_then(|key| self.state.get(key));
         if waiting.and_then(|it| it.spec::<MeshRollout>()).is_some_and(|it| it.policies.len() == batch.keys.len()) {
             return Ok(txn);

@@ -14,7 +14,8 @@ impl<'a> CallRow<'a> {
     /// of new backends are taken.
     fn list_backends(&self, group: &[Self]) -> Vec<(&'a ReportedPort, &'a CallTally)> {
         if self.is_of_gateway() {
-            let new = group.iter().filter(|row| row.viewpoint == CallViewpoint::Sent && row.calls.before.calls() == 0.0);
+            let new =
+                group.iter().filter(|row| row.viewpoint == CallViewpoint::Sent && row.calls.before.calls() == 0.0);
             return new.map(|row| (row.port, &row.calls.staged)).collect();
         }
         let backends = Some(&self.calls.backends).filter(|backends| backends.len() > 1).into_iter().flatten();
@@ -22,7 +23,12 @@ impl<'a> CallRow<'a> {
     }
 
     /// The arguments are those of [`Self::find_regression`].
-    pub(crate) fn find_bad_backend(&self, group: &[Self], thresholds: &TrafficThresholds, rows: usize) -> Option<Regression> {
+    pub(crate) fn find_bad_backend(
+        &self,
+        group: &[Self],
+        thresholds: &TrafficThresholds,
+        rows: usize,
+    ) -> Option<Regression> {
         let mut found = Vec::new();
         for (port, own) in self.list_backends(group) {
             let mut others = self.calls.staged.clone();

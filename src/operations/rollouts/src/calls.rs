@@ -56,7 +56,14 @@ pub(crate) fn list_rows(traffic: &StageTraffic) -> BTreeMap<&str, Vec<CallRow<'_
             for (group, calls) in groups.iter().filter(|(group, _)| !group.is_empty()) {
                 let rest = unnamed.filter(|it| calls.others.calls() < it.others.calls().min(REFERENCE_CALLS_MIN));
                 let others = &rest.unwrap_or(calls).others;
-                rows.entry(&**group).or_default().push(CallRow { port, viewpoint, group, calls, routed_from: None, others });
+                rows.entry(&**group).or_default().push(CallRow {
+                    port,
+                    viewpoint,
+                    group,
+                    calls,
+                    routed_from: None,
+                    others,
+                });
             }
         }
     }
@@ -161,7 +168,9 @@ impl CallRow<'_> {
         let service = service.as_deref().unwrap_or(&self.port.section);
         let is_denied = || self.calls.staged.main_cause(|_| true).is_some_and(FailureCause::is_denial);
         accepted.iter().any(|pair| match self.viewpoint {
-            CallViewpoint::Sent | CallViewpoint::Caller => pair.to == service && (pair.from == self.group || is_denied()),
+            CallViewpoint::Sent | CallViewpoint::Caller => {
+                pair.to == service && (pair.from == self.group || is_denied())
+            }
             _ => pair.to == service || pair.to == self.group,
         })
     }
@@ -196,7 +205,8 @@ impl CallRow<'_> {
         rows: usize,
     ) -> Option<Regression> {
         // Other failures of one caller may come from that caller, or from instances outside the stage.
-        let mut measures = vec![Measure::FailedByDenial(true), Measure::FailedWith(RateLimit), Measure::FailedWith(Timeout)];
+        let mut measures =
+            vec![Measure::FailedByDenial(true), Measure::FailedWith(RateLimit), Measure::FailedWith(Timeout)];
         if self.viewpoint != CallViewpoint::Caller {
             measures = vec![
                 Measure::Failed,
@@ -220,7 +230,11 @@ impl CallRow<'_> {
         let cause = staged.main_cause(|cause| POLICY_CAUSES.contains(&cause))?;
         let is_new = [before, self.others].iter().all(|it| it.failed(|other| other == cause) == 0.0);
         (is_new && count_successes(staged) == 0 && count_successes(before) > 0).then(|| Regression {
-            message: format!("{} worked before, and have only failed in this stage ({})", self.describe(), cause.label()),
+            message: format!(
+                "{} worked before, and have only failed in this stage ({})",
+                self.describe(),
+                cause.label()
+            ),
             is_certain: false,
         })
     }
@@ -236,7 +250,13 @@ impl CallRow<'_> {
     }
 
     /// `rise_min` is the least rise of the share that matters, from 0 to 1.
-    pub(crate) fn compare(&self, measure: Measure, rise_min: f64, thresholds: &TrafficThresholds, rows: usize) -> Option<Regression> {
+    pub(crate) fn compare(
+        &self,
+        measure: Measure,
+        rise_min: f64,
+        thresholds: &TrafficThresholds,
+        rows: usize,
+    ) -> Option<Regression> {
         let staged = Some(measure.count(&self.calls.staged)).filter(|it| it.bad > 0.0)?;
         let mut others = measure.count(self.others);
         // Another workload that is always denied does not explain timeouts.
@@ -245,8 +265,7 @@ impl CallRow<'_> {
         }
         let elsewhere = if self.routed_from.is_some() { "at the other backends" } else { "at other proxies" };
         let mut references = vec![("before", measure.count(&self.calls.before)), (elsewhere, others)];
-        let is_better =
-            |reference: &MeasuredCalls| staged.share() >= 1.1 * reference.share() + rise_min;
+        let is_better = |reference: &MeasuredCalls| staged.share() >= 1.1 * reference.share() + rise_min;
         // Even a few calls can show that the change may not be the cause.
         let is_alone = references.iter().all(|(_, sample)| sample.all == 0.0 || is_better(sample));
         references.retain(|(_, sample)| sample.all >= REFERENCE_CALLS_MIN);
@@ -275,9 +294,13 @@ impl CallRow<'_> {
     pub(crate) fn describe(&self) -> String {
         let (port, group) = (name_port(self.port), self.group);
         match (self.viewpoint, self.routed_from) {
-            (_, Some(called)) => format!("the calls to {} that go from {group} to the backend {port}", name_port(called)),
+            (_, Some(called)) => {
+                format!("the calls to {} that go from {group} to the backend {port}", name_port(called))
+            }
             (CallViewpoint::Sent | CallViewpoint::Caller, _) => format!("the calls from {group} to {port}"),
-            (CallViewpoint::Received | CallViewpoint::Reached, _) => format!("the calls to {port} at the staged proxies"),
+            (CallViewpoint::Received | CallViewpoint::Reached, _) => {
+                format!("the calls to {port} at the staged proxies")
+            }
             (CallViewpoint::ReachedZone, _) => format!("the calls to {port} in zone {group}"),
         }
     }

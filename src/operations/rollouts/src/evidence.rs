@@ -39,12 +39,18 @@ impl<'a> StageCalls<'a> {
     /// The calls that a policy applies to, as the proxies of the stage report them.
     fn list_own_rows(&self, reach: &'a PolicyReach) -> impl Iterator<Item = &CallRow<'a>> {
         let rows = self.list_workloads(reach).into_iter().filter_map(|it| self.rows.get(it)).flatten();
-        rows.filter(|row| matches!(row.viewpoint, CallViewpoint::Sent | CallViewpoint::Received) && row.is_reached_by(reach))
+        rows.filter(|row| {
+            matches!(row.viewpoint, CallViewpoint::Sent | CallViewpoint::Received) && row.is_reached_by(reach)
+        })
     }
 
     /// The calls of a row to the backend of a stage with a weight.
     fn select_backend(row: &CallRow<'_>, backend: &str) -> CallTally {
-        let own = row.calls.backends.iter().filter(|(port, _)| Kri::parse(&port.service).is_some_and(|it| *it.name == *backend));
+        let own = row
+            .calls
+            .backends
+            .iter()
+            .filter(|(port, _)| Kri::parse(&port.service).is_some_and(|it| *it.name == *backend));
         CallTally::sum(own.map(|(_, tally)| tally))
     }
 
@@ -98,12 +104,18 @@ impl<'a> StageCalls<'a> {
         let mut untested = UntestedCalls::default();
         for reach in self.reach {
             let own = Vec::from_iter(self.list_own_rows(reach));
-            let callers = self.rows.values().flatten().filter(|row| row.viewpoint == CallViewpoint::Caller && row.is_reached_by(reach));
+            let callers = self
+                .rows
+                .values()
+                .flatten()
+                .filter(|row| row.viewpoint == CallViewpoint::Caller && row.is_reached_by(reach));
             let pairs = own.iter().copied().filter(|row| row.viewpoint == CallViewpoint::Sent).chain(callers);
             for row in pairs.filter(|row| row.calls.tested == 0 && !row.is_accepted(self.accepted)) {
                 let is_open = row.calls.staged.open_connections + row.calls.staged.streaming > 0;
                 if is_open {
-                    untested.names.insert(format!("{} (only connections and streams that were already open)", row.describe()));
+                    untested
+                        .names
+                        .insert(format!("{} (only connections and streams that were already open)", row.describe()));
                 } else if row.calls.before.activity() > 0.0 {
                     untested.names.insert(row.describe());
                     if count_successes(&row.calls.before) >= EVIDENCE_CALLS && row.calls.staged.calls() == 0.0 {
@@ -113,7 +125,9 @@ impl<'a> StageCalls<'a> {
             }
             let active = BTreeSet::from_iter(own.iter().map(|row| row.group));
             let idle = &self.list_workloads(reach) - &active;
-            untested.names.extend(idle.iter().map(|workload| format!("{workload}, which had no such calls in the last hour")));
+            untested
+                .names
+                .extend(idle.iter().map(|workload| format!("{workload}, which had no such calls in the last hour")));
         }
         untested
     }

@@ -70,7 +70,13 @@ impl<'a> RolloutHome<'a> {
     ///
     /// # Errors
     /// If it cannot be encoded.
-    pub fn build_creation(self, mesh: &str, rollout: MeshRollout, manager: &str, now: Timestamp) -> Result<Put, RolloutWriteError> {
+    pub fn build_creation(
+        self,
+        mesh: &str,
+        rollout: MeshRollout,
+        manager: &str,
+        now: Timestamp,
+    ) -> Result<Put, RolloutWriteError> {
         let name = name_rollout(&rollout, now);
         let suffix = self.system_namespace.map(|namespace| format!(".{namespace}")).unwrap_or_default();
         let spec = Spec::from_typed(rollout)?;
@@ -165,7 +171,8 @@ impl<'a> RolloutHome<'a> {
             violations.add("labels", format!("{KDS_SYNC} keeps a version from the zones: apply it without stages"));
         }
         if self.state.find_held(key).is_some() {
-            violations.add("name", "its stored version is held back: write it directly, because all its changes are staged");
+            violations
+                .add("name", "its stored version is held back: write it directly, because all its changes are staged");
         }
         StagedPolicy::new(key, all, stored)
     }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::Timestamp;
 use model::kinds::mesh_rollout::{
-    CallPair, MeshRollout, RolloutEvidence, RolloutPhase, RolloutStatus, StageCounts, StageProgress,
-    StageSize, WithoutTraffic, build_accept_labels, name_policies,
+    CallPair, MeshRollout, RolloutEvidence, RolloutPhase, RolloutStatus, StageCounts, StageProgress, StageSize,
+    WithoutTraffic, build_accept_labels, name_policies,
 };
 
 use crate::calls::EVIDENCE_CALLS;
@@ -123,11 +123,14 @@ impl Progress<'_> {
     /// Reverts a rollout that would break calls which its author has not accepted. Returns whether it has done so.
     fn refuse_broken_calls(&mut self, zones: &ZoneResults<ZoneCandidates>) -> bool {
         let all = zones.answers.values().flat_map(|zone| &zone.broken);
-        let broken = BTreeMap::from_iter(all.filter(|(pair, _)| !self.spec.accept.contains(pair)).map(|(it, why)| (it, why)));
+        let broken =
+            BTreeMap::from_iter(all.filter(|(pair, _)| !self.spec.accept.contains(pair)).map(|(it, why)| (it, why)));
         if broken.is_empty() {
             return false;
         }
-        let describe = |(pair, why): (&&CallPair, &&String)| format!("the calls from {} to {} would fail: {why}", pair.from, pair.to);
+        let describe = |(pair, why): (&&CallPair, &&String)| {
+            format!("the calls from {} to {} would fail: {why}", pair.from, pair.to)
+        };
         self.revert("it would break calls, so no proxy has got it".to_owned(), broken.iter().map(describe).collect());
         let needed = BTreeSet::from_iter(broken.into_keys().chain(&self.spec.accept));
         if needed.len() <= SUGGESTED_PAIRS_MAX {
@@ -153,11 +156,14 @@ impl Progress<'_> {
         let unobserved = self.spec.strategy.stages.len().saturating_sub(self.status.stages.len());
         let note = match self.name_untested() {
             Some(policies) => Some(format!("There is no evidence for {policies}: too few calls were seen.")),
-            None if unobserved > 0 => Some(format!("It was promoted, so its last {unobserved} stages were not observed.")),
+            None if unobserved > 0 => {
+                Some(format!("It was promoted, so its last {unobserved} stages were not observed."))
+            }
             None => self.status.members.is_empty().then(|| "No proxy was in any stage.".to_owned()),
         };
         self.status.notes.extend(note);
-        let message = if self.is_automatic { "all proxies get the stored policies" } else { "the policies are written" };
+        let message =
+            if self.is_automatic { "all proxies get the stored policies" } else { "the policies are written" };
         self.set(RolloutPhase::Completed, message);
     }
 
@@ -325,7 +331,9 @@ fn merge(zones: &ZoneResults<StageObservation>, status: &RolloutStatus) -> Stage
         all.pending.extend(own.pending.iter().cloned());
         all.problems.extend(own.problems.iter().map(locate));
         all.doubt = all.doubt.or(own.doubt.as_ref().map(|doubt| model::shortened(locate(doubt))));
-        all.untested.extend(own.untested.iter().map(|it| if has_several { format!("in zone {zone}, {it}") } else { it.clone() }));
+        all.untested.extend(
+            own.untested.iter().map(|it| if has_several { format!("in zone {zone}, {it}") } else { it.clone() }),
+        );
         all.untested_total = all.untested_total.saturating_add(own.untested_total);
         all.awaited = all.awaited.or(own.awaited.clone());
         add_counts(&mut all.calls, own.calls);

@@ -23,7 +23,9 @@ pub(crate) fn is_incomplete(rollout: &Resource) -> bool {
 
 impl<'a> RolloutHome<'a> {
     fn list_pending(self, mesh: &str) -> impl Iterator<Item = (&'a Arc<Resource>, Arc<RolloutStatus>)> {
-        let open = self.list_open().filter(move |(it, spec)| *it.key.mesh == *mesh && spec.stops.is_none() && !is_incomplete(it));
+        let open = self
+            .list_open()
+            .filter(move |(it, spec)| *it.key.mesh == *mesh && spec.stops.is_none() && !is_incomplete(it));
         let all = open.map(|(rollout, _)| (rollout, RolloutStatus::from_rollout(rollout)));
         all.filter(|(_, status)| status.phase == RolloutPhase::Pending)
     }
@@ -32,7 +34,8 @@ impl<'a> RolloutHome<'a> {
     pub(crate) fn find_first(self, mesh: &'a str) -> Option<&'a Arc<Resource>> {
         let all = || self.state.in_mesh(MESH_ROLLOUT, mesh);
         let active = all().find(|it| find_active(it).is_some() && find_stop(it, all()).is_none());
-        let oldest = || self.list_pending(mesh).min_by_key(|(it, status)| status.requeue_time.unwrap_or(it.meta.creation_time));
+        let oldest =
+            || self.list_pending(mesh).min_by_key(|(it, status)| status.requeue_time.unwrap_or(it.meta.creation_time));
         active.or_else(|| oldest().map(|(rollout, _)| rollout))
     }
 
@@ -45,7 +48,8 @@ impl<'a> RolloutHome<'a> {
     /// The rollouts to delete. Those that a user has created stay, because a tool such as Flux would create them again.
     pub(crate) fn list_surplus(self, now: Timestamp) -> Vec<Key> {
         let all = || self.state.list_kind(MESH_ROLLOUT);
-        let stops = Vec::from_iter(all().filter_map(|copy| find_stop(copy, self.state.in_mesh(MESH_ROLLOUT, &copy.key.mesh))));
+        let stops =
+            Vec::from_iter(all().filter_map(|copy| find_stop(copy, self.state.in_mesh(MESH_ROLLOUT, &copy.key.mesh))));
         let own = || all().filter(|it| it.label(MANAGED_BY).is_some() && self.site.is_origin_of(&it.meta.labels));
         let mut ended = Vec::from_iter(own().filter_map(|rollout| {
             let status = RolloutStatus::from_rollout(rollout);
@@ -55,7 +59,8 @@ impl<'a> RolloutHome<'a> {
         }));
         ended.sort_by_key(|(key, end_time)| (&key.mesh, std::cmp::Reverse(*end_time)));
         let old = ended.chunk_by(|a, b| a.0.mesh == b.0.mesh).flat_map(|of_mesh| of_mesh.iter().skip(ENDED_MAX));
-        let lost = own().filter(|it| is_incomplete(it) && now.as_second() - it.meta.creation_time.as_second() > STATUS_DELAY_MAX_S);
+        let lost = own()
+            .filter(|it| is_incomplete(it) && now.as_second() - it.meta.creation_time.as_second() > STATUS_DELAY_MAX_S);
         old.map(|(key, _)| *key).chain(lost.map(|rollout| &rollout.key)).cloned().collect()
     }
 }

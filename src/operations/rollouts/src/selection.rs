@@ -53,7 +53,8 @@ pub fn rate_candidates(
         for (index, reach) in reach.iter().enumerate().filter(|(_, reach)| reach.proxies.contains(name)) {
             let reached = rows.get(&**workload).into_iter().flatten().filter(|row| row.is_reached_by(reach));
             is_used |= reached.clone().next().is_some();
-            let own = reached.filter(|row| if row.viewpoint == CallViewpoint::Sent { activity.sends } else { activity.receives });
+            let own = reached
+                .filter(|row| if row.viewpoint == CallViewpoint::Sent { activity.sends } else { activity.receives });
             let sum = call_stats::CallTally::sum(own.map(|row| &row.calls.before));
             (calls, http) = (count_successes(&sum).div_ceil(sizes[workload]).max(calls), http || sum.requests > 0);
             policies.insert(index, count_successes(&sum) > 0);
@@ -109,8 +110,9 @@ impl StageSelection<'_> {
         members: &mut BTreeMap<String, StageMembers>,
         zones: &BTreeMap<String, ZoneCandidates>,
     ) -> [usize; 2] {
-        let (mut chosen, mut rest): (Vec<_>, Vec<_>) =
-            rank(zones).into_iter().partition(|(zone, it)| members.get(*zone).is_some_and(|own| own.contains(&it.name)));
+        let (mut chosen, mut rest): (Vec<_>, Vec<_>) = rank(zones)
+            .into_iter()
+            .partition(|(zone, it)| members.get(*zone).is_some_and(|own| own.contains(&it.name)));
         let known = chosen.len();
         let whole_zones = self.choose_zones(&rest, zones);
         let wanted = match self.size {

@@ -72,7 +72,10 @@ impl Permissions {
                 .map_err(|denied| denied.explain("because nobody may grant more than they have"))?;
             let rollout = spec.get::<MeshRollout>();
             let stopped = rollout.and_then(|it| it.stops.as_deref()).into_iter().flat_map(|name| {
-                state.in_mesh(MESH_ROLLOUT, &key.mesh).filter(move |it| display_name(it) == name).filter_map(|it| it.spec())
+                state
+                    .in_mesh(MESH_ROLLOUT, &key.mesh)
+                    .filter(move |it| display_name(it) == name)
+                    .filter_map(|it| it.spec())
             });
             let mut policies = rollout.into_iter().chain(stopped).flat_map(|rollout| &rollout.policies);
             let staged = policies.try_for_each(|policy| self.check_staged(state, &key.mesh, policy, system_namespace));

@@ -13,10 +13,10 @@ use kubernetes_convert::controllers::gateway_api::{
     DESTINATION_KINDS, GatewayRouteKind, HttpRouteView, ReferenceGrantView, RouteDestination, RouteTarget, owner_label,
 };
 use kubernetes_convert::objects::{MetadataView, ObjectMeta, ServiceView};
-use model::labels::GATEWAY;
 use model::kinds::mesh_rollout::RolloutStatus;
+use model::labels::GATEWAY;
 use model::labels::HTTP_ROUTE_OWNER;
-use model::registry::{MESH_ROLLOUT, MESH, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_TCP_ROUTE, SECRET};
+use model::registry::{MESH, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_ROLLOUT, MESH_TCP_ROUTE, SECRET};
 use model::{Change, Kind, Labels, Resource};
 use server::limits::Priority;
 use store::Event;
@@ -187,7 +187,8 @@ impl Cluster {
                 [before, after].into_iter().flatten().filter_map(|stored| stored_owner(stored, system_namespace)),
             );
         } else if key.kind == MESH_ROLLOUT {
-            let statuses = [before, after].into_iter().flatten().filter_map(|rollout| rollout.status::<RolloutStatus>());
+            let statuses =
+                [before, after].into_iter().flatten().filter_map(|rollout| rollout.status::<RolloutStatus>());
             let held = statuses.flat_map(|status| &status.policies).filter(|policy| policy.held);
             queue.extend(held.filter_map(|policy| policy.labels.get(HTTP_ROUTE_OWNER)).cloned().map(Subject::Route));
         } else if key.kind == MESH && (before.is_none() || after.is_none()) {

@@ -86,7 +86,8 @@ async fn missing_definitions_and_rights_are_named_with_what_mends_them(fixture: 
         fixture.cluster.request(Method::GET, DEFINITION, &Value::Null).await.is_err()
     });
     error.await.unwrap();
-    let error = KubernetesStore::open(fixture.api().await, SYSTEM, "zone", election("test")).await.err().unwrap().to_string();
+    let error =
+        KubernetesStore::open(fixture.api().await, SYSTEM, "zone", election("test")).await.err().unwrap().to_string();
     fixture.cluster.install_definitions().await.unwrap();
     assert!(error.contains("workloads.kuma.io") && error.contains("kumactl install crds"), "{error}");
 }

@@ -32,7 +32,7 @@ pub struct TrafficReport {
     pub services: Vec<ServiceTraffic>,
     /// The calls to the service, and to multizone services that select it. In the list of all services, only with `edges`.
     pub callers: Vec<TrafficEdge>,
-    /// What `/check` reports about these calls, whatever the window is. Root causes come first.
+    /// The problems of these calls, as in `/check`. They do not depend on the window. Root causes come first.
     pub problems: Vec<TrafficProblem>,
     /// The calls of the instances of the service. Empty in the list of all services, like the next three lists.
     pub outgoing: Vec<TrafficEdge>,
@@ -410,7 +410,7 @@ pub struct ObservedCalls {
     /// Rates are averages over at least this time, up to now.
     pub window_seconds: u32,
     pub traffic: TrafficRates,
-    /// What `/check` reports about these calls.
+    /// The problems of these calls, as in `/check`.
     pub problems: Vec<TrafficProblem>,
     /// Why calls may be missing, as sentences.
     pub notes: Vec<String>,

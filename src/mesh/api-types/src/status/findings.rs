@@ -59,6 +59,11 @@ impl Finding {
         self.incident != self.id
     }
 
+    /// The value of the label `root_cause` in alerts and metrics: the service that causes it, or else its code.
+    pub fn name_root_cause(&self) -> &str {
+        self.root_cause.as_deref().or(self.service.as_deref()).unwrap_or(&self.code)
+    }
+
     /// Whether it comes from the reports of proxies, which only users with the right `VIEW_STATS` may see.
     pub fn needs_stats_right(&self) -> bool {
         let others = [codes::PROXY_LOST.name, model::FaultReason::PlaintextCallers.name()];

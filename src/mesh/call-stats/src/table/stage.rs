@@ -125,7 +125,12 @@ impl Periods {
     }
 
     /// Adds the calls of proxies that run the change, and returns those of the current stage.
-    fn add_staged(&self, timeline: &StoredTimeline, calls: &mut ComparedCalls, tested: &Range<UnixSeconds>) -> CallTally {
+    fn add_staged(
+        &self,
+        timeline: &StoredTimeline,
+        calls: &mut ComparedCalls,
+        tested: &Range<UnixSeconds>,
+    ) -> CallTally {
         let [current, tested] = [&self.current, tested].map(|period| timeline.sum_period(period));
         calls.staged.add(&current);
         calls.tested = calls.tested.saturating_add((tested.calls() - tested.failed(|_| true)) as u64);

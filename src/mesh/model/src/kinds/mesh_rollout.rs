@@ -17,8 +17,8 @@ use serde_json::Value;
 use serde_with::skip_serializing_none;
 
 pub use self::staging::{
-    NamespaceLabels, STAGED_NAMESPACES, STAGES, STAGING_PREFIX, StagingRequest, build_accept_labels, check_staging_labels,
-    is_staging_label, skips_stages,
+    NamespaceLabels, STAGED_NAMESPACES, STAGES, STAGING_PREFIX, StagingRequest, build_accept_labels,
+    check_staging_labels, is_staging_label, skips_stages,
 };
 pub use self::status::{
     CallCounts, RolloutEvidence, RolloutPhase, RolloutStatus, StageCounts, StageMembers, StageProgress, find_active,

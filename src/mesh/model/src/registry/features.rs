@@ -28,7 +28,9 @@ const FIELDS: [ReleaseFeature; 3] = [
         name: "weights and stops of rollouts",
         since: Since::Release0_3,
         kind: MESH_ROLLOUT,
-        is_used_by: |spec| spec.get::<MeshRollout>().is_some_and(|it| it.strategy.backend.is_some() || it.stops.is_some()),
+        is_used_by: |spec| {
+            spec.get::<MeshRollout>().is_some_and(|it| it.strategy.backend.is_some() || it.stops.is_some())
+        },
     },
 ];
 

@@ -55,7 +55,9 @@ impl State {
             (_, None) => "proxies keep the deleted policy",
             _ => "proxies keep the previous version",
         };
-        let report = |reason, why: String| Some(Fault::new(key, reason, shortened(format!("the change is stored, but {kept}{why}"))));
+        let report = |reason, why: String| {
+            Some(Fault::new(key, reason, shortened(format!("the change is stored, but {kept}{why}"))))
+        };
         let Some(rollout) = held.rollout.as_ref().and_then(|key| self.get(key)) else {
             return report(FaultReason::Progressing, " until the control plane has started its rollout".to_owned());
         };
@@ -88,7 +90,8 @@ impl State {
     }
 
     pub(super) fn restore_held(&mut self) {
-        let recorded = self.list_kind(MESH_ROLLOUT).flat_map(|rollout| list_recorded(rollout)).collect::<RecordedHolds<'_>>();
+        let recorded =
+            self.list_kind(MESH_ROLLOUT).flat_map(|rollout| list_recorded(rollout)).collect::<RecordedHolds<'_>>();
         let held = recorded.keys().filter_map(|key| Some((key.clone(), self.find_hold(key, &recorded, None, None)?)));
         self.held = held.collect();
     }
@@ -108,7 +111,8 @@ impl State {
         if keys.is_empty() {
             return None;
         }
-        let recorded = self.list_kind(MESH_ROLLOUT).flat_map(|rollout| list_recorded(rollout)).collect::<RecordedHolds<'_>>();
+        let recorded =
+            self.list_kind(MESH_ROLLOUT).flat_map(|rollout| list_recorded(rollout)).collect::<RecordedHolds<'_>>();
         let mut updates = Vec::new();
         for key in keys {
             let written = changes.binary_search_by(|change| change.key.cmp(&key)).ok().map(|index| &changes[index]);
@@ -156,7 +160,8 @@ impl State {
                 HeldPolicy { in_effect: before.cloned(), rollout: None }
             }
         };
-        let is_released = is_same_for_proxies([held.in_effect.as_ref(), stored]) || stored.is_some_and(|it| skips_stages(it));
+        let is_released =
+            is_same_for_proxies([held.in_effect.as_ref(), stored]) || stored.is_some_and(|it| skips_stages(it));
         (!is_released).then_some(held)
     }
 
@@ -170,9 +175,12 @@ impl State {
             };
             let end = status.end_time.filter(|_| status.phase == RolloutPhase::Completed);
             let has_passed = end.and_then(|end| end.checked_add(WRITE_DELAY_MAX).ok()).is_some_and(|it| written <= it);
-            let own = spec.policies.iter().zip(&status.policies).filter(|(_, it)| it.key(&key.mesh).as_ref() == Some(key));
+            let own =
+                spec.policies.iter().zip(&status.policies).filter(|(_, it)| it.key(&key.mesh).as_ref() == Some(key));
             let mut versions = own.filter_map(|(policy, staged)| policy.read_version(key, &staged.labels).ok());
-            has_passed && status.describes(spec) && versions.any(|version| is_same_for_proxies([version.as_ref(), stored]))
+            has_passed
+                && status.describes(spec)
+                && versions.any(|version| is_same_for_proxies([version.as_ref(), stored]))
         })
     }
 }

@@ -37,7 +37,9 @@ impl Session {
 
     /// Whether anything waits for [`Self::tick_retained`].
     pub fn has_retained(&self) -> bool {
-        self.type_states[Cluster as usize].has_retained() || !self.revoked_grants.is_empty() || !self.renewals.hooks.is_empty()
+        self.type_states[Cluster as usize].has_retained()
+            || !self.revoked_grants.is_empty()
+            || !self.renewals.hooks.is_empty()
     }
 
     /// A [`RETENTION_TICK`] has passed.

@@ -55,11 +55,17 @@ impl RenewalHook {
         let hcm: HttpConnectionManager = unpack(&config)?;
         let first = hcm.http_filters.first().filter(|it| it.disabled && config_of(it).is_some())?;
         let Some(RouteSpecifier::Rds(rds)) = hcm.route_specifier else { return None };
-        first.name.starts_with(FILTER_PREFIX).then(|| Self { routes: rds.route_config_name, filter: first.name.clone() })
+        first
+            .name
+            .starts_with(FILTER_PREFIX)
+            .then(|| Self { routes: rds.route_config_name, filter: first.name.clone() })
     }
 
     /// The same routes, but they run the code for these hooks.
-    pub(crate) fn enable<'a>(routes: &EncodedResource, hooks: impl Iterator<Item = &'a Self>) -> Option<EncodedResource> {
+    pub(crate) fn enable<'a>(
+        routes: &EncodedResource,
+        hooks: impl Iterator<Item = &'a Self>,
+    ) -> Option<EncodedResource> {
         let mut config = RouteConfiguration::decode(&*routes.body.bytes()).ok()?;
         let specifier = Some(data_source::Specifier::InlineString(SCRIPT.to_owned()));
         let code = Override::SourceCode(DataSource { specifier, ..Default::default() });

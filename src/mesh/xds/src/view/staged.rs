@@ -84,7 +84,8 @@ pub(super) fn update(before: &MeshView, after: &mut MeshView, changes: &[Change]
 /// controller notices.
 fn find_rollout(view: &MeshView) -> Option<(&Arc<Resource>, &StageMembers, Vec<Change>)> {
     let usable = view.list_kind(MESH_ROLLOUT).filter_map(|rollout| {
-        let (spec, status) = find_active(rollout).filter(|_| find_stop(rollout, view.list_kind(MESH_ROLLOUT)).is_none())?;
+        let (spec, status) =
+            find_active(rollout).filter(|_| find_stop(rollout, view.list_kind(MESH_ROLLOUT)).is_none())?;
         let spec = spec.for_current_stage(status);
         let members = status.members.get(&*view.settings.zone)?;
         let namespace = rollout.key.name.rsplit('.').next().filter(|_| view.settings.kubernetes && !rollout.is_local());

@@ -82,7 +82,9 @@ pub fn list_exceeded_limits(views: [&MeshView; 2], traffic: &MeasuredTraffic) ->
         let Some((service, port)) = find_port(views[0], reported) else { continue };
         let kri = service.port_kri(port);
         let proxies = match caller {
-            Some(caller) => Vec::from_iter(workloads.get(*caller).into_iter().flatten().map(|it| (*it, Side::Outbound(&kri)))),
+            Some(caller) => {
+                Vec::from_iter(workloads.get(*caller).into_iter().flatten().map(|it| (*it, Side::Outbound(&kri))))
+            }
             None => list_servers(views[0], service, port),
         };
         let Some(&(entry, side)) = proxies.first() else { continue };
@@ -117,7 +119,9 @@ pub(super) fn sum_calls(ports: &[PortSnapshot]) -> BTreeMap<(&ReportedPort, Opti
     for snapshot in ports {
         for (subject, timeline) in &snapshot.series {
             let key = match subject {
-                SeriesSubject::Caller(caller, called) => (&**called.as_ref().unwrap_or(&snapshot.port), Some(&*caller.name)),
+                SeriesSubject::Caller(caller, called) => {
+                    (&**called.as_ref().unwrap_or(&snapshot.port), Some(&*caller.name))
+                }
                 SeriesSubject::Received => (&*snapshot.port, None),
                 _ => continue,
             };
@@ -173,7 +177,9 @@ impl Limits {
         let to_millis = |duration: Option<GoDuration>| {
             duration.filter(|it| !it.is_zero()).map_or(f64::INFINITY, |it| it.to_std().as_secs_f64() * 1000.0)
         };
-        let to_rate = |rate: Option<&Rate>| rate.map_or(f64::INFINITY, |it| f64::from(it.num) / it.interval.to_std().as_secs_f64());
+        let to_rate = |rate: Option<&Rate>| {
+            rate.map_or(f64::INFINITY, |it| f64::from(it.num) / it.interval.to_std().as_secs_f64())
+        };
         Self {
             request_ms: to_millis(timeouts.request_timeout.or(default_timeout)),
             stream_ms: to_millis(timeouts.max_stream_duration),
@@ -198,8 +204,14 @@ impl Measurement {
             self.compare_durations("timeout for each attempt", [old.attempt_ms, new.attempt_ms], false),
             self.compare_load("open connections", [old.connections, new.connections], open_connections),
             self.compare_load("open requests", [old.open_requests, new.open_requests], open_requests),
-            self.compare_load("requests per second", [old.requests_per_second, new.requests_per_second], |it| it.requests as f64),
-            self.compare_load("new connections per second", [old.connections_per_second, new.connections_per_second], |it| it.connections as f64),
+            self.compare_load("requests per second", [old.requests_per_second, new.requests_per_second], |it| {
+                it.requests as f64
+            }),
+            self.compare_load(
+                "new connections per second",
+                [old.connections_per_second, new.connections_per_second],
+                |it| it.connections as f64,
+            ),
         ];
         found.into_iter().flatten().next()
     }
@@ -211,18 +223,25 @@ impl Measurement {
         let share = |count: u64| (count as f64 / self.hour.responses().max(1.0)).min(1.0);
         if late >= SLOW_CALLS_MIN && share(late) >= SLOW_SHARE_MIN {
             let all = self.hour.responses();
-            return Some((share(late), format!("{late} of {all} responses in the last hour took longer than {timeout}")));
+            return Some((
+                share(late),
+                format!("{late} of {all} responses in the last hour took longer than {timeout}"),
+            ));
         }
         // One endless stream matters, however many short requests there are.
-        let are_streams_cut = long > 0 && self.hour.streaming > 0 || long >= SLOW_CALLS_MIN && share(long) >= SLOW_SHARE_MIN;
-        (ends_streams && are_streams_cut).then(|| (share(long), format!("streams in the last hour stayed open for longer than {timeout}")))
+        let are_streams_cut =
+            long > 0 && self.hour.streaming > 0 || long >= SLOW_CALLS_MIN && share(long) >= SLOW_SHARE_MIN;
+        (ends_streams && are_streams_cut)
+            .then(|| (share(long), format!("streams in the last hour stayed open for longer than {timeout}")))
     }
 
     /// `sum` gives the sum over a window, whose average for each second and proxy is compared.
     fn compare_load(&self, name: &str, [old, new]: [f64; 2], sum: impl Fn(&CallTally) -> f64) -> Option<(f64, String)> {
-        let averages = self.recent.iter().map(|(seconds, tally)| sum(tally) / f64::from(*seconds) / self.proxies as f64);
+        let averages =
+            self.recent.iter().map(|(seconds, tally)| sum(tally) / f64::from(*seconds) / self.proxies as f64);
         let load = averages.reduce(f64::max)?;
-        let [shown, limit] = [load, new].map(|value| if value < 10.0 { (10.0 * value).round() / 10.0 } else { value.round() });
+        let [shown, limit] =
+            [load, new].map(|value| if value < 10.0 { (10.0 * value).round() / 10.0 } else { value.round() });
         (new < old && load > MARGIN * new)
             .then(|| (1.0 - new / load, format!("each proxy has about {shown} {name}, and the limit would be {limit}")))
     }

@@ -67,10 +67,15 @@ impl CheckLimit {
 }
 
 /// A filter for the problems that `is_meant` accepts, and for their root causes among `all`.
-pub(crate) fn select_with_root_causes<F>(all: Vec<&ProblemScope>, is_meant: F) -> impl Fn(&ProblemScope) -> bool + use<F>
+pub(crate) fn select_with_root_causes<F>(
+    all: Vec<&ProblemScope>,
+    is_meant: F,
+) -> impl Fn(&ProblemScope) -> bool + use<F>
 where
     F: Fn(&ProblemScope) -> bool,
 {
-    let roots = BTreeSet::from_iter(all.into_iter().filter(|calls| is_meant(calls)).filter_map(|calls| calls.root_cause.clone()));
+    let roots = BTreeSet::from_iter(
+        all.into_iter().filter(|calls| is_meant(calls)).filter_map(|calls| calls.root_cause.clone()),
+    );
     move |calls| is_meant(calls) || roots.contains(&calls.port.service)
 }

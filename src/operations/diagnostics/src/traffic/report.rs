@@ -216,6 +216,7 @@ impl Inspector {
 
 /// The problems of some calls, and their root causes.
 fn select_problems(all: &[TrafficProblem], is_meant: impl Fn(&ProblemScope) -> bool) -> Vec<TrafficProblem> {
-    let is_selected = select_with_root_causes(all.iter().filter_map(|problem| problem.scope.as_deref()).collect(), is_meant);
+    let is_selected =
+        select_with_root_causes(all.iter().filter_map(|problem| problem.scope.as_deref()).collect(), is_meant);
     all.iter().filter(|problem| problem.scope.as_deref().is_some_and(&is_selected)).cloned().collect()
 }

@@ -73,7 +73,7 @@ fn list_labels(finding: &Finding) -> BTreeMap<&'static str, &str> {
         ("mesh", &finding.mesh),
         ("service", service.unwrap_or_default()),
         ("resource", finding.resource.as_ref().map_or("", |resource| &resource.name)),
-        ("root_cause", finding.root_cause.as_deref().or(service).unwrap_or(&finding.code)),
+        ("root_cause", finding.name_root_cause()),
         ("finding", &finding.id),
     ];
     labels.into_iter().filter(|(_, value)| !value.is_empty()).collect()

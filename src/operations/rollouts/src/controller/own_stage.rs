@@ -35,9 +35,13 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
     }
 
     pub(super) async fn judge_copy(&self, copy: &Resource, starts: &StageStarts) -> Result<(), RoundError> {
-        let Some(((spec, status), (_, stage_start))) = find_active(copy).zip(starts.get(&copy.key)) else { return Ok(()) };
+        let Some(((spec, status), (_, stage_start))) = find_active(copy).zip(starts.get(&copy.key)) else {
+            return Ok(());
+        };
         let now = Timestamp::now();
-        let age_s = |time: Timestamp| u32::try_from(now.as_second() - time.as_second()).unwrap_or_default().min(COMPARED_AGE_MAX_S);
+        let age_s = |time: Timestamp| {
+            u32::try_from(now.as_second() - time.as_second()).unwrap_or_default().min(COMPARED_AGE_MAX_S)
+        };
         let request = StageRequest {
             mesh: copy.key.mesh.to_string(),
             rollout: display_name(copy).to_owned(),
@@ -54,7 +58,11 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
         }
         tracing::info!(rollout = %copy.key, ?problems, "this zone takes a stage back");
         let mut stop = RolloutStatus { problems, members: status.members.clone(), ..RolloutStatus::default() };
-        stop.end(RolloutPhase::Reverted, format!("the stage of rollout {} failed in this zone", display_name(copy)), now);
+        stop.end(
+            RolloutPhase::Reverted,
+            format!("the stage of rollout {} failed in this zone", display_name(copy)),
+            now,
+        );
         self.store.commit(self.home.build_stop(copy, stop, now)?.require_term(self.term)).await?;
         Ok(())
     }

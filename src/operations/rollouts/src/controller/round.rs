@@ -153,7 +153,8 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
         progress.status = RolloutStatus { plan_hash: Some(spec.hash_plan()), ..RolloutStatus::default() };
         // Kubernetes may have stored it without the webhooks.
         let document = Document { mesh, name: &rollout.key.name, labels: &rollout.meta.labels, spec: &rollout.spec };
-        let resolved = xds::validate_resource(MESH_ROLLOUT, &document).into_result().and_then(|()| self.home.resolve(mesh, spec));
+        let resolved =
+            xds::validate_resource(MESH_ROLLOUT, &document).into_result().and_then(|()| self.home.resolve(mesh, spec));
         let (policies, changes) =
             resolved.map_err(|why| progress.set(RolloutPhase::Aborted, format!("it is invalid: {why}"))).ok()?;
         progress.status.policies = policies;
@@ -194,7 +195,9 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
         let filter = HistoryFilter { mesh, kind, name, count: history::PER_RESOURCE_MAX, ..HistoryFilter::default() };
         let mut entries = self.history.page(self.home.state, &filter).items.into_iter();
         if is_automatic {
-            return entries.next().filter(|it| rollout.meta.creation_time.as_second() - it.time.as_second() <= WRITE_AGE_MAX_S);
+            return entries
+                .next()
+                .filter(|it| rollout.meta.creation_time.as_second() - it.time.as_second() <= WRITE_AGE_MAX_S);
         }
         // After the start, the newest write is that of an approval.
         let is_author = |it: &HistoryEntry| status.author.is_none() || it.author == status.author;
@@ -202,7 +205,12 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
     }
 
     /// Writes the policies in the name of the author. Those of an automatic rollout are already stored.
-    async fn complete(&self, rollout: &Resource, mut progress: Progress<'_>, changes: &[Change]) -> Result<(), RoundError> {
+    async fn complete(
+        &self,
+        rollout: &Resource,
+        mut progress: Progress<'_>,
+        changes: &[Change],
+    ) -> Result<(), RoundError> {
         progress.complete();
         let keys = changes.iter().map(|change| change.key.clone());
         if progress.is_automatic {
@@ -213,7 +221,8 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
         let author = progress.status.author.clone().unwrap_or_else(|| "unknown".to_owned());
         let via = format!("rollout {}", display_name(rollout));
         let origin = WriteOrigin { author: &author, address, via: Some(&via) };
-        let txn = self.add_status(build_write(self.home.state, changes).by(&author), rollout, progress.status.clone())?;
+        let txn =
+            self.add_status(build_write(self.home.state, changes).by(&author), rollout, progress.status.clone())?;
         match history::commit(self.store, txn, &BTreeSet::<Key>::from_iter(keys), origin).await {
             Ok(_) => Ok(()),
             Err(RecordedCommitError::Encode(error)) => Err(error.into()),

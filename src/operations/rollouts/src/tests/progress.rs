@@ -111,3 +111,27 @@ fn a_zone_that_does_not_answer_neither_skips_a_stage_nor_fails_it() {
     progress.judge(&ZoneResults { answers, missing: [].into() });
     assert_eq!(progress.status.message, "waiting for proxy web-1");
 }
+
+#[test]
+fn calls_that_would_break_must_be_accepted_exactly() {
+    for (accepted, is_automatic, expected) in [
+        ("", false, "Reverted: If that is intended, add --accept web:db,web:mail"),
+        (
+            "web:db",
+            true,
+            "Reverted: If that is intended, add to the labels of the policy: `accept.rollout.kuma.io/web: db_mail`",
+        ),
+        ("web:db web:mail", false, "Progressing: "),
+    ] {
+        let accept = accepted.split_whitespace().map(|pair| pair.parse().unwrap()).collect();
+        let spec = MeshRollout { policies: vec![Default::default()], accept, ..MeshRollout::default() };
+        let status = RolloutStatus { policies: vec![Default::default()], ..RolloutStatus::default() };
+        let mut progress = Progress { spec: &spec, status, now: Timestamp::UNIX_EPOCH, is_automatic };
+        let mut east = zone(&[("web-1", 99, 0)]);
+        east.broken = ["web:db", "web:mail"].map(|pair| (pair.parse().unwrap(), "denied".to_owned())).into();
+        progress.begin(0, &ZoneResults { answers: [("east".to_owned(), east)].into(), missing: [].into() }, |_| true);
+        let RolloutStatus { phase, mut problems, members, .. } = progress.status;
+        assert_eq!(format!("{phase:?}: {}", problems.pop().unwrap_or_default()), expected);
+        assert_eq!(members.is_empty(), phase.has_ended());
+    }
+}

@@ -40,3 +40,15 @@ fn stages_begin_with_a_busy_proxy_that_has_replicas_and_grow() {
         assert_eq!(format!("{count}: {}", named.join("; ")), expected, "{size}");
     }
 }
+
+#[test]
+fn a_covering_stage_has_each_zone_and_each_workload_with_calls() {
+    let east =
+        zone(&[("batch-1", 0, 0), ("reports-1", 1, 0), ("reports-2", 1, 0), ("web-1", 900, 0), ("web-2", 900, 0)]);
+    let all = [("east", east), ("idle", zone(&[("web-9", 0, 0)])), ("west", zone(&[("web-5", 9, 0), ("web-6", 9, 0)]))];
+    let (zones, mut members) = (all.map(|(name, it)| (name.to_owned(), it)).into(), BTreeMap::new());
+    StageSelection { size: &"10%".parse().unwrap(), untested: &[], is_covering: true }
+        .add_members(&mut members, &zones);
+    let named = Vec::from_iter(members.iter().map(|(zone, own)| format!("{zone} {own}")));
+    assert_eq!(named, ["east reports-1, web-1", "idle web-9", "west web-5"]);
+}

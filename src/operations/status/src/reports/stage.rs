@@ -69,7 +69,8 @@ impl StatusService {
     /// The rollouts that have proxies in this zone, those that wait for an operator here, and the policies that are held back.
     pub(crate) fn list_rollouts(&self, state: &State) -> Vec<Fault> {
         let mut found = Vec::from_iter(state.list_held().filter_map(|(key, _)| state.describe_hold(key)));
-        let is_running = |rollout: &&Arc<Resource>| find_stop(rollout, state.in_mesh(MESH_ROLLOUT, &rollout.key.mesh)).is_none();
+        let is_running =
+            |rollout: &&Arc<Resource>| find_stop(rollout, state.in_mesh(MESH_ROLLOUT, &rollout.key.mesh)).is_none();
         for rollout in state.list_kind(MESH_ROLLOUT).filter(is_running) {
             let Some((spec, status)) = find_active(rollout) else { continue };
             if status.phase == RolloutPhase::Paused {

@@ -48,7 +48,12 @@ pub(crate) async fn run(cluster: &Cluster, inspector: &Inspector) {
         let mut fixed: BTreeSet<_> = reported.keys().map(|(key, _)| key.clone()).collect();
         fixed.retain(|key| is_complete && !failing.contains(key));
         for key in fixed {
-            let event = ObjectEvent { key: &key, is_warning: false, reason: "Applied", note: "the earlier problem or rollout has ended" };
+            let event = ObjectEvent {
+                key: &key,
+                is_warning: false,
+                reason: "Applied",
+                note: "the earlier problem or rollout has ended",
+            };
             if is_done(event.write(&cluster.api).await) {
                 reported.retain(|(other, _), _| *other != key);
             }
@@ -109,6 +114,9 @@ impl ObjectEvent<'_> {
             "reportingInstance": hostname(),
         });
         let namespace = if namespace.is_empty() { "default" } else { namespace };
-        cluster.create::<Value>(&format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events"), &event).await.map(drop)
+        cluster
+            .create::<Value>(&format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events"), &event)
+            .await
+            .map(drop)
     }
 }

@@ -84,7 +84,9 @@ impl<'a> PolicyStatusWriter<'a> {
         let policies: Vec<_> = objects.iter().map(|object| (generation(object), object.ready())).collect();
         let mut conditions = self.tracker.evaluate(&inspector.status, list, &policies).await;
         let mut failing = list_failing(inspector, &objects).await;
-        for (object, condition) in objects.iter().zip(&mut conditions).filter(|(_, it)| it.status == ConditionStatus::True) {
+        for (object, condition) in
+            objects.iter().zip(&mut conditions).filter(|(_, it)| it.status == ConditionStatus::True)
+        {
             if let Some(failure) = failing.remove(&object.key) {
                 *condition = failure;
             }
@@ -104,14 +106,23 @@ impl Drop for PolicyStatusWriter<'_> {
 /// The conditions of the policies whose recent change has made calls fail. Policies that are meant to refuse calls stay ready.
 async fn list_failing(inspector: &Inspector, objects: &[Arc<PolicyObject>]) -> BTreeMap<Key, Condition> {
     let (state, now) = (inspector.status.store.snapshot(), Timestamp::now());
-    let is_recent = |key: &Key| state.get(key).is_some_and(|it| now.as_second() - it.meta.modification_time.as_second() < WATCHED_S);
-    let watched = objects.iter().filter(|it| is_recent(&it.key) || it.ready().is_some_and(|ready| ready.reason == CALLS_FAILING));
+    let is_recent = |key: &Key| {
+        state.get(key).is_some_and(|it| now.as_second() - it.meta.modification_time.as_second() < WATCHED_S)
+    };
+    let watched =
+        objects.iter().filter(|it| is_recent(&it.key) || it.ready().is_some_and(|ready| ready.reason == CALLS_FAILING));
     let mut failing = BTreeMap::new();
     for mesh in BTreeSet::from_iter(watched.map(|object| &*object.key.mesh)) {
-        for problem in inspector.list_call_problems(&state, mesh).await.iter().filter(|it| it.severity == CheckSeverity::Error) {
-            let cause = problem.scope.as_ref().filter(|scope| !scope.is_denial).and_then(|scope| scope.cause.as_ref()?.key());
-            let Some(key) = cause.filter(|key| ![MESH_RATE_LIMIT, MESH_FAULT_INJECTION].contains(&key.kind)) else { continue };
-            let message = format!("calls to {} fail since its last change: see `kumactl check`", problem.service.display_name);
+        for problem in
+            inspector.list_call_problems(&state, mesh).await.iter().filter(|it| it.severity == CheckSeverity::Error)
+        {
+            let cause =
+                problem.scope.as_ref().filter(|scope| !scope.is_denial).and_then(|scope| scope.cause.as_ref()?.key());
+            let Some(key) = cause.filter(|key| ![MESH_RATE_LIMIT, MESH_FAULT_INJECTION].contains(&key.kind)) else {
+                continue;
+            };
+            let message =
+                format!("calls to {} fail since its last change: see `kumactl check`", problem.service.display_name);
             failing.entry(key).or_insert_with(|| Condition::fails(READY, CALLS_FAILING, message));
         }
     }

@@ -44,9 +44,8 @@ fn add_findings(scrape: &mut MetricScrape, ledger: &Ledger) {
     let mut counts =
         BTreeMap::from([CheckSeverity::Error, CheckSeverity::Warning].map(|it| (["", it.name(), "", "", ""], 0.0)));
     for finding in ledger.list_open() {
-        let service = finding.service.as_deref();
-        let root_cause = finding.root_cause.as_deref().or(service).unwrap_or(&finding.code);
-        let labels = [&finding.code, finding.severity.name(), &finding.mesh, service.unwrap_or_default(), root_cause];
+        let service = finding.service.as_deref().unwrap_or_default();
+        let labels = [&finding.code, finding.severity.name(), &finding.mesh, service, finding.name_root_cause()];
         *counts.entry(labels).or_default() += 1.0;
     }
     for (labels, count) in counts {

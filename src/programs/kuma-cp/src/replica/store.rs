@@ -63,7 +63,9 @@ pub(crate) async fn open(
             Ok(OpenStore { postgres: Some(Arc::clone(&store)), ..OpenStore::new(store, settings) })
         }
         StoreSettings::Kubernetes { system_namespace, lease_duration, renew_deadline } => {
-            let cluster = Cluster::open(system_namespace, settings.site().origin(), *lease_duration, *renew_deadline, awaited).await?;
+            let cluster =
+                Cluster::open(system_namespace, settings.site().origin(), *lease_duration, *renew_deadline, awaited)
+                    .await?;
             let store = Arc::new(cluster.store.clone());
             let settings = with_ipv6_ranges(Arc::clone(&settings), &store.snapshot())?;
             let settings = zone_join::apply(&*store, settings, zone_token.as_ref()).await?;

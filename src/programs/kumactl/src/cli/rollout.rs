@@ -120,9 +120,17 @@ impl CanaryFlags {
     /// A stage for each weight, in which all callers take part.
     pub(crate) fn to_strategy(&self) -> anyhow::Result<RolloutStrategy> {
         anyhow::ensure!(self.weights.is_sorted(), "--weights must rise");
-        let stages = self.weights.iter().map(|weight| RolloutStage { weight: Some(*weight), ..RolloutStage::new(StageSize::All) });
+        let stages = self
+            .weights
+            .iter()
+            .map(|weight| RolloutStage { weight: Some(*weight), ..RolloutStage::new(StageSize::All) });
         let backend = Some(self.to.clone());
-        complete_strategy(RolloutStrategy { stages: stages.collect(), pause: self.pause, backend, ..RolloutStrategy::default() })
+        complete_strategy(RolloutStrategy {
+            stages: stages.collect(),
+            pause: self.pause,
+            backend,
+            ..RolloutStrategy::default()
+        })
     }
 }
 

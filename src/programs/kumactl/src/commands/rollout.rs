@@ -67,11 +67,13 @@ pub(crate) async fn run(command: &RolloutCommand, client: &Client, now: Timestam
 async fn undo(rollout: &Rollout, dry_run: bool, client: &Client) -> Result<()> {
     if dry_run {
         ensure!(rollout.status.phase == RolloutPhase::Completed, "rollout {} is not completed", rollout.name);
-        let form = rollout.labels.get(model::labels::NAMESPACE).map_or(Form::Universal, |it| Form::Kubernetes(Some(it)));
+        let form =
+            rollout.labels.get(model::labels::NAMESPACE).map_or(Form::Universal, |it| Form::Kubernetes(Some(it)));
         manifest::print_rollout(&rollout.spec.build_undo(&rollout.status)?, &rollout.mesh, form);
         return Ok(());
     }
-    let report: ApplyReport = client.post(&format!("{}/_undo", path(&rollout.key())), &serde_json::json!({})).await?.decode()?;
+    let report: ApplyReport =
+        client.post(&format!("{}/_undo", path(&rollout.key())), &serde_json::json!({})).await?.decode()?;
     let key = report.rollout.as_ref().and_then(NamedResource::key).context("the response names no rollout")?;
     println!("Rollout {} restores the policies from before rollout {}.", key.name, rollout.name);
     follow(&key, None, Format::Table, client).await
@@ -85,7 +87,8 @@ fn path(key: &Key) -> String {
 async fn list(mesh: Option<&str>, client: &Client) -> Result<Option<(Json, Vec<Rollout>)>> {
     let path = mesh.map_or_else(|| format!("/{}", MESH_ROLLOUT.path), |mesh| list_path(MESH_ROLLOUT, mesh));
     let Some(body) = client.if_supported(pages::all(client, &path)).await? else { return Ok(None) };
-    let mut all = Vec::from_iter(body.decode::<List<Rollout>>()?.items.into_iter().map(Rollout::without_outdated_status));
+    let mut all =
+        Vec::from_iter(body.decode::<List<Rollout>>()?.items.into_iter().map(Rollout::without_outdated_status));
     all.sort_by_key(|rollout| Reverse(rollout.creation_time));
     Ok(Some((body, all)))
 }

@@ -12,15 +12,19 @@
   import { session } from "../../session/session.svelte";
   import { capitalize } from "../../text/format";
   import Time from "../../text/Time.svelte";
-  import { formatFailed, isOpen, TONES, type Rollout } from "./rollouts";
+  import RolloutChanges from "./RolloutChanges.svelte";
+  import { formatFailed, formatResponses, isOpen, TONES, type Rollout } from "./rollouts";
 
-  let { rollout }: { rollout: Rollout } = $props();
+  /** Without `isShown` the card is folded away, and does not load its difference. */
+  let { rollout, isShown = true }: { rollout: Rollout; isShown?: boolean } = $props();
   const { type, mesh = "", name, spec } = $derived(rollout);
   const {
     phase = "Pending",
     message,
     problems = [],
     notes = [],
+    untested = [],
+    author,
     stages = [],
     members = {},
   } = $derived(rollout.status ?? {});
@@ -33,10 +37,11 @@
       ([zone, { all, proxies = [] }]) => `${all ? "all proxies" : list(proxies)} in zone ${zone}`,
     ),
   );
-  const numbers = ["Proxies", "Failed calls", "Before", "Other proxies"].map((label) => ({ label, number: true }));
+  const numbers = $derived(
+ ["Proxies", "Failed calls", "Before", spec.strategy?.backend ? "Other backends" : "Other proxies"].map((label) => ({ label, number: true })));
   let error = $state.raw<unknown>();
 
-  async function steer(action: "_promote" | "_abort") {
+  async function steer(action: "_promote" | "_abort" | "_undo") {
     const request = { method: "POST", headers: JSON_BODY, body: JSON.stringify({ stage: stages.length }) };
     error = undefined;
     await send(`${resourcePath({ type, mesh, name })}/${action}`, request).catch((thrown) => (error = thrown));
@@ -48,17 +53,20 @@
     {#if isOpen(rollout) && session.may("preview", type)}
       {#if phase === "Paused"}<button onclick={() => steer("_promote")}>Promote</button>{/if}
       <button class="danger" onclick={() => steer("_abort")}>Abort</button>
+    {:else if phase === "Completed" && session.may("preview", type)}
+      <button class="danger" onclick={() => confirm(`Restore the policies from before rollout ${name}?`) && steer("_undo")}>Undo</button>
     {/if}
   {/snippet}
   <div class="stack tight">
     <p role="status"><Badge tone={TONES[phase]} label={phase} /> {capitalize(message ?? "")}</p>
     {#if error}<Failure {error} />{/if}
     {#if problems.length}
-      <Notice tone="bad" title="The policies were not written">
+      <Notice tone="bad" title="The change was taken back">
         {#each problems as problem}<p>{capitalize(problem)}</p>{/each}
       </Notice>
     {/if}
-    {#if notes.length}<Notice title="Not everything is tested">
+    {#if notes.length || (untested.length && !problems.length)}<Notice title="Not everything is tested">
+        {#each untested as calls}<p>Not exercised: {calls}</p>{/each}
         {#each notes as note}<p>{note}</p>{/each}
       </Notice>{/if}
     <dl class="facts">
@@ -66,8 +74,16 @@
       <dd>
         {list((spec.policies ?? []).map((it) => `${it.type} ${it.name}${it.delete ? " (deleted)" : ""}`))} in mesh {mesh}
       </dd>
+      {#if isShown}
+        <dt>Difference</dt>
+        <dd><RolloutChanges {mesh} {name} /></dd>
+      {/if}
+      {#if spec.accept?.length}
+        <dt>Accepted to fail</dt>
+        <dd>{list(spec.accept.map(({ from, to }) => `${from} to ${to}`))}</dd>
+      {/if}
       <dt>Started</dt>
-      <dd><Time at={rollout.creationTime} /></dd>
+      <dd><Time at={rollout.creationTime} />{author ? ` by ${author}` : ""}</dd>
       {#if places.length && phase !== "Completed"}
         <dt>{isOpen(rollout) ? "In effect on" : "Taken back from"}</dt>
         <dd>{places.join(", ")}</dd>
@@ -79,10 +95,10 @@
           {index + 1}
           {#if isOpen(rollout) && index + 1 === stages.length}<Badge tone="info" label="Current" />{/if}
         </td>
-        <td>{planned.proxies}{planned.manual ? ", then an approval" : ""}</td>
+        <td>{planned.weight ? `${planned.weight}% of the calls` : planned.proxies}{planned.manual ? ", then an approval" : ""}</td>
         <td class="number">{stage?.proxies ?? "–"}</td>
         {#each [stage?.calls.staged, stage?.calls.before, stage?.calls.others] as calls}
-          <td class="number">{formatFailed(calls)}</td>
+          <td class="number">{stage?.skipped ? "skipped" : formatFailed(calls)}<div class="muted">{formatResponses(calls)}</div></td>
         {/each}
       {/snippet}
     </Table>

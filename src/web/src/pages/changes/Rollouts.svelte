@@ -23,16 +23,17 @@
   );
   const shown = $derived(all.filter((it, index) => isOpen(it) || !index || it.name === route.get("rollout")));
   const earlier = $derived(all.filter((it) => !shown.includes(it)));
+  let showsEarlier = $state(false);
 </script>
 
 {#if all.length || list.error || list.data?.next}
   <Loaded query={list}>
     {#each shown as rollout (`${rollout.mesh} ${rollout.name}`)}<RolloutCard {rollout} />{/each}
     {#if earlier.length}
-      <details>
+      <details bind:open={showsEarlier}>
         <summary>{count(earlier.length, "earlier rollout")}</summary>
         <div class="stack">
-          {#each earlier as rollout}<RolloutCard {rollout} />{/each}
+          {#each earlier as rollout}<RolloutCard {rollout} isShown={showsEarlier} />{/each}
         </div>
       </details>
     {/if}

@@ -90,7 +90,19 @@ impl Checker {
             let url = format!("{}/meshes/default/meshrollouts/other/{verb}", zone.api());
             self.call("post", &format!("/meshes/{{mesh}}/meshrollouts/{{name}}/{verb}"), &url, Some(&body)).await?;
         }
-        Ok(())
+        self.undo_rollout(zone).await
+    }
+
+    async fn undo_rollout(&mut self, zone: &ControlPlaneProcess) -> Result<()> {
+        let policy =
+            json!({"type": "MeshTimeout", "name": "undone", "spec": {"rules": [{"default": {"idleTimeout": "7h"}}]}});
+        let rollout = json!({"type": "MeshRollout", "mesh": "default", "name": "undone", "spec": {"policies": [policy], "promoted": 4}});
+        let path = "/meshes/default/meshrollouts/undone";
+        self.call("put", "/meshes/{mesh}/meshrollouts/{name}", &format!("{}{path}", zone.api()), Some(&rollout))
+            .await?;
+        zone.until(path, SOON, |it| it["status"]["phase"] == "Completed").await?;
+        let url = format!("{}{path}/_undo", zone.api());
+        self.call("post", "/meshes/{mesh}/meshrollouts/{name}/_undo", &url, Some(&json!({}))).await.map(drop)
     }
 
     /// Calls every `GET`, for every resource that its path can name.

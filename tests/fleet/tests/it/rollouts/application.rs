@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use fleet::resources::{resource, to_mesh};
-use fleet::{Fleet, FleetMachine};
+use fleet::{Fleet, FleetMachine, until};
 use serde_json::{Value, json};
 
 /// How the calls fail that the application itself refuses.
 pub(super) const BACKGROUND_ERROR: &str = "500 background";
+/// The code of a [`lua_patch`] that fails every call.
+pub(super) const FAIL_ALL: &str = "r:respond({[':status'] = '503'}, 'oops')";
 const LATENCY: Duration = Duration::from_millis(30);
 
 /// Starts an instance of `orders`. One in 50 of the calls to all instances fails.
@@ -61,6 +63,19 @@ pub(super) fn expect(machine: &FleetMachine, arguments: &str, code: i32, texts: 
 pub(super) fn roll_out(machine: &FleetMachine, policy: &Value, flags: &str, code: i32, texts: &str) {
     machine.write("policy.json", &policy.to_string());
     expect(machine, &format!("apply -f policy.json --timeout 100s --stages {flags}"), code, texts);
+}
+
+/// Starts a proxy of another workload than `client`, with an outbound to `orders` at port 20001.
+pub(super) fn start_caller(fleet: &Fleet, zone: &str, name: &str, orders: &Value) -> Rc<FleetMachine> {
+    fleet.token(zone, name, &format!("--workload {name} --valid-for 8760h"));
+    let caller = fleet.proxy(zone, name, name, json!({"outbound": [{"port": 20001, "backendRef": orders}]}), "");
+    until("its first call succeeds", || caller.call(20001).is_ok());
+    caller
+}
+
+/// Waits until the control plane of a zone has seen calls to `orders`.
+pub(super) fn await_reports(zone: &FleetMachine) {
+    until("calls are reported", || zone.api("/meshes/default/_traffic/orders")["callers"][0].is_object());
 }
 
 /// The status of the newest rollout.

@@ -3,7 +3,7 @@
 use fleet::resources::{allow_all, identity, orders_in};
 use fleet::{CallKind, Fleet, until};
 
-use super::application::{expect, lua_patch, read_status, roll_out, start_server, timeout};
+use super::application::{await_reports, expect, lua_patch, read_status, roll_out, start_server, timeout};
 
 #[test]
 fn an_operator_steers_a_rollout_and_sees_which_version_a_proxy_runs() {
@@ -35,7 +35,7 @@ fn an_operator_steers_a_rollout_and_sees_which_version_a_proxy_runs() {
     expect(cp, "wait -f policy.json", 2, "has not written its policies");
 
     let (busy, _load) = (&clients[1], [(); 3].map(|()| clients[1].traffic(CallKind::Post, 20001)));
-    until("its calls are reported", || cp.api("/meshes/default/_traffic/orders")["callers"][0].is_object());
+    await_reports(cp);
     let changes = cp.api("/meshes/default/_traffic/orders?history=true")["changes"].to_string();
     assert!(changes.contains("MeshTimeout a-timeout reached stage 1 of the now reverted rollout"), "{changes}");
     roll_out(cp, &timeout("33s"), "1:1s:manual", 4, "waiting for approval + In effect on: client-2");
@@ -50,6 +50,10 @@ fn an_operator_steers_a_rollout_and_sees_which_version_a_proxy_runs() {
     expect(cp, "wait -f policy.json", 0, "has reached");
     await_timeouts(["33s", "33s"]);
     expect(cp, "history meshtimeout --size 1 -o wide", 0, "mesh-system:admin + by rollout a-timeout-");
+    expect(cp, "rollout status", 0, "Author: mesh-system:admin + requestTimeout changed from 32s to 33s");
+    expect(cp, "rollout undo", 0, "is completed + changed from 33s to 32s");
+    await_timeouts(["32s", "32s"]);
+    expect(cp, "rollout undo", 0, "changed from 32s to 33s");
 
     roll_out(cp, &timeout("34s"), "--detach", 0, "has started");
     await_timeouts(["33s", "34s"]);

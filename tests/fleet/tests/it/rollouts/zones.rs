@@ -4,9 +4,12 @@ use std::time::Instant;
 
 use fleet::resources::{allow_all, orders_in, resource};
 use fleet::{CallKind, CallTraffic, Fleet, seconds, until};
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use super::application::{BACKGROUND_ERROR, expect, lua_patch, read_status, roll_out, start_server, timeout};
+use super::application::{
+    BACKGROUND_ERROR, FAIL_ALL, expect, lua_patch, read_status, roll_out, start_caller, start_server, timeout,
+};
 
 const GLOBALS: [&str; 3] = ["global", "global2", "global3"];
 /// Each with its zone, and the zone that it calls.
@@ -59,14 +62,28 @@ fn permit(workloads: &str) -> Value {
     permission
 }
 
+fn abort_requests() -> Value {
+    let fault = json!({"http": [{"abort": {"httpStatus": 500, "percentage": 100}}]});
+    let target = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "orders"}});
+    resource("MeshFaultInjection", "abort", json!({"targetRef": target, "rules": [{"default": fault}]}))
+}
+
 fn stop_bad_changes(kills_leader: bool) {
     let Some(fleet) = Fleet::new() else { return };
     let load = start(&fleet, if kills_leader { 3 } else { 1 });
+    for (policy, cause) in [
+        (permit("clinet"), "denied"),
+        (timeout("5ms"), "took longer than the request timeout of 5ms"),
+        (route("/v2"), "status 404"),
+    ] {
+        let (started, texts) = (Instant::now(), format!("no proxy has got it + {cause} + --accept client:orders"));
+        roll_out(&fleet.machine("global"), &policy, "", 2, &texts);
+        assert_eq!(count_affected(&load, started, Instant::now()), 0);
+    }
+    // No preview knows what these do.
     for (policy, cause, clients) in [
-        (permit("clinet"), "the calls to orders:8080 at the staged proxies fail (denied)", 2..=3),
-        (timeout("5ms"), "the calls from client to orders:8080 fail (timeout)", 1..=1),
-        (route("/v2"), "fail (no route)", 1..=1),
-        (lua_patch("r:respond({[':status'] = '503'}, 'oops')"), "fail (refused by a proxy)", 1..=1),
+        (abort_requests(), "the calls to orders:8080 at the staged proxies fail", 2..=3),
+        (lua_patch(FAIL_ALL), "fail (refused by a proxy)", 1..=1),
     ] {
         let (started, mut operator, mut killed) = (Instant::now(), fleet.machine("global"), None);
         roll_out(&operator, &policy, "--detach", 0, "has started");
@@ -111,23 +128,69 @@ fn a_new_leader_stops_them_too() {
 }
 
 #[test]
-fn twenty_harmless_changes_finish_despite_background_errors() {
+fn a_zone_takes_a_stage_back_without_its_global_control_plane() {
+    let Some(fleet) = Fleet::new() else { return };
+    let (load, global) = (start(&fleet, 1), fleet.machine("global"));
+    let await_stage = |policy: &Value, flags: &str| {
+        roll_out(&global, policy, &format!("zone=east{flags} --detach"), 0, "has started");
+        let is_staged = || fleet.machine("east").api("/meshrollouts").to_string().contains(r#""phase":"Progressing""#);
+        until("the zone has the stage", is_staged);
+        fleet.cut("global", "east");
+    };
+    await_stage(&lua_patch(FAIL_ALL), "");
+    until("the zone reverts the stage", || read_status(&fleet.machine("east"))["phase"] == "Reverted");
+    assert_eq!(count_affected(&load, Instant::now() + seconds(2), Instant::now() + seconds(4)), 0);
+    fleet.heal();
+    expect(&global, "rollout status --timeout 60s", 2, "In zone east + refused by a proxy");
+
+    await_stage(&timeout("77s"), ":manual");
+    let has_change = || fleet.machine("client-1").admin("/config_dump").contains("77s");
+    until("a proxy of the zone has the change", has_change);
+    expect(&fleet.machine("east"), "rollout abort", 0, "is aborted");
+    until("it has the previous version", || !has_change());
+    fleet.heal();
+    until("the global control plane learns of it", || read_status(&global)["phase"] == "Reverted");
+}
+
+#[test]
+fn twenty_harmless_changes_finish_despite_errors_rare_callers_and_a_deployment() {
     let Some(fleet) = Fleet::new() else { return };
     let (load, started, global) = (start(&fleet, 1), Instant::now(), fleet.machine("global"));
+    for (name, pause_s) in [("reports", 20), ("nightly", 3600)] {
+        let caller = start_caller(&fleet, "west", name, &orders_in("west"));
+        caller.start("job", &format!("bash -c 'while sleep {pause_s}; do curl -s 127.0.0.1:20001; done'"));
+    }
     for round in 0..5 {
         for policy in [
             timeout(&format!("1{round}s")),
-            permit(&format!("client,other-{round}")),
+            permit(&format!("client,reports,nightly,other-{round}")),
             route(&format!("/,/v{round}")),
             lua_patch(&format!("r:headers():add('x-round', '{round}')")),
         ] {
-            roll_out(&global, &policy, "--pause 5s", 0, "Stage 3 of 4 + is completed");
-            assert_eq!(read_status(&global)["notes"], json!([]));
+            roll_out(&global, &policy, "--pause 5s --detach", 0, "has started");
+            if round == 2 && policy["type"] == "MeshTrafficPermission" {
+                until("the first stage has begun", || read_status(&global)["stages"][0].is_object());
+                replace_servers(&fleet);
+            }
+            expect(&global, "rollout status --timeout 200s", 0, "is completed + Not exercised: + nightly");
+            let status = read_status(&global);
+            assert_eq!((&status["notes"], status["stages"].as_array().map(Vec::len)), (&json!([]), Some(4)));
             expect(&global, "diff -f policy.json", 0, "is unchanged");
         }
     }
     assert_eq!(count_affected(&load, started, Instant::now()), 0);
 
+    roll_out(&global, &permit("client,reports"), "", 2, "no proxy has got it + --accept nightly:orders");
+    roll_out(&global, &permit("client"), "--pause 5s --accept nightly:orders,reports:orders", 0, "is completed");
     fleet.machine("west").kill("cp");
     roll_out(&global, &timeout("20s"), "1,all --pause 1s", 0, "Zone west is in no stage");
+}
+
+/// Deploys new instances of `orders`, and stops the previous ones.
+fn replace_servers(fleet: &Fleet) {
+    let added = [("orders-5", "east"), ("orders-6", "west")].map(|(name, zone)| start_server(fleet, zone, name));
+    until("the new instances are ready", || added.iter().all(|server| server.is_ready()));
+    for name in ["orders-1", "orders-3"] {
+        fleet.machine(name).signal("dp", Signal::SIGTERM);
+    }
 }

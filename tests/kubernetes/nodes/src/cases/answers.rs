@@ -1,5 +1,7 @@
 //! `kumactl diff`, `explain`, `check`, `top`, `get -w`, `history`, `rollback` and `rollout`, compared with what real Pods do.
 
+mod git_rollouts;
+
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -32,6 +34,7 @@ pub(super) async fn all(cluster: &Cluster) -> Result<()> {
         ("get -w", operator.watch().await),
         ("history and rollback", operator.roll_back().await),
         ("rollout", operator.roll_out().await),
+        ("rollouts from Git", git_rollouts::run(ns, &operator.user).await),
     ];
     let failed = results.into_iter().filter_map(|(step, result)| Some(format!("{step}: {:#}", result.err()?)));
     let failed = Vec::from_iter(failed);
@@ -73,7 +76,8 @@ impl Operator<'_> {
             anyhow::Ok(created.trim().rsplit('/').next().unwrap_or_default().to_owned())
         };
         let name = create(deny_all(), "1,all").await?;
-        self.user.fails(&format!("rollout status {name} --timeout 50s"), "fail (denied)").await?;
+        self.user.fails(&format!("rollout status {name} --timeout 50s"), "no proxy has got it").await?;
+        run(&format!("kubectl -n kuma-system wait --for=condition=Ready=false meshrollout/{name}")).await?;
         self.agree("http://web", "200", "Allowed").await?;
         self.refuse_half_a_rollout().await?;
 

@@ -55,7 +55,8 @@ fn labels_of(route: &HttpRouteView, mesh: &str) -> Labels {
     let created = meta.creation_timestamp.as_ref().and_then(|time| time.parse::<Timestamp>().ok());
     let created = created.map(|time| (labels::ROUTE_CREATION_TIME.to_owned(), time.as_nanosecond().to_string()));
     let owner = owner_label(route.kind, &meta.namespace, &meta.name);
-    let staging = meta.labels.iter().filter(|(key, _)| is_staging_label(key)).map(|(key, value)| (key.clone(), value.clone()));
+    let staging =
+        meta.labels.iter().filter(|(key, _)| is_staging_label(key)).map(|(key, value)| (key.clone(), value.clone()));
     [(labels::MESH.to_owned(), mesh.to_owned()), owner].into_iter().chain(created).chain(staging).collect()
 }
 

@@ -3,7 +3,9 @@
 use model::Fault;
 use serde_json::Value;
 
-use super::conditions::{Conditions, EntrySubject, ReferenceError, StatusEntry, find_conditions, is_own, replace_entries};
+use super::conditions::{
+    Conditions, EntrySubject, ReferenceError, StatusEntry, find_conditions, is_own, replace_entries,
+};
 use super::route_objects::{HttpRouteView, ParentObject};
 
 /// The condition that a route has only while a rollout holds it back. Argo CD knows this name.

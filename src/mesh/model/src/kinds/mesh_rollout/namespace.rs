@@ -12,8 +12,12 @@ impl MeshRollout {
         if self.stops.is_some() {
             violations.add("spec.stops", "is allowed only in the system namespace");
         }
-        for (index, _) in self.policies.iter().enumerate().filter(|(_, it)| it.namespace.as_deref() != Some(namespace)) {
-            violations.add(format!("spec.policies[{index}].namespace"), format!("must be {namespace:?}, like that of the rollout"));
+        for (index, _) in self.policies.iter().enumerate().filter(|(_, it)| it.namespace.as_deref() != Some(namespace))
+        {
+            violations.add(
+                format!("spec.policies[{index}].namespace"),
+                format!("must be {namespace:?}, like that of the rollout"),
+            );
         }
         violations
     }
@@ -22,7 +26,9 @@ impl MeshRollout {
     pub fn check_producers(&self, namespace: &str) -> Violations {
         let mut violations = Violations::new();
         for (index, policy) in self.policies.iter().enumerate() {
-            if let Some((kind, spec)) = policy.read_spec().filter(|(_, spec)| find_role(spec, namespace) == Some("producer")) {
+            if let Some((kind, spec)) =
+                policy.read_spec().filter(|(_, spec)| find_role(spec, namespace) == Some("producer"))
+            {
                 violations.nest(&format!("spec.policies[{index}]"), producer::validate(kind, &spec, namespace));
             }
         }
@@ -45,7 +51,8 @@ impl RolloutPolicy {
     fn permits(&self, staged: &StagedPolicy, namespace: &str) -> bool {
         let has_own_labels = |(_, spec): (Kind, Spec)| {
             let role = find_role(&spec, namespace).unwrap_or_default();
-            let expected = [(NAMESPACE, namespace), (POLICY_ROLE, role), (DISPLAY_NAME, &self.name), (ORIGIN, ORIGIN_ZONE)];
+            let expected =
+                [(NAMESPACE, namespace), (POLICY_ROLE, role), (DISPLAY_NAME, &self.name), (ORIGIN, ORIGIN_ZONE)];
             expected.iter().all(|(key, value)| staged.labels.get(*key).is_some_and(|own| own == value))
                 && !staged.labels.keys().any(|key| labels::is_set_by_controller(key))
         };

@@ -36,7 +36,8 @@ impl MeshRollout {
         if let Some(backend) = &self.strategy.backend
             && self.clone().set_weight(backend, 1) == 0
         {
-            let remedy = format!("list it by the label {DISPLAY_NAME} in the backendRefs of a rule, beside another backend");
+            let remedy =
+                format!("list it by the label {DISPLAY_NAME} in the backendRefs of a rule, beside another backend");
             violations.add("spec.strategy.backend", format!("no route divides its calls with {backend:?}: {remedy}"));
         }
         violations

@@ -55,10 +55,15 @@ impl Backend {
         let path = format!("{}?filter[labels.{DISPLAY_NAME}]={name}", list_path(MESH_SERVICE, mesh));
         let services = pages::all(client, &path).await?.decode::<List<Service>>()?.items;
         let Some(first) = services.first() else {
-            bail!("there is no service {name:?} in mesh {mesh}: start its instances, and see `kumactl inspect services`")
+            bail!(
+                "there is no service {name:?} in mesh {mesh}: start its instances, and see `kumactl inspect services`"
+            )
         };
         let is_unique = services.iter().all(|it| it.labels.get(NAMESPACE) == first.labels.get(NAMESPACE));
-        ensure!(is_unique, "several namespaces have a service {name:?}: write its route, and apply it with --stages and --backend");
+        ensure!(
+            is_unique,
+            "several namespaces have a service {name:?}: write its route, and apply it with --stages and --backend"
+        );
         Ok(Self { name: name.to_owned(), ports: first.spec.ports.clone() })
     }
 
@@ -66,7 +71,9 @@ impl Backend {
     fn to_reference(&self, called: &ServicePort, weight: u8) -> Result<Value> {
         let same = self.ports.iter().find(|it| it.port == called.port || it.name.is_some() && it.name == called.name);
         let port = same.or(self.ports.first().filter(|_| self.ports.len() == 1));
-        let port = port.with_context(|| format!("service {} has no port with the number or name of port {}", self.name, called.port))?;
+        let port = port.with_context(|| {
+            format!("service {} has no port with the number or name of port {}", self.name, called.port)
+        })?;
         Ok(json!({"kind": MESH_SERVICE.name, "labels": {DISPLAY_NAME: self.name}, "port": port.port, "weight": weight}))
     }
 }
@@ -80,13 +87,20 @@ pub(super) async fn run(flags: &CanaryFlags, client: &Client) -> Result<()> {
     let backends = [Backend::fetch(&current, mesh, client).await?, Backend::fetch(&flags.to, mesh, client).await?];
     let routes = build_routes(&service, &backends)?;
     if flags.dry_run {
-        let to_policy = |(kind, spec): (Kind, Value)| RolloutPolicy { kind: kind.name.to_owned(), name: name.clone(), spec: Some(spec), ..RolloutPolicy::default() };
-        let rollout = MeshRollout { policies: routes.into_iter().map(to_policy).collect(), strategy, ..MeshRollout::default() };
+        let to_policy = |(kind, spec): (Kind, Value)| RolloutPolicy {
+            kind: kind.name.to_owned(),
+            name: name.clone(),
+            spec: Some(spec),
+            ..RolloutPolicy::default()
+        };
+        let rollout =
+            MeshRollout { policies: routes.into_iter().map(to_policy).collect(), strategy, ..MeshRollout::default() };
         let is_kubernetes = ServerSettings::fetch(client).await?.system_namespace().is_some();
         print_rollout(&rollout, mesh, if is_kubernetes { Form::Kubernetes(None) } else { Form::Universal });
         return Ok(());
     }
-    let documents = routes.into_iter().map(|(kind, spec)| json!({"type": kind.name, "mesh": mesh, "name": name, "spec": spec}));
+    let documents =
+        routes.into_iter().map(|(kind, spec)| json!({"type": kind.name, "mesh": mesh, "name": name, "spec": spec}));
     let request = WriteRequest { apply: documents.collect(), rollout: Some(strategy), ..WriteRequest::default() };
     send::follow_rollout(&send::write(&request, "", &[], client).await?, flags.detach, None, client).await
 }
@@ -115,7 +129,8 @@ fn build_routes(service: &Backend, [current, new]: &[Backend; 2]) -> Result<Vec<
             if service.ports.len() > 1 {
                 target["sectionName"] = port.name.clone().unwrap_or_else(|| port.port.to_string()).into();
             }
-            let mut rule = json!({"default": {"backendRefs": [current.to_reference(port, 0)?, new.to_reference(port, 100)?]}});
+            let mut rule =
+                json!({"default": {"backendRefs": [current.to_reference(port, 0)?, new.to_reference(port, 100)?]}});
             if kind == MESH_HTTP_ROUTE {
                 rule["matches"] = json!([{"path": {"type": "PathPrefix", "value": "/"}}]);
             }

@@ -10,8 +10,13 @@ use serde_json::{Value, json};
 use crate::manifests::{self, Manifest, SourceFile};
 
 /// Prints the MeshRollout for the policies in some files. `rollout` has all its other fields.
-pub(crate) fn print_for_files(files: &[SourceFile], variables: &BTreeMap<String, String>, mut rollout: MeshRollout) -> Result<()> {
-    let documents = Vec::from_iter(manifests::locate_documents(files, variables).into_iter().filter_map(|it| it.document.ok()));
+pub(crate) fn print_for_files(
+    files: &[SourceFile],
+    variables: &BTreeMap<String, String>,
+    mut rollout: MeshRollout,
+) -> Result<()> {
+    let documents =
+        Vec::from_iter(manifests::locate_documents(files, variables).into_iter().filter_map(|it| it.document.ok()));
     if documents.iter().any(|document| document["kind"] == "HTTPRoute") {
         return print_labelled(documents, &rollout);
     }
@@ -20,7 +25,9 @@ pub(crate) fn print_for_files(files: &[SourceFile], variables: &BTreeMap<String,
         if let Some(why) = explain_unstageable(resource.key.kind) {
             bail!("{}: {why}", resource.key);
         }
-        rollout.policies.push(RolloutPolicy { namespace: namespace.clone(), ..RolloutPolicy::new(&resource.key, Some(resource)) });
+        rollout
+            .policies
+            .push(RolloutPolicy { namespace: namespace.clone(), ..RolloutPolicy::new(&resource.key, Some(resource)) });
     }
     let meshes = Vec::from_iter(BTreeSet::from_iter(manifests.iter().map(|it| &*it.resource.key.mesh)));
     let [mesh] = meshes[..] else {
@@ -56,11 +63,16 @@ pub(super) fn print_rollout(rollout: &MeshRollout, mesh: &str, form: Form<'_>) {
 
 /// The control plane derives policies from an HTTPRoute, so no MeshRollout can write it. Its labels ask for an automatic one.
 fn print_labelled(mut objects: Vec<Value>, rollout: &MeshRollout) -> Result<()> {
-    let mut added = rollout.strategy.to_labels().context("an HTTPRoute gets the default stages: use --stages without a list")?;
+    let mut added =
+        rollout.strategy.to_labels().context("an HTTPRoute gets the default stages: use --stages without a list")?;
     added.extend(build_accept_labels(&rollout.accept));
     for object in &mut objects {
         let metadata = object.get_mut("metadata").and_then(Value::as_object_mut).context("metadata: is required")?;
-        let labels = metadata.entry("labels").or_insert_with(|| json!({})).as_object_mut().context("metadata.labels: must be a map")?;
+        let labels = metadata
+            .entry("labels")
+            .or_insert_with(|| json!({}))
+            .as_object_mut()
+            .context("metadata.labels: must be a map")?;
         labels.extend(added.iter().map(|(key, value)| (key.clone(), value.as_str().into())));
     }
     println!("# Apply this with kubectl. The control plane then creates a MeshRollout for each change.");

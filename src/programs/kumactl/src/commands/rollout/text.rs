@@ -10,8 +10,8 @@ use serde::Deserialize;
 use crate::cli::Format;
 use crate::commands::write::preview_text::{field_lines, titled};
 use crate::output::faults::format_resource;
-use crate::output::traffic::format_latency;
 use crate::output::table::{Fit, table};
+use crate::output::traffic::format_latency;
 use crate::output::{ago, clean, optional, variant_name};
 
 #[derive(Deserialize)]
@@ -72,7 +72,16 @@ pub(super) fn format_list(all: &[Rollout], format: Format, now: Timestamp) -> St
             number => format!("{number}/{total}"),
         };
         let (age, message) = (ago(Some(*creation_time), now), status.problems.first().unwrap_or(&status.message));
-        row![mesh, name, age, variant_name(status.phase), stage, name_subject(spec), optional(status.author.as_ref()), message]
+        row![
+            mesh,
+            name,
+            age,
+            variant_name(status.phase),
+            stage,
+            name_subject(spec),
+            optional(status.author.as_ref()),
+            message
+        ]
     });
     table(format, &headers, rows)
 }
@@ -84,7 +93,8 @@ pub(super) fn format_progress(Rollout { spec, status, .. }: &Rollout) -> String 
     let calls = (total > 0).then(|| format!("; {} of {total} calls failed", format_share(failed, total)));
     let (number, count, members) = (status.stages.len(), spec.strategy.stages.len(), name_members(status));
     let weight = spec.find_weight(status).zip(spec.strategy.backend.as_ref());
-    let place = weight.map_or(format!("on {members}"), |(weight, backend)| format!("with {weight}% of the calls at {backend}"));
+    let place =
+        weight.map_or(format!("on {members}"), |(weight, backend)| format!("with {weight}% of the calls at {backend}"));
     clean(&format!("Stage {number} of {count} {place}: {}{}", status.message, calls.unwrap_or_default()))
 }
 
@@ -117,7 +127,11 @@ pub(super) fn format_details(Rollout { name, spec, status, .. }: &Rollout, chang
         lines.extend(titled("Not exercised:".to_owned(), status.untested.iter().map(|it| clean(it)).collect()));
     }
     lines.extend(status.notes.iter().map(|note| format!("Note: {}", clean(note))));
-    lines.push(if status.stages.is_empty() { String::new() } else { format!("\n{}", format_stages(spec, &status.stages)) });
+    lines.push(if status.stages.is_empty() {
+        String::new()
+    } else {
+        format!("\n{}", format_stages(spec, &status.stages))
+    });
     lines.join("\n")
 }
 
@@ -125,7 +139,9 @@ pub(super) fn format_details(Rollout { name, spec, status, .. }: &Rollout, chang
 fn format_stages(spec: &MeshRollout, stages: &[StageProgress]) -> String {
     let mut rows = Vec::new();
     for ((planned, stage), number) in spec.strategy.stages.iter().zip(stages).zip(1_usize..) {
-        let size = planned.weight.map_or(planned.proxies.to_string(), |weight| format!("{}, weight {weight}", planned.proxies));
+        let size = planned
+            .weight
+            .map_or(planned.proxies.to_string(), |weight| format!("{}, weight {weight}", planned.proxies));
         if stage.skipped {
             rows.push(row![number, size, stage.proxies, "skipped: no further proxies", "", "", "", ""]);
             continue;
@@ -137,13 +153,21 @@ fn format_stages(spec: &MeshRollout, stages: &[StageProgress]) -> String {
         let mut start = row![number, size, stage.proxies];
         for (name, calls) in names.into_iter().zip([stage.calls.staged, stage.calls.before, stage.calls.others]) {
             if calls.total > 0 || name == names[0] {
-                let [failed, client_errors] = [calls.failed, calls.client_errors].map(|part| format_share(part, calls.total));
-                start.extend(row![name, calls.total, failed, client_errors, optional(calls.p90_ms.map(format_latency))]);
+                let [failed, client_errors] =
+                    [calls.failed, calls.client_errors].map(|part| format_share(part, calls.total));
+                start.extend(row![
+                    name,
+                    calls.total,
+                    failed,
+                    client_errors,
+                    optional(calls.p90_ms.map(format_latency))
+                ]);
                 rows.push(std::mem::replace(&mut start, row!["", "", ""]));
             }
         }
     }
-    let headers = ["STAGE", "SIZE", "PROXIES", "MEASURED", "CALLS", "FAILED", "4XX", "P90"].map(|name| (name, Fit::Always));
+    let headers =
+        ["STAGE", "SIZE", "PROXIES", "MEASURED", "CALLS", "FAILED", "4XX", "P90"].map(|name| (name, Fit::Always));
     table(Format::Table, &headers, rows)
 }
 

@@ -1,7 +1,7 @@
 //! `kumactl apply`.
 
-use std::collections::btree_map::Entry;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};

@@ -39,8 +39,13 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
     }
     diff::warn_of_disruption(&request, client).await;
     if request.rollout.is_some() {
-        return send::follow_rollout(&send::write(&request, query, &[], client).await?, flags.staging.detach, None, client)
-            .await;
+        return send::follow_rollout(
+            &send::write(&request, query, &[], client).await?,
+            flags.staging.detach,
+            None,
+            client,
+        )
+        .await;
     }
     if flags.wait {
         let report = send::write(&request, query, &[], client).await?;

@@ -20,7 +20,12 @@ const ON_KUBERNETES: &str = "This API is read-only. On Kubernetes, add --dry-run
 
 /// Makes the writes in one transaction. A control plane that cannot do that gets the `resources` of the request one by one.
 /// `query` is empty, or begins with `?`.
-pub(crate) async fn write(request: &WriteRequest, query: &str, resources: &[Resource], client: &Client) -> Result<ApplyReport> {
+pub(crate) async fn write(
+    request: &WriteRequest,
+    query: &str,
+    resources: &[Resource],
+    client: &Client,
+) -> Result<ApplyReport> {
     let answer = client.send(Method::POST, &format!("/apply{query}"), Some(serde_json::to_string(request)?)).await?;
     if let Ok(ApplyRefusal { refused }) = serde_json::from_str(&answer.body) {
         let is_policy = refused.first().and_then(|it| it.resource.key()).is_some_and(|key| key.kind.is_policy);

@@ -1,0 +1,54 @@
+//! New versions of `orders` get its calls in steps.
+
+use std::time::{Duration, Instant};
+
+use axum::http::StatusCode;
+use fleet::resources::{allow_all, identity, orders_in};
+use fleet::{CallKind, Fleet, seconds, until};
+use serde_json::json;
+
+use super::application::{await_reports, expect, start_server};
+
+fn start_version(fleet: &Fleet, name: &'static str, status: StatusCode, latency_ms: u64) {
+    let respond = move || async move {
+        tokio::time::sleep(Duration::from_millis(latency_ms)).await;
+        (status, name)
+    };
+    fleet.machine(name).serve_routes("127.0.0.1:9000", axum::Router::new().fallback(respond));
+    fleet.token("cp", name, &format!("--workload {name} --valid-for 8760h"));
+    let inbound = json!({"port": 8080, "serviceAddress": "127.0.0.1", "servicePort": 9000, "protocol": "http"});
+    let machine = fleet.proxy("cp", name, name, json!({"inbound": [inbound]}), "");
+    until("it is ready", || machine.is_ready());
+}
+
+#[test]
+fn only_a_good_version_gets_all_calls() {
+    let Some(fleet) = Fleet::new() else { return };
+    let cp = &fleet.control_plane("cp", 1, "");
+    cp.apply(&[identity("identity"), allow_all()]);
+    start_server(&fleet, "cp", "orders-1");
+    start_version(&fleet, "empty", StatusCode::NOT_FOUND, 30);
+    start_version(&fleet, "slow", StatusCode::OK, 1000);
+    start_version(&fleet, "good", StatusCode::OK, 30);
+    let client = fleet.client("cp", "client-1", &[orders_in("default")]);
+    let load = [(); 6].map(|()| client.traffic(CallKind::Post, 20001));
+    await_reports(cp);
+    load[0].tally(Instant::now(), seconds(20));
+
+    expect(cp, "rollout canary orders --to godo", 1, r#"there is no service "godo""#);
+    for (version, problem) in [("empty", "get a client error"), ("slow", "are slow")] {
+        let texts = format!("stage 1 failed + to the backend {version}:8080 {problem} + other backends");
+        expect(cp, &format!("rollout canary orders --to {version} --weights 10,50"), 2, &texts);
+    }
+    expect(
+        cp,
+        "rollout canary orders --to good --weights 10,50 --pause 5s",
+        0,
+        "with 50% of the calls at good + is completed",
+    );
+    let answered = load[0].tally(Instant::now(), seconds(2)).answered;
+    assert_eq!(Vec::from_iter(answered.keys()), ["good"]);
+    expect(cp, "rollout canary orders --to good", 1, "good already gets the calls to orders");
+    expect(cp, "rollout undo", 0, "is completed");
+    until("the previous version gets the calls", || client.call(20001).is_ok_and(|name| name != "good"));
+}
