@@ -6361,10 +6361,27 @@ spec:
             description: Gives new, changed and deleted policies to more and more proxies, and reverts them if calls fail. Not in Kuma.
             properties:
               abort:
-                description: Ends the rollout, and gives all proxies the stored policies again.
+                description: Ends the rollout, and gives all proxies the previous policies again.
                 type: boolean
+              accept:
+                description: The calls that the change is meant to break. Their failures do not stop the rollout.
+                items:
+                  description: The calls of one workload to one service. As text it is `CALLER:SERVICE`.
+                  properties:
+                    from:
+                      description: The calling workload, as `NAME[.NAMESPACE]`; `clients` for callers without a proxy.
+                      type: string
+                    to:
+                      description: The called service or gateway, as `NAME[.NAMESPACE]`.
+                      type: string
+                  required:
+                  - from
+                  - to
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
               policies:
-                description: The policies that change. Required, and immutable.
+                description: The policies that change. Required. An edit of these, of the stages or of `accept` starts the rollout again.
                 items:
                   description: The new version of a policy, or its deletion.
                   properties:
@@ -6398,20 +6415,26 @@ spec:
                 description: The stages up to this number, counted from 1, end without waiting for their pause, calls or approval.
                 format: int32
                 type: integer
+              stops:
+                description: In a zone, the name of a rollout of the global control plane that no proxy of this zone may run. Replaces `policies`.
+                type: string
               strategy:
                 description: The stages, and when the next one begins.
                 properties:
+                  backend:
+                    description: The name of the backend of the routes whose weight the stages raise.
+                    type: string
                   pause:
                     default: 1m0s
                     description: How long the calls of each stage are observed.
                     type: string
                   stages:
-                    description: 'Each stage includes those before it. The last one is `all`, and writes the policies. Default: `1`, `10%`, `zone`, `all`.'
+                    description: 'Each stage includes those before it. The last one is `all`. Default: `1`, `10%`, `zone`, `all`.'
                     items:
                       description: One stage of a rollout.
                       properties:
                         manual:
-                          description: Whether the next stage needs an approval.
+                          description: Whether the rollout needs an approval after this stage.
                           type: boolean
                         pause:
                           description: Replaces the pause of the strategy for this stage.
@@ -6422,6 +6445,10 @@ spec:
                           - type: string
                           description: 'Which of the affected proxies get the change: a number, a share such as `10%`, one more `zone`, `zone=NAME`, or `all`.'
                           x-kubernetes-int-or-string: true
+                        weight:
+                          description: The percentage of the calls, from 1 to 100, that the `backend` of the strategy gets in this stage.
+                          maximum: 255
+                          type: integer
                       required:
                       - proxies
                       type: object
@@ -6439,11 +6466,21 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
+            default:
+              observedGeneration: -1
+            description: The condition Ready says whether the policy is in effect.
+            properties:
+              observedGeneration:
+                format: int64
+                type: integer
+            type: object
             x-kubernetes-preserve-unknown-fields: true
         type: object
         x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition

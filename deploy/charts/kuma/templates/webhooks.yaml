@@ -93,7 +93,7 @@ webhooks:
     {{- include "kuma.webhooks.ofUsers" . | nindent 4 }}
     failurePolicy: Fail
     rules:
-      - {apiGroups: [kuma.io], apiVersions: [v1alpha1], resources: ["*"], operations: [CREATE, UPDATE, DELETE]}
+      - {apiGroups: [kuma.io], apiVersions: [v1alpha1], resources: ["*", meshrollouts/status], operations: [CREATE, UPDATE, DELETE]}
       {{- with $cp.webhooks.validator.additionalRules }}
       {{- . | nindent 6 }}
       {{- end }}

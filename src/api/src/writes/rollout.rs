@@ -14,7 +14,7 @@ use model::registry::MESH_ROLLOUT;
 use model::{Change, Document, Key, Resource, Spec, Timestamp};
 use rbac::AccessVerb;
 use serde_json::{Value, json};
-use store::{DraftState, State, Txn};
+use store::{DraftState, Op, State, Txn};
 
 use super::draft::outcome;
 use crate::openapi::operation::Payload;
@@ -125,9 +125,21 @@ fn describe_change(change: &Change) -> WriteOutcome {
     let mut outcome = outcome(change);
     if let Some(created) = change.after.as_ref().filter(|_| change.before.is_none()) {
         let spec = serde_json::from_str(created.spec.json()).unwrap_or(Value::Null);
-        outcome.fields = Excerpt::new(field_changes(&json!({"spec": {}}), &json!({"spec": spec}), &[]));
+        outcome.fields =
+            Excerpt::new(field_changes(&json!({"spec": remove_values(&spec)}), &json!({"spec": spec}), &[]));
     }
     outcome
+}
+
+/// The same maps and lists without their values, so that a comparison names each field.
+fn remove_values(value: &Value) -> Option<Value> {
+    match value {
+        Value::Object(fields) => {
+            Some(fields.iter().filter_map(|(name, it)| Some((name, remove_values(it)?))).collect())
+        }
+        Value::Array(items) => items.iter().map(remove_values).collect(),
+        _ => None,
+    }
 }
 
 async fn undo(call: Call) -> Answer {
@@ -197,13 +209,17 @@ fn check_steering(call: &Call, state: &State, key: &Key, steering: Steering) -> 
             }
             Steering::Abort => check_stop(call, state, stored),
         };
-    } else if status.phase.has_ended() {
+    }
+    let is_release = matches!(steering, Steering::Promote(stage) if stage as usize >= spec.strategy.stages.len())
+        && status.holds_policies();
+    if status.phase.has_ended() && !is_release {
         return Err(Problem::conflict(format!("rollout {} has already ended: {}", key.name, status.message)));
     }
     let patch = match steering {
         Steering::Promote(stage) => {
             spec.promoted = spec.promoted.max(Some(stage));
-            format!(r#"{{"spec":{{"promoted":{stage}}}}}"#)
+            let resumed = if is_release && std::mem::take(&mut spec.abort) { r#","abort":false"# } else { "" };
+            format!(r#"{{"spec":{{"promoted":{stage}{resumed}}}}}"#)
         }
         Steering::Abort => {
             spec.abort = true;
@@ -231,6 +247,15 @@ fn check_stop(call: &Call, state: &State, copy: &Resource) -> Result<Checked, Pr
     if find_stop(copy, state.in_mesh(MESH_ROLLOUT, &copy.key.mesh)).is_some() {
         return Err(Problem::conflict(format!("this zone has already stopped rollout {name}")));
     }
+    let mut status = RolloutStatus { author: Some(call.user.name.to_string()), ..RolloutStatus::default() };
+    status.end(RolloutPhase::Aborted, format!("a user aborted rollout {name} in this zone"), Timestamp::now());
+    let txn = call.rollouts(state).build_stop(copy, status, Timestamp::now());
+    let txn = txn.map_err(|error| Problem::internal(TITLE, error))?;
+    for op in &txn.ops {
+        if let Op::Put(put) = op {
+            call.check_write(state, &put.key, Some(&put.spec))?;
+        }
+    }
     if is_read_only(MESH_ROLLOUT, call.settings()) {
         let labels = json!({"kuma.io/mesh": copy.key.mesh, "kuma.io/origin": "zone"});
         let metadata =
@@ -240,9 +265,5 @@ fn check_stop(call: &Call, state: &State, copy: &Resource) -> Result<Checked, Pr
             "this API is read-only. On Kubernetes, run `echo '{stop}' | kubectl create -f -`"
         )));
     }
-    let mut status = RolloutStatus { author: Some(call.user.name.to_string()), ..RolloutStatus::default() };
-    status.end(RolloutPhase::Aborted, format!("a user aborted rollout {name} in this zone"), Timestamp::now());
-    let txn = call.rollouts(state).build_stop(copy, status, Timestamp::now());
-    let txn = txn.map_err(|error| Problem::internal(TITLE, error))?;
     Ok(Checked { txn, title: TITLE, warnings: Vec::new(), existed: true })
 }

@@ -146,7 +146,10 @@ async fn a_label_holds_each_change_back_until_its_rollout_completes() {
     assert_eq!(report["heldBy"], json!([{"type": "MeshRollout", "mesh": "shop", "name": name_rollout()}]));
     assert!(has_in_effect("1s") && server.local(&format!("GET {TIMEOUTS}/a"), None).await.text.contains("2s"));
     let path = format!("/meshes/shop/meshrollouts/{}", name_rollout());
-    assert!(server.local(&format!("GET {path}/_changes"), None).await.text.contains(r#""before":"1s""#));
+    let changes = server.local(&format!("GET {path}/_changes"), None).await.json();
+    let fields = [0, 1].map(|index| changes["items"][index]["fields"]["items"][0].clone());
+    let field = "spec.rules[0].default.idleTimeout";
+    assert_eq!([&fields[0]["before"], &fields[1]["field"], &fields[1]["after"]], ["1s", field, "2s"], "{changes}");
     assert!(server.local(&format!("POST {path}/_undo"), Some(json!({}))).await.text.contains("has not ended"));
     refuse(server, json!({"apply": [timeout("a", "3s")], "rollout": {}}), "is held back").await;
 

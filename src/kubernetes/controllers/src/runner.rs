@@ -82,7 +82,7 @@ pub async fn run(
     tokio::join!(
         Runner { context, store, settings, view, work, queue, running, unfinished, later, faults, warnings }.run(),
         gateway_api::run(&api, store, settings),
-        staged_namespaces::run(&api, store, &settings.errors),
+        staged_namespaces::run(&api, store, |error| settings.errors.set_staged_namespaces(error)),
         network_definitions::run(&api, settings.has_cni_plugin),
     );
 }

@@ -9,11 +9,8 @@ use model::kinds::mesh_rollout::{NamespaceLabels, STAGED_NAMESPACES, STAGING_PRE
 use model::registry::CONFIG;
 use model::{Key, Labels, Spec};
 use store::{CommitError, Store, Txn};
-use tokio::time::Instant;
 
 use crate::objects::{Known, watch};
-use crate::runner::errors::GenerationErrors;
-use crate::runner::until;
 
 /// Why the labels were not stored.
 #[derive(Debug, thiserror::Error)]
@@ -24,15 +21,16 @@ enum SaveError {
     Commit(#[from] CommitError),
 }
 
-/// Keeps the copy up to date while this process leads.
-pub(crate) async fn run(api: &KubernetesApi, store: &KubernetesStore, errors: &GenerationErrors) {
+/// Keeps the copy up to date while this process leads. `report` gets the current error.
+pub(crate) async fn run(api: &KubernetesApi, store: &KubernetesStore, report: impl Fn(Option<&str>)) {
     let mut events = watch(api, Collection::new("/api/v1/namespaces"));
     let mut namespaces = Known::<MetadataView>::default();
-    let (mut backoff, mut retry_at) = (API_BACKOFF, None);
+    let mut backoff = API_BACKOFF;
+    let mut retry_pause = None;
     loop {
         tokio::select! {
             Some(event) = events.next() => drop(namespaces.take(event)),
-            () = until(retry_at) => {}
+            () = tokio::time::sleep(retry_pause.unwrap_or_default()), if retry_pause.is_some() => {}
         }
         if !namespaces.is_listed() {
             continue;
@@ -49,11 +47,11 @@ pub(crate) async fn run(api: &KubernetesApi, store: &KubernetesStore, errors: &G
         });
         let failure =
             save(store, &labels).await.err().map(|error| format!("the labels of namespaces are outdated: {error}"));
-        retry_at = failure.as_ref().map(|_| Instant::now() + backoff.next_pause());
+        retry_pause = failure.as_ref().map(|_| backoff.next_pause());
         if failure.is_none() {
             backoff.reset();
         }
-        errors.set_staged_namespaces(failure.or(invalid).as_deref());
+        report(failure.or(invalid).as_deref());
     }
 }
 

@@ -151,8 +151,9 @@ impl Inspector {
     pub(crate) async fn observe_own_stage(&self, request: StageRequest) -> Result<StageObservation, StageError> {
         let state = self.status.store.snapshot();
         let view = self.mesh_view(&state, &request.mesh);
-        if let Some(problems) = explain_stop(&view, &request.rollout) {
-            return Ok(StageObservation::from_stop(problems));
+        let named = view.list_kind(MESH_ROLLOUT).filter(|it| display_name(it) == request.rollout);
+        if let Some(stop) = named.filter_map(|copy| find_stop(copy, view.list_kind(MESH_ROLLOUT))).last() {
+            return Ok(StageObservation::from_stop(&RolloutStatus::from_rollout(stop)));
         }
         let members = request.members.get(&*view.settings().zone).cloned();
         let staged = match (&members, view.staged()) {
@@ -197,14 +198,6 @@ impl Inspector {
         };
         Ok(run_blocking(observe).await)
     }
-}
-
-/// Why this zone has taken back the rollout of its global control plane with this name; `None` if it has not.
-fn explain_stop(view: &MeshView, name: &str) -> Option<Vec<String>> {
-    let mut copies = view.list_kind(MESH_ROLLOUT).filter(|it| display_name(it) == name);
-    let status = RolloutStatus::from_rollout(copies.find_map(|copy| find_stop(copy, view.list_kind(MESH_ROLLOUT)))?);
-    let aborted = || vec!["a user of the zone aborted the rollout".to_owned()];
-    Some(if status.problems.is_empty() { aborted() } else { status.problems.clone() })
 }
 
 fn with_workload(entry: &DataplaneEntry) -> (Arc<str>, Arc<str>) {

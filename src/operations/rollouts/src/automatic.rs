@@ -2,19 +2,23 @@
 //!
 //! The API does that in the transaction of a write. On Kubernetes the leader does it afterwards.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::kinds::mesh_rollout::{
-    CREATED_BY_WRITE, MeshRollout, POLICIES_KIB_MAX, RolloutPhase, RolloutPolicy, RolloutStatus, StagedPolicy,
-    StagingRequest, is_automatic, is_same_for_proxies, is_staging_label,
+    CREATED_BY_WRITE, MeshRollout, POLICIES_KIB_MAX, RolloutPhase, RolloutPolicy, RolloutStatus, RolloutStrategy,
+    StagedPolicy, StagingRequest, is_automatic, is_same_for_proxies, is_staging_label,
 };
 use model::registry::MESH_ROLLOUT;
 use model::{Fault, Key, Labels, Resource, Spec, Timestamp};
 use store::{Put, StatusChange, Txn};
 
 use crate::policies::{RolloutHome, RolloutWriteError};
+use crate::queue::is_incomplete;
+
+/// An estimate of the names and labels of one version of a policy in a rollout.
+const METADATA_BYTES: usize = 1024;
 
 /// A write of a user that is not itself a rollout.
 #[derive(Clone, Copy)]
@@ -26,11 +30,28 @@ pub struct DirectWrite<'a> {
     pub skips_stages: bool,
 }
 
+/// Why a policy needs a rollout.
+enum Attempt {
+    First,
+    /// Its previous rollout has another version.
+    Rewritten,
+    /// It is tried again with a rewritten policy, because both were part of one change with this strategy.
+    Unchanged(RolloutStrategy),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BatchMode {
+    Staged,
+    /// For rewritten policies that accept failures. Their authors may have no rights to the other policies of the first attempt.
+    Accepting,
+    Skipped,
+}
+
 /// Policies that get one rollout.
 struct Batch {
     mesh: Arc<str>,
     request: StagingRequest,
-    is_skipped: bool,
+    mode: BatchMode,
     keys: Vec<Key>,
     bytes: usize,
     /// The rollout that has not begun yet, and gets these policies too.
@@ -101,15 +122,18 @@ impl RolloutHome<'_> {
         now: Timestamp,
     ) -> Result<Txn, RolloutWriteError> {
         let skipped = BTreeSet::from_iter(write.iter().filter(|it| it.skips_stages).flat_map(|it| it.keys));
-        let unrecorded = self.state.list_held().filter(|(_, held)| held.rollout.is_none());
-        let mut pending = BTreeSet::from_iter(unrecorded.map(|(key, _)| key.clone()));
+        let awaited = self.list_awaiting_status();
+        let unrecorded = self.state.list_held().filter(|(key, held)| held.rollout.is_none() && !awaited.contains(key));
+        let mut pending = BTreeMap::from_iter(unrecorded.map(|(key, _)| (key.clone(), Attempt::First)));
         let mut replaced = Txn::new();
         for rollout in self.state.list_kind(MESH_ROLLOUT) {
-            let Some(written) = self.find_rewritten(rollout, &skipped) else { continue };
+            let attempts = self.list_attempts(rollout, &skipped);
+            let rewritten = attempts.iter().find(|(_, attempt)| !matches!(attempt, Attempt::Unchanged(_)));
+            let Some((written, _)) = rewritten.filter(|_| attempts.iter().all(|(key, _)| !awaited.contains(key)))
+            else {
+                continue;
+            };
             let mut status = Arc::unwrap_or_clone(RolloutStatus::from_rollout(rollout));
-            // The other policies are tried again with it, because they were part of one change.
-            let held = status.policies.iter().filter(|policy| policy.held);
-            pending.extend(held.filter_map(|policy| policy.key(&rollout.key.mesh)));
             if !status.phase.has_ended() {
                 status.end(
                     RolloutPhase::Superseded,
@@ -121,12 +145,16 @@ impl RolloutHome<'_> {
             replaced = replaced
                 .require_as_in(self.state, rollout.key.clone())
                 .put_status(rollout.key.clone(), Spec::from_typed(status)?);
+            // Its successor can already exist, because Kubernetes writes one object at a time.
+            let is_own =
+                |key: &Key| self.state.find_held(key).is_some_and(|held| held.rollout.as_ref() == Some(&rollout.key));
+            pending.extend(attempts.into_iter().filter(|(key, _)| is_own(key)));
         }
         // The changes of one commit arrive one by one on Kubernetes, and the API has them in one transaction.
         let mut batches = if write.is_none() && !pending.is_empty() { self.list_waiting(&pending) } else { Vec::new() };
-        for key in pending {
+        for (key, attempt) in pending {
             let is_skipped = skipped.contains(&key);
-            self.add_to_batch(&mut batches, key, is_skipped);
+            self.add_to_batch(&mut batches, key, attempt, is_skipped);
         }
         let mut txn = Txn::new();
         for (batch, offset) in batches.into_iter().zip(0..) {
@@ -140,24 +168,38 @@ impl RolloutHome<'_> {
         Ok(txn)
     }
 
-    /// A policy that this rollout holds, and whose stored version it no longer has.
-    fn find_rewritten(self, rollout: &Resource, skipped: &BTreeSet<&Key>) -> Option<Key> {
-        let (spec, status) = rollout.spec::<MeshRollout>().zip(rollout.status::<RolloutStatus>())?;
-        status.policies.iter().enumerate().filter(|(_, staged)| staged.held).find_map(|(index, staged)| {
-            let key = staged.key(&rollout.key.mesh)?;
-            let stored = self.state.get(&key);
-            let version = spec.policies.get(index).and_then(|policy| policy.read_version(&key, &staged.labels).ok());
-            let is_current = version.is_some_and(|version| is_same_for_proxies([version.as_ref(), stored]))
-                && stored.is_none_or(|stored| {
-                    list_staging_labels(&stored.meta.labels).eq(list_staging_labels(&staged.labels))
-                })
-                && self.state.find_held(&key).is_some_and(|held| held.rollout.as_ref() == Some(&rollout.key));
-            (!is_current || skipped.contains(&key)).then_some(key)
-        })
+    /// The policies of the rollouts whose status Kubernetes has not stored. They get no other rollout until that one is deleted.
+    fn list_awaiting_status(self) -> BTreeSet<Key> {
+        let incomplete = self.list_open().filter(|(rollout, _)| is_incomplete(rollout));
+        let keys = incomplete.flat_map(|(rollout, spec)| {
+            spec.policies.iter().filter_map(|it| it.key(&rollout.key.mesh, self.system_namespace))
+        });
+        keys.collect()
+    }
+
+    /// The policies that a rollout holds, and whether it still has their stored versions.
+    fn list_attempts(self, rollout: &Resource, skipped: &BTreeSet<&Key>) -> Vec<(Key, Attempt)> {
+        let Some((spec, status)) = rollout.spec::<MeshRollout>().zip(rollout.status::<RolloutStatus>()) else {
+            return Vec::new();
+        };
+        let attempts =
+            status.policies.iter().enumerate().filter(|(_, staged)| staged.held).filter_map(|(index, staged)| {
+                let key = staged.key(&rollout.key.mesh)?;
+                let stored = self.state.get(&key);
+                let version =
+                    spec.policies.get(index).and_then(|policy| policy.read_version(&key, &staged.labels).ok());
+                let is_current = version.is_some_and(|version| is_same_for_proxies([version.as_ref(), stored]))
+                    && stored
+                        .is_none_or(|it| list_staging_labels(&it.meta.labels).eq(list_staging_labels(&staged.labels)))
+                    && self.state.find_held(&key).is_some_and(|held| held.rollout.as_ref() == Some(&rollout.key))
+                    && !skipped.contains(&key);
+                Some((key, if is_current { Attempt::Unchanged(spec.strategy.clone()) } else { Attempt::Rewritten }))
+            });
+        attempts.collect()
     }
 
     /// The automatic rollouts that have not begun, and hold none of the `pending` policies.
-    fn list_waiting(self, pending: &BTreeSet<Key>) -> Vec<Batch> {
+    fn list_waiting(self, pending: &BTreeMap<Key, Attempt>) -> Vec<Batch> {
         let waiting = self.list_open().filter(|(rollout, _)| is_automatic(rollout)).filter_map(|(rollout, spec)| {
             let status = RolloutStatus::from_rollout(rollout);
             let keys = Vec::from_iter(status.policies.iter().filter_map(|policy| policy.key(&rollout.key.mesh)));
@@ -167,13 +209,13 @@ impl RolloutHome<'_> {
                 && !spec.abort;
             let request = self
                 .find_request(keys.first()?)
-                .filter(|_| is_untouched && keys.iter().all(|it| !pending.contains(it)))?;
+                .filter(|_| is_untouched && keys.iter().all(|it| !pending.contains_key(it)))?;
             Some(Batch {
                 mesh: Arc::clone(&rollout.key.mesh),
                 request: StagingRequest { accept: spec.accept.clone(), ..request },
-                is_skipped: false,
+                mode: BatchMode::Staged,
                 keys,
-                bytes: rollout.spec.json().len(),
+                bytes: [&rollout.spec].into_iter().chain(&rollout.status).map(|it| it.json().len()).sum(),
                 waiting: Some(rollout.key.clone()),
             })
         });
@@ -185,13 +227,24 @@ impl RolloutHome<'_> {
         StagingRequest::find(versions, self.site.origin(), |key| self.state.get(key))
     }
 
-    /// A policy that no longer asks for stages gets no rollout, and so takes effect.
-    fn add_to_batch(self, batches: &mut Vec<Batch>, key: Key, is_skipped: bool) {
-        let Some(request) = self.find_request(&key) else { return };
-        let bytes = serde_json::to_vec(&self.to_policy(&key)).map_or(0, |json| json.len() + 1);
+    /// A rewritten policy that no longer asks for stages gets no rollout, and so takes effect.
+    fn add_to_batch(self, batches: &mut Vec<Batch>, key: Key, attempt: Attempt, is_skipped: bool) {
+        let is_rewritten = matches!(attempt, Attempt::Rewritten);
+        let request = match (self.find_request(&key), attempt) {
+            (Some(request), _) => request,
+            (None, Attempt::Unchanged(strategy)) => StagingRequest { strategy, accept: Vec::new(), namespace: None },
+            (None, _) => return,
+        };
+        let mode = match (is_skipped, is_rewritten && !request.accept.is_empty()) {
+            (true, _) => BatchMode::Skipped,
+            (false, true) => BatchMode::Accepting,
+            (false, false) => BatchMode::Staged,
+        };
+        let versions = self.state.get(&key).into_iter().chain(self.state.get_in_effect(&key));
+        let bytes = versions.map(|version| version.spec.json().len() + METADATA_BYTES).sum();
         let fits = |batch: &&mut Batch| {
-            (&batch.mesh, &batch.request.namespace, &batch.request.strategy, batch.is_skipped)
-                == (&key.mesh, &request.namespace, &request.strategy, is_skipped)
+            (&batch.mesh, &batch.request.namespace, &batch.request.strategy, batch.mode)
+                == (&key.mesh, &request.namespace, &request.strategy, mode)
                 && batch.bytes + bytes < POLICIES_KIB_MAX << 10
         };
         if let Some(batch) = batches.iter_mut().find(fits) {
@@ -199,14 +252,7 @@ impl RolloutHome<'_> {
             batch.bytes += bytes;
             batch.keys.push(key);
         } else {
-            batches.push(Batch {
-                mesh: Arc::clone(&key.mesh),
-                request,
-                is_skipped,
-                keys: vec![key],
-                bytes,
-                waiting: None,
-            });
+            batches.push(Batch { mesh: Arc::clone(&key.mesh), request, mode, keys: vec![key], bytes, waiting: None });
         }
     }
 
@@ -235,7 +281,7 @@ impl RolloutHome<'_> {
             author: author.map(str::to_owned),
             ..RolloutStatus::default()
         };
-        if batch.is_skipped {
+        if batch.mode == BatchMode::Skipped {
             status.end(RolloutPhase::Completed, "its author skipped the stages", now);
         }
         let rollout = MeshRollout {

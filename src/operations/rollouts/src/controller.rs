@@ -32,7 +32,7 @@ pub async fn run(store: &dyn Store, term: u64, site: &Site, history: &HistoryRea
         starts = round.update_starts(&starts, Timestamp::now());
         let is_idle = home.list_open().next().is_none() && starts.is_empty();
         // A held policy comes first, because only the replicas that have seen its change know its previous version.
-        let mut results = vec![round.record_holds().await];
+        let mut results = vec![round.record_holds().await, round.release_promoted().await];
         let own = Vec::from_iter(home.list_open().map(|(rollout, spec)| round.advance(rollout, spec)));
         let copies = Vec::from_iter(round.list_copies().map(|copy| round.judge_copy(copy, &starts)));
         let (own, copies) = futures::join!(join_all(own), join_all(copies));

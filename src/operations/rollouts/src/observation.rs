@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use call_stats::{CallViewpoint, ProxyActivity, StageQuery, StageTraffic, TrafficThresholds};
-use model::kinds::mesh_rollout::{CallPair, StageCounts, StageMembers};
+use model::kinds::mesh_rollout::{CallPair, RolloutStatus, StageCounts, StageMembers};
 use serde::{Deserialize, Serialize};
 use xds::view::PolicyReach;
 
@@ -86,9 +86,11 @@ pub struct StageObservation {
 }
 
 impl StageObservation {
-    /// The answer of a zone that has taken the stage back by itself.
-    pub fn from_stop(problems: Vec<String>) -> Self {
-        Self { problems, ..Self::default() }
+    /// The answer of a zone that has taken the stage back by itself, from the status of its stop.
+    pub fn from_stop(stop: &RolloutStatus) -> Self {
+        let aborted = || vec!["a user of the zone aborted the rollout".to_owned()];
+        let problems = if stop.problems.is_empty() { aborted() } else { stop.problems.clone() };
+        Self { problems, calls: stop.stages.last().map(|stage| stage.calls).unwrap_or_default(), ..Self::default() }
     }
 }
 

@@ -233,10 +233,13 @@ impl Progress<'_> {
         }
     }
 
-    /// Keeps the previous numbers if a zone is missing, or has already taken the stage back.
+    /// Keeps the previous numbers if some calls are missing, except for the numbers because of which the stage fails.
     fn record_calls(&mut self, all: &StageObservation, is_complete: bool) {
         let observed = self.status.stages.iter_mut().rfind(|stage| !stage.skipped);
-        if let Some(stage) = observed.filter(|stage| all.calls.staged.total >= stage.calls.staged.total) {
+        if let Some(stage) = observed.filter(|stage| {
+            all.calls.staged.total >= stage.calls.staged.total
+                || is_complete && all.calls.staged.total > 0 && !all.problems.is_empty()
+        }) {
             stage.calls = all.calls;
         }
         if is_complete && all.problems.is_empty() {

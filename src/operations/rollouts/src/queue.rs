@@ -13,6 +13,8 @@ use crate::policies::RolloutHome;
 const ENDED_MAX: usize = 20;
 /// A rollout that has given way waits this long before a paused one gives way to it in turn.
 const REQUEUE_PAUSE_S: i64 = 600;
+/// No rollout keeps an automatic one waiting for longer.
+const TURN_MAX_S: i64 = 3600;
 /// Kubernetes stores the status of a new rollout separately. After this time it is lost.
 const STATUS_DELAY_MAX_S: i64 = 60;
 
@@ -39,10 +41,16 @@ impl<'a> RolloutHome<'a> {
         active.or_else(|| oldest().map(|(rollout, _)| rollout))
     }
 
-    /// Whether a paused automatic rollout must give way. Otherwise a change that gets no calls would block all others.
-    pub(crate) fn has_successor(self, mesh: &str, now: Timestamp) -> bool {
-        let is_due = |time: Timestamp| now.as_second() - time.as_second() >= REQUEUE_PAUSE_S;
-        self.list_pending(mesh).any(|(_, status)| status.requeue_time.is_none_or(is_due))
+    /// Whether an active rollout must give way to a waiting one. Otherwise a change that gets no calls or no approval would keep
+    /// all stored changes of the mesh from the proxies.
+    pub(crate) fn must_give_way(self, rollout: &Resource, status: &RolloutStatus, now: Timestamp) -> bool {
+        let age_s = |time: Timestamp| now.as_second() - time.as_second();
+        let is_stuck = is_automatic(rollout) && status.phase == RolloutPhase::Paused;
+        let is_overdue = status.phase.is_active() && status.start_time.is_some_and(|time| age_s(time) >= TURN_MAX_S);
+        self.list_pending(&rollout.key.mesh).any(|(waiting, status)| {
+            (is_stuck || is_overdue && is_automatic(waiting))
+                && status.requeue_time.is_none_or(|time| age_s(time) >= REQUEUE_PAUSE_S)
+        })
     }
 
     /// The rollouts to delete. Those that a user has created stay, because a tool such as Flux would create them again.

@@ -4,7 +4,7 @@ use model::kinds::access_role::{AccessRole, AccessRoleBinding, AccessRule, Acces
 use model::kinds::mesh_external_authorization::{AuthorizationProtocol, MeshExternalAuthorization};
 use model::kinds::mesh_http_route::MeshHttpRoute;
 use model::kinds::mesh_identity;
-use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy};
+use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy, RolloutStatus};
 use model::kinds::references::{is_reserved_for_tokens, is_stored_secret};
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, ZONE_MEMBERSHIP};
 use model::kri::display_name;
@@ -70,19 +70,21 @@ impl Permissions {
             }
             self.check_granted(state, spec)
                 .map_err(|denied| denied.explain("because nobody may grant more than they have"))?;
-            let rollout = spec.get::<MeshRollout>();
-            let stopped = rollout.and_then(|it| it.stops.as_deref()).into_iter().flat_map(|name| {
-                state
-                    .in_mesh(MESH_ROLLOUT, &key.mesh)
-                    .filter(move |it| display_name(it) == name)
-                    .filter_map(|it| it.spec())
-            });
-            let mut policies = rollout.into_iter().chain(stopped).flat_map(|rollout| &rollout.policies);
-            let staged = policies.try_for_each(|policy| self.check_staged(state, &key.mesh, policy, system_namespace));
-            staged.map_err(|denied| denied.explain("because the rollout changes that policy"))
+            let Some(rollout) = spec.get::<MeshRollout>() else { return Ok(()) };
+            let staged = rollout
+                .policies
+                .iter()
+                .try_for_each(|policy| self.check_staged(state, &key.mesh, policy, system_namespace));
+            let stopped =
+                rollout.stops.iter().try_for_each(|name| self.check_stopped(state, &key.mesh, name, system_namespace));
+            staged.and(stopped).map_err(|denied| denied.explain("because the rollout changes that policy"))
         };
         new.map_or(Ok(()), check_version)?;
         stored.map_or(Ok(()), check_version).map_err(|denied| denied.explain("as in the stored version"))?;
+        let in_effect = state.find_held(key).and_then(|held| held.in_effect.as_ref()).map(|policy| &policy.spec);
+        in_effect
+            .map_or(Ok(()), check_version)
+            .map_err(|denied| denied.explain("as in the version that proxies run"))?;
         if key.kind == SECRET && verb == AccessVerb::Create && has_foreign_name(key) {
             return self
                 .check_administrator()
@@ -124,6 +126,25 @@ impl Permissions {
                 check_rule(&grant.rule)
             }
         })
+    }
+
+    /// Checks that the user may write both versions of each policy in the rollout of the global control plane with this name.
+    fn check_stopped(
+        &self,
+        state: &State,
+        mesh: &str,
+        name: &str,
+        system_namespace: Option<&str>,
+    ) -> Result<(), AccessDenied> {
+        for copy in state.in_mesh(MESH_ROLLOUT, mesh).filter(|copy| display_name(copy) == name) {
+            let Some((spec, status)) = copy.spec::<MeshRollout>().zip(copy.status::<RolloutStatus>()) else { continue };
+            for (policy, staged) in spec.policies.iter().zip(&status.policies) {
+                // A zone stores copies under other names, in its system namespace.
+                let local = RolloutPolicy { name: staged.name.clone(), namespace: None, ..policy.clone() };
+                self.check_staged(state, mesh, &local, system_namespace)?;
+            }
+        }
+        Ok(())
     }
 
     /// Checks the write that a rollout will make for one of its policies.

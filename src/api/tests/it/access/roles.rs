@@ -97,6 +97,25 @@ async fn the_target_restricts_direct_writes_transactions_and_rollouts() {
 }
 
 #[tokio::test]
+async fn the_version_in_effect_restricts_a_policy_whose_deletion_is_held_back() {
+    let rules = "[{access: [CREATE, UPDATE, DELETE], when: [{targetRef: {kind: Dataplane, labels: {app: orders}}}]},
+        {access: [CREATE, UPDATE, DELETE], types: [MeshRollout]}]";
+    let team = Team::new(rules, "roles: [viewer, own], meshes: [shop]").await;
+    let mesh = read("{type: Mesh, name: shop, labels: {rollout.kuma.io/stages: enabled}}");
+    team.server.local("PUT /meshes/shop/meshtimeouts/web", Some(timeout("web", "web"))).await;
+    team.server.local("PUT /meshes/shop", Some(mesh)).await;
+    let report = team.server.local("POST /apply", Some(json!({"delete": [timeout("web", "web")]}))).await.json();
+    let rollout = format!("/meshes/shop/meshrollouts/{}", report["heldBy"][0]["name"].as_str().unwrap());
+    for (request, body) in [
+        (format!("POST {rollout}/_abort"), json!({})),
+        (format!("POST {rollout}/_promote"), json!({"stage": 4})),
+        ("PUT /meshes/shop/meshtimeouts/web?skipStages=true".to_owned(), timeout("web", "orders")),
+    ] {
+        assert_answer(&team.send(&request, body).await, 403, "with the target app=web");
+    }
+}
+
+#[tokio::test]
 async fn a_token_gives_no_more_than_its_issuer_has() {
     let rules =
         "[{access: [GENERATE_USER_TOKEN, GENERATE_ZONE_TOKEN]}, {access: [GENERATE_DATAPLANE_TOKEN], mesh: shop}]";

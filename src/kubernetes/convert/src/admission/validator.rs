@@ -63,7 +63,7 @@ pub fn check_resource(
         violations.append(producer::validate(resource.kind, &resource.spec, &request.namespace));
     }
     if let Some(rollout) = resource.spec.get::<MeshRollout>().filter(|_| !is_of_operator(request, settings)) {
-        violations.append(check_team_rollout(rollout, &request.namespace, settings));
+        violations.append(check_team_rollout(rollout, request, settings));
     }
     if let Some(service) = resource.spec.get::<MeshService>() {
         violations.append(service.check_site(&settings.site));
@@ -118,10 +118,23 @@ fn is_of_operator(request: &AdmissionRequest, settings: &AdmissionSettings) -> b
     settings.is_privileged(&request.user_info.username) || request.namespace == settings.system_namespace
 }
 
-fn check_team_rollout(rollout: &MeshRollout, namespace: &str, settings: &AdmissionSettings) -> Violations {
+fn check_team_rollout(rollout: &MeshRollout, request: &AdmissionRequest, settings: &AdmissionSettings) -> Violations {
+    let namespace = request.namespace.as_str();
     let mut violations = rollout.check_namespace(namespace);
-    if !settings.trusts_producers {
-        violations.append(rollout.check_producers(namespace));
+    let [old, new] = [&request.old_object, &request.object].map(|object| {
+        let fields = object["status"].as_object().into_iter().flatten();
+        Vec::from_iter(fields.filter(|(name, _)| *name != "observedGeneration"))
+    });
+    if old != new {
+        violations.add("status", "is written only by the control plane: leave it out");
+    }
+    for (index, policy) in rollout.policies.iter().enumerate().filter(|_| !settings.trusts_producers) {
+        let Some((kind, spec)) = policy.read_spec() else { continue };
+        if labels::role(&spec, Some(Namespace { name: namespace, is_system: false }))
+            .is_ok_and(|role| role == "producer")
+        {
+            violations.nest(&format!("spec.policies[{index}]"), producer::validate(kind, &spec, namespace));
+        }
     }
     violations
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::kinds::mesh_rollout::{RolloutPhase, RolloutStatus, find_active, find_stop};
+use model::kinds::mesh_rollout::{RolloutPhase, RolloutStatus, StageProgress, find_active, find_stop};
 use model::kri::display_name;
 use model::registry::MESH_ROLLOUT;
 use model::{Key, Resource, Timestamp};
 
 use super::round::{COMPARED_AGE_MAX_S, RolloutZones, Round, RoundError};
-use crate::observation::StageRequest;
+use crate::observation::{StageObservation, StageRequest};
 
 /// The copies in effect, each with its version and the time at which this leader first saw that version. The times of the
 /// global control plane are of no use, because its clock may differ.
@@ -51,13 +51,16 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
             accept: spec.accept.clone(),
             ..StageRequest::default()
         };
-        let answers = self.zones.observe_stage(request).await.answers;
-        let problems = Vec::from_iter(answers.into_values().flat_map(|it| it.problems).map(model::shortened));
-        if problems.is_empty() {
+        let observed = self.zones.observe_stage(request).await.answers.into_values().next();
+        let Some(StageObservation { problems, calls, running, .. }) = observed.filter(|it| !it.problems.is_empty())
+        else {
             return Ok(());
-        }
+        };
+        let problems = Vec::from_iter(problems.into_iter().map(model::shortened));
         tracing::info!(rollout = %copy.key, ?problems, "this zone takes a stage back");
-        let mut stop = RolloutStatus { problems, members: status.members.clone(), ..RolloutStatus::default() };
+        let stages =
+            vec![StageProgress { start_time: *stage_start, proxies: running, calls, ..StageProgress::default() }];
+        let mut stop = RolloutStatus { problems, stages, members: status.members.clone(), ..RolloutStatus::default() };
         stop.end(
             RolloutPhase::Reverted,
             format!("the stage of rollout {} failed in this zone", display_name(copy)),

@@ -81,6 +81,27 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
         Ok(())
     }
 
+    /// Gives all proxies the policies of the reverted or aborted rollouts that an operator has promoted nevertheless.
+    pub(super) async fn release_promoted(&self) -> Result<(), RoundError> {
+        for rollout in self.home.state.list_kind(MESH_ROLLOUT) {
+            let Some((spec, status)) = rollout.spec::<MeshRollout>().zip(rollout.status::<RolloutStatus>()) else {
+                continue;
+            };
+            if status.phase.has_ended()
+                && status.holds_policies()
+                && spec.is_promoted(spec.strategy.stages.len())
+                && !spec.abort
+            {
+                let mut status = status.clone();
+                status.end(RolloutPhase::Completed, "a user promoted it after it was taken back", Timestamp::now());
+                let keys = status.policies.iter().filter_map(|policy| policy.key(&rollout.key.mesh));
+                let txn = keys.fold(Txn::new(), |txn, key| txn.require_as_in(self.home.state, key));
+                self.store.commit(self.add_status(txn, rollout, status)?).await?;
+            }
+        }
+        Ok(())
+    }
+
     pub(super) async fn advance(&self, rollout: &'a Resource, spec: &MeshRollout) -> Result<(), RoundError> {
         if is_incomplete(rollout) {
             return Ok(());
@@ -103,10 +124,7 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
             let may_change_proxies = |it: &Change| !is_same_for_proxies([it.before.as_ref(), it.after.as_ref()]);
             progress.begin(index, &zones, |at| changes.get(at).is_some_and(may_change_proxies));
         }
-        if progress.is_automatic
-            && progress.status.phase == RolloutPhase::Paused
-            && self.home.has_successor(&rollout.key.mesh, progress.now)
-        {
+        if self.home.must_give_way(rollout, &progress.status, progress.now) {
             progress.requeue();
         }
         // Numbers and messages change all the time, and each write starts another round.

@@ -55,8 +55,8 @@ fn a_stage_passes_only_with_evidence() {
         ("after it", plain, east([20; 2]), 10),
         ("manual", |it| it["strategy"]["stages"][0]["manual"] = json!(true), east([20; 2]), 10),
         ("few calls", plain, east([19; 2]), 29),
-        ("few calls for long", plain, east([19; 2]), 30),
-        ("none for one policy", plain, east([999, 0]), 30),
+        ("too few calls to wait for", plain, east([1; 2]), 30),
+        ("none for one policy, before the covering stage", plain, east([999, 0]), 30),
         ("idle", plain, east([0; 2]), 10),
         ("idle, continue", |it| it["strategy"]["withoutTraffic"] = json!("Continue"), east([0; 2]), 10),
         ("promoted", |it| it["promoted"] = json!(1), east([0; 2]), 0),
@@ -79,8 +79,8 @@ fn a_stage_passes_only_with_evidence() {
         after it: passed
         manual: Stay, Paused: waiting for approval
         few calls: Stay, Progressing: waiting for more calls
-        few calls for long: Stay, Paused: there is no evidence: fewer than 20 calls that the change applies to have succeeded
-        none for one policy: Stay, Paused: there is no evidence: too few calls have tested MeshTimeout b
+        too few calls to wait for: Stay, Paused: there is no evidence: fewer than 20 calls that the change applies to have succeeded
+        none for one policy, before the covering stage: passed
         idle: Stay, Paused: there is no evidence: fewer than 20 calls that the change applies to have succeeded
         idle, continue: passed
         promoted: passed
@@ -134,4 +134,25 @@ fn calls_that_would_break_must_be_accepted_exactly() {
         assert_eq!(format!("{phase:?}: {}", problems.pop().unwrap_or_default()), expected);
         assert_eq!(members.is_empty(), phase.has_ended());
     }
+}
+
+#[test]
+fn no_whole_zone_gets_a_policy_that_the_covering_stage_has_not_tested() {
+    let policies = ["a", "b"].map(|name| json!({"type": "MeshTimeout", "name": name}));
+    let strategy = json!({"pause": "10s", "stages": [{"proxies": 1}, {"proxies": "all"}]});
+    let spec: MeshRollout = serde_json::from_value(json!({"policies": policies, "strategy": strategy})).unwrap();
+    let status = RolloutStatus { policies: vec![Default::default(); 2], ..RolloutStatus::default() };
+    let mut progress = Progress { spec: &spec, status, now: Timestamp::UNIX_EPOCH, is_automatic: false };
+    let answers = [("east".to_owned(), zone(&[("web-1", 99, 0), ("web-2", 99, 0), ("db-1", 1, 1)]))].into();
+    let candidates = ZoneResults { answers, missing: [].into() };
+    progress.begin(0, &candidates, |_| true);
+    progress.begin(1, &candidates, |_| true);
+    assert_eq!(progress.status.members["east"].to_string(), "db-1, web-1");
+    let answers = serde_json::from_value(json!({"east": {"running": 2, "evidence": [999, 0]}})).unwrap();
+    let observed = ZoneResults { answers, missing: [].into() };
+    for seconds in [0, 30] {
+        progress.now = Timestamp::from_second(seconds).unwrap();
+        progress.judge(&observed);
+    }
+    assert_eq!(progress.status.message, "there is no evidence: too few calls have tested MeshTimeout b");
 }

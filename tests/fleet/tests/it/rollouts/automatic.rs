@@ -62,15 +62,26 @@ fn a_bad_policy_that_is_applied_again_and_again_reaches_one_proxy_once() {
     assert_eq!(failures(), first);
     assert_eq!(cp.api("/meshrollouts")["total"], 1);
     expect(cp, "get meshproxypatch lua -o yaml", 0, "oops");
-    expect(cp, "check", 2, "HeldBack + MeshProxyPatch");
+    expect(cp, "check", 1, "HeldBack + MeshProxyPatch");
     expect(cp, "wait -f bad.json", 2, "was reverted");
 
     cp.write("good.json", &lua_patch("r:headers():add('x-good', '1')").to_string());
     expect(cp, "apply -f good.json --wait", 0, "is completed + has reached");
     let has = |text: &str| clients.iter().all(|client| client.admin("/config_dump").contains(text));
     assert!(has("x-good") && !cp.api("/check").to_string().contains("HeldBack"));
+    expect(
+        cp,
+        "delete meshtrafficpermission allow --wait",
+        2,
+        "no proxy has got it + accept.rollout.kuma.io/client: orders",
+    );
+    cp.apply(&[allow_all()]);
     cp.write("urgent.json", &timeout("77s").to_string());
     expect(cp, "apply -f urgent.json --skip-stages --wait", 0, "has reached");
     assert!(has("77s") && read_status(cp)["message"] == "its author skipped the stages");
     assert_eq!(failures(), first);
+
+    expect(cp, "delete meshtrafficpermission allow --wait", 2, "promote --full");
+    expect(cp, "rollout promote --full", 0, "is promoted");
+    until("the deletion is in effect", || count_responses(&clients[0], "403") > 0);
 }

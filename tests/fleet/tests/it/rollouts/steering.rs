@@ -38,7 +38,7 @@ fn an_operator_steers_a_rollout_and_sees_which_version_a_proxy_runs() {
     await_reports(cp);
     let changes = cp.api("/meshes/default/_traffic/orders?history=true")["changes"].to_string();
     assert!(changes.contains("MeshTimeout a-timeout reached stage 1 of the now reverted rollout"), "{changes}");
-    roll_out(cp, &timeout("33s"), "1:1s:manual", 4, "waiting for approval + In effect on: client-2");
+    roll_out(cp, &timeout("33s"), "1:manual --pause 1s", 4, "waiting for approval + In effect on: client-2");
     busy.stop("dp");
     busy.start_again("dp");
     await_timeouts(["32s", "33s"]);

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use fleet::resources::{allow_all, orders_in, resource};
-use fleet::{CallKind, CallTraffic, Fleet, seconds, until};
+use fleet::{CallKind, CallTraffic, Fleet, seconds, until, within};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
@@ -82,8 +82,8 @@ fn stop_bad_changes(kills_leader: bool) {
     }
     // No preview knows what these do.
     for (policy, cause, clients) in [
-        (abort_requests(), "the calls to orders:8080 at the staged proxies fail", 2..=3),
         (lua_patch(FAIL_ALL), "fail (refused by a proxy)", 1..=1),
+        (abort_requests(), "the calls to orders:8080 at the staged proxies fail", 2..=3),
     ] {
         let (started, mut operator, mut killed) = (Instant::now(), fleet.machine("global"), None);
         roll_out(&operator, &policy, "--detach", 0, "has started");
@@ -100,15 +100,19 @@ fn stop_bad_changes(kills_leader: bool) {
         expect(&operator, "rollout status --timeout 50s", 2, &format!("is reverted: stage 1 failed + {cause}"));
         println!("reverted after {:?}", started.elapsed());
         assert_eq!(read_status(&operator)["stages"][0]["proxies"], 1);
+        assert!(read_status(&operator)["stages"][0]["calls"]["staged"]["failed"].as_u64() > Some(4));
         until("all proxies run the stored policies", || {
             ["east", "west"]
                 .map(|zone| fleet.machine(zone))
                 .iter()
-                .all(|zone| read_status(zone).is_null() && zone.api("/propagation")["complete"] == true)
+                .all(|zone| read_status(zone)["phase"] != "Progressing" && zone.api("/propagation")["complete"] == true)
         });
         let reverted = Instant::now();
         assert!(clients.contains(&count_affected(&load, started, reverted)));
-        assert_eq!(count_affected(&load, reverted, reverted + seconds(1)), 0);
+        // Each open connection serves one more request with the reverted filter.
+        within(seconds(10), "no call fails", || {
+            count_affected(&load, Instant::now(), Instant::now() + seconds(2)) == 0
+        });
         assert!(!operator.api("/history").to_string().contains(r#""via":"rollout"#), "nothing was written");
         if let Some(killed) = killed {
             killed.start_again("cp");

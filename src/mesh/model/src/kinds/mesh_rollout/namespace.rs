@@ -3,7 +3,7 @@
 use super::{MeshRollout, RolloutPolicy, RolloutStatus, StagedPolicy};
 use crate::labels::{self, DISPLAY_NAME, NAMESPACE, Namespace, ORIGIN, ORIGIN_ZONE, POLICY_ROLE};
 use crate::violation::Violations;
-use crate::{Kind, Spec, producer, registry};
+use crate::{Kind, Spec, registry};
 
 impl MeshRollout {
     /// Refuses what a rollout in this namespace may not change.
@@ -19,23 +19,15 @@ impl MeshRollout {
                 format!("must be {namespace:?}, like that of the rollout"),
             );
         }
-        violations
-    }
-
-    /// Checks its producer policies like those that are written directly to this namespace.
-    pub fn check_producers(&self, namespace: &str) -> Violations {
-        let mut violations = Violations::new();
         for (index, policy) in self.policies.iter().enumerate() {
-            if let Some((kind, spec)) =
-                policy.read_spec().filter(|(_, spec)| find_role(spec, namespace) == Some("producer"))
-            {
-                violations.nest(&format!("spec.policies[{index}]"), producer::validate(kind, &spec, namespace));
+            if policy.read_spec().is_some_and(|(_, spec)| find_role(&spec, namespace).is_none()) {
+                violations.add(format!("spec.policies[{index}].spec.to"), labels::MixedRoles.to_string());
             }
         }
         violations
     }
 
-    /// Whether a status stages no more than the spec may. The owner of the namespace may have written the status too.
+    /// Whether a status stages no more than the spec may. The owner of the namespace may have written it while the webhooks were not installed.
     pub fn permits_status(&self, status: &RolloutStatus, namespace: &str) -> bool {
         self.policies.iter().zip(&status.policies).all(|(policy, staged)| policy.permits(staged, namespace))
             && status.policies.len() <= self.policies.len()
@@ -43,14 +35,15 @@ impl MeshRollout {
 }
 
 impl RolloutPolicy {
-    fn read_spec(&self) -> Option<(Kind, Spec)> {
+    /// The kind and the new spec; `None` for a deletion, or if they are invalid.
+    pub fn read_spec(&self) -> Option<(Kind, Spec)> {
         let kind = registry::by_name(&self.kind)?;
         Some((kind, kind.codec.admit(self.spec.clone()?).ok()?))
     }
 
     fn permits(&self, staged: &StagedPolicy, namespace: &str) -> bool {
         let has_own_labels = |(_, spec): (Kind, Spec)| {
-            let role = find_role(&spec, namespace).unwrap_or_default();
+            let Some(role) = find_role(&spec, namespace) else { return false };
             let expected =
                 [(NAMESPACE, namespace), (POLICY_ROLE, role), (DISPLAY_NAME, &self.name), (ORIGIN, ORIGIN_ZONE)];
             expected.iter().all(|(key, value)| staged.labels.get(*key).is_some_and(|own| own == value))
@@ -86,6 +79,10 @@ mod tests {
             (|it| it["labels"][POLICY_ROLE] = json!("system"), false),
             (|it| it["labels"][NAMESPACE] = json!("other"), false),
         ];
+        let own = json!({"targetRef": {"kind": "MeshService", "labels": {DISPLAY_NAME: "web"}}, "default": {}});
+        let mut mixed = rollout.clone();
+        mixed.policies[0].spec = Some(json!({"to": [own, {"targetRef": {"kind": "Mesh"}, "default": {}}]}));
+        assert!(!mixed.check_namespace("shop").is_empty(), "a policy without a role would count as one of the system");
         for (edit, is_permitted) in edits {
             let labels = json!({NAMESPACE: "shop", POLICY_ROLE: "workload-owner", DISPLAY_NAME: "a", ORIGIN: "zone"});
             let mut staged = json!({"type": "MeshTimeout", "name": "a.shop", "labels": labels});

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::{CallPair, RolloutStrategy, WithoutTraffic, explain_unstageable};
 use crate::kinds::config::Config;
@@ -16,6 +17,8 @@ pub const STAGING_PREFIX: &str = "rollout.kuma.io/";
 pub const STAGES: &str = "rollout.kuma.io/stages";
 /// How long each stage is observed.
 const PAUSE: &str = "rollout.kuma.io/pause";
+/// The other changes of the mesh wait meanwhile.
+const PAUSE_MAX: Duration = Duration::from_secs(600);
 /// `hold` or `continue`.
 const WITHOUT_TRAFFIC: &str = "rollout.kuma.io/without-traffic";
 /// On a policy, this prefix and a caller form a label whose value lists services, with `_` between them. The change is
@@ -45,7 +48,7 @@ pub fn check_staging_labels(labels: &Labels) -> Violations {
     for (key, value) in labels.iter().filter(|(key, _)| key.starts_with(STAGING_PREFIX)) {
         let (is_valid, expected) = match key.as_str() {
             STAGES => ([ENABLED, DISABLED].contains(&value.as_str()), "enabled or disabled"),
-            PAUSE => (parse_pause(value).is_some(), "a duration such as 30s"),
+            PAUSE => (parse_pause(value).is_some(), "a duration from 0s to 10m"),
             WITHOUT_TRAFFIC => (["hold", "continue"].contains(&value.as_str()), "hold or continue"),
             _ => {
                 violations.add(field(key), format!("is unknown: use {STAGES}, {PAUSE} or {WITHOUT_TRAFFIC}"));
@@ -81,7 +84,7 @@ impl RolloutStrategy {
 }
 
 fn parse_pause(text: &str) -> Option<GoDuration> {
-    text.parse().ok().filter(|pause: &GoDuration| !pause.is_negative())
+    text.parse().ok().filter(|pause: &GoDuration| !pause.is_negative() && pause.to_std() <= PAUSE_MAX)
 }
 
 /// How the change of one policy is to be staged.
@@ -190,6 +193,7 @@ mod tests {
             ("rollout.kuma.io/stage", "enabled", false),
             (PAUSE, "30s", true),
             (PAUSE, "30", false),
+            (PAUSE, "87600h", false),
             ("accept.rollout.kuma.io/web", "db_mail", true),
         ] {
             let labels = Labels::from([(key.to_owned(), value.to_owned())]);

@@ -78,7 +78,8 @@ impl StagedPolicy {
     /// If the status lacks the baseline, or this release cannot read it.
     pub fn read_baseline(&self, key: &Key) -> Result<Option<Arc<Resource>>, UnstagedPolicy> {
         let read = |baseline: &PolicyBaseline| {
-            let spec = key.kind.codec.admit(baseline.spec.clone()).ok()?;
+            // A later release may refuse to admit a version that an earlier one has stored.
+            let spec = (key.kind.codec.decode)(baseline.spec.clone()).ok()?;
             let meta = Meta { labels: baseline.labels.clone(), ..Meta::new(baseline.creation_time) };
             Some(Arc::new(Resource { key: key.clone(), meta, spec, status: None }))
         };

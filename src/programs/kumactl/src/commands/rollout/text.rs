@@ -121,7 +121,7 @@ pub(super) fn format_details(Rollout { name, spec, status, .. }: &Rollout, chang
         _ => lines.push(format!("Taken back from: {}", clean(&name_members(status)))),
     }
     if status.phase.has_ended() && status.holds_policies() {
-        lines.push("Proxies keep the previous versions until the stored policies change again.".to_owned());
+        lines.push("Proxies keep the previous versions until you change the policies, or run `kumactl rollout promote --full`.".to_owned());
     }
     if !status.untested.is_empty() && (status.phase.is_active() || status.phase == RolloutPhase::Completed) {
         lines.extend(titled("Not exercised:".to_owned(), status.untested.iter().map(|it| clean(it)).collect()));

@@ -99,6 +99,8 @@ fn broken_lines(start: &str, calls: &BrokenCalls, place: &str) -> Vec<String> {
         percent => format!("{percent}% of the "),
     };
     let rate = match calls.calls_per_second {
+        // Open connections and streams are no new calls.
+        Some(rate) if rate <= 0.0 && calls.measured => String::new(),
         Some(rate) if rate <= 0.0 => " (no calls in the last 5 minutes)".to_owned(),
         Some(rate) if share.is_empty() => format!(" ({} calls/s now)", format_rate(rate)),
         Some(rate) => format!(" (out of {} calls/s now)", format_rate(rate)),

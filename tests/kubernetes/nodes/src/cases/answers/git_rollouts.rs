@@ -71,6 +71,10 @@ impl Team<'_> {
             self.until_reason("meshrollout/test", "Completed").await?;
         }
         self.ns.until_event("test", "Completed").await?;
+        let patch = r#"{"status":{"author":"somebody"}}"#;
+        let forged =
+            self.ns.kubectl(&["patch", "meshrollout/test", "--subresource=status", "--type=merge", "-p", patch]).await;
+        ensure!(format!("{forged:?}").contains("only by the control plane"), "{forged:?}");
         self.sync(&timeout("7s")).await.map(drop)
     }
 
