@@ -10,6 +10,8 @@ use xds::view::PolicyReach;
 
 use crate::calls::{CallRow, EVIDENCE_CALLS, count_successes};
 
+const IDLE_NAMED_MAX: usize = 5;
+
 /// The rows of a stage by group, and what the rollout says about them.
 pub(crate) struct StageCalls<'a> {
     pub(crate) query: &'a StageQuery,
@@ -102,6 +104,7 @@ impl<'a> StageCalls<'a> {
 
     pub(crate) fn list_untested(&self) -> UntestedCalls {
         let mut untested = UntestedCalls::default();
+        let mut idle = BTreeSet::new();
         for reach in self.reach {
             let own = Vec::from_iter(self.list_own_rows(reach));
             let callers = self
@@ -124,11 +127,14 @@ impl<'a> StageCalls<'a> {
                 }
             }
             let active = BTreeSet::from_iter(own.iter().map(|row| row.group));
-            let idle = &self.list_workloads(reach) - &active;
-            untested
-                .names
-                .extend(idle.iter().map(|workload| format!("{workload}, which had no such calls in the last hour")));
+            idle.extend(&self.list_workloads(reach) - &active);
         }
+        // A policy for one service applies to all workloads that could call it.
+        let more =
+            idle.len().checked_sub(IDLE_NAMED_MAX).filter(|more| *more > 0).map(|more| format!(" and {more} more"));
+        let named = Vec::from_iter(idle.into_iter().take(IDLE_NAMED_MAX)).join(", ");
+        let line = || format!("workloads without such calls in the last hour: {named}{}", more.unwrap_or_default());
+        untested.names.extend((!named.is_empty()).then(line));
         untested
     }
 }

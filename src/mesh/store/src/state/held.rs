@@ -166,7 +166,8 @@ impl State {
     }
 
     /// Whether a rollout has delivered the stored version. Kubernetes may show the write later than the end of the rollout.
-    fn has_passed_stages(&self, key: &Key, before: Option<&Arc<Resource>>) -> bool {
+    /// `before` is the previous version of a deleted policy.
+    pub fn has_passed_stages(&self, key: &Key, before: Option<&Arc<Resource>>) -> bool {
         let stored = self.get(key);
         let Some(written) = stored.or(before).map(|policy| policy.meta.modification_time) else { return false };
         self.in_mesh(MESH_ROLLOUT, &key.mesh).any(|rollout| {

@@ -66,6 +66,7 @@ impl StatusService {
         if awaited != Awaited::Newest {
             with_timeout(answer_timeout, add_gateway_faults(self, &mut total, &keys)).await;
         }
+        add_rollouts(&mut total, &self.store.snapshot(), &keys);
         restrict_propagation(&mut total, meshes, &self.store.snapshot());
         total = conclude(total);
         total.complete &= awaited == Awaited::Newest || total.impact.is_applied();
@@ -97,5 +98,18 @@ async fn collect(
         (Some(running), _) => Ok(replicas::collect(status, &**running, awaited, wait, filter).await),
         (None, Some(_)) => Ok(zones::collect(status, awaited, wait, filter).await),
         (None, None) => Err(StatusError::NoProxies),
+    }
+}
+
+/// A policy that is held back has not reached the proxies. One that has passed its stages reached them before its revision.
+fn add_rollouts(total: &mut PropagationTotal, state: &store::State, keys: &[Key]) {
+    let PropagationTotal { propagation, impact, .. } = total;
+    for hold in keys.iter().filter_map(|key| state.describe_hold(key)) {
+        let is_open = hold.reason.is_warning();
+        propagation.folded &= !is_open;
+        if is_open { &mut impact.warnings } else { &mut impact.unapplied }.insert((&hold).into());
+    }
+    if propagation.concerned == 0 && keys.iter().any(|key| state.has_passed_stages(key, None)) {
+        (propagation.concerned, propagation.acknowledged) = (impact.online, impact.online);
     }
 }

@@ -3,7 +3,7 @@
 use controllers::backend_refs::REFERRING;
 use model::kinds::mesh_request_authentication::{MeshRequestAuthentication, RequestAuthenticationStatus};
 use model::registry::{MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION};
-use model::{Change, FaultReason, Key, Resource};
+use model::{Change, Key, Resource};
 use serde_json::Value;
 use store::{Revision, State};
 
@@ -44,11 +44,8 @@ pub(crate) fn undo_last_changes(state: &State, keys: &[Key]) -> Vec<Change> {
     changes.map(|(_, it)| Change { key: it.key, before: it.after, after: it.before }).collect()
 }
 
-/// Whether a new resource still lacks the conditions that say whether it works, the keys of an issuer, or the end of its stages.
+/// Whether a new resource still lacks the conditions that say whether it works, or the keys of an issuer.
 pub(crate) fn awaits_status(state: &State, key: &Key) -> bool {
-    if let Some(hold) = state.describe_hold(key) {
-        return hold.reason == FaultReason::Progressing;
-    }
     let has_conditions = key.kind == MESH_IDENTITY || REFERRING.contains(&key.kind);
     let Some(resource) = state.get(key) else { return false };
     let keys = resource.status::<RequestAuthenticationStatus>();

@@ -38,7 +38,11 @@
     ),
   );
   const numbers = $derived(
- ["Proxies", "Failed calls", "Before", spec.strategy?.backend ? "Other backends" : "Other proxies"].map((label) => ({ label, number: true })));
+    ["Proxies", "Failed calls", "Before", spec.strategy?.backend ? "Other backends" : "Other proxies"].map((label) => ({
+      label,
+      number: true,
+    })),
+  );
   let error = $state.raw<unknown>();
 
   async function steer(action: "_promote" | "_abort" | "_undo") {
@@ -54,7 +58,12 @@
       {#if phase === "Paused"}<button onclick={() => steer("_promote")}>Promote</button>{/if}
       <button class="danger" onclick={() => steer("_abort")}>Abort</button>
     {:else if phase === "Completed" && session.may("preview", type)}
-      <button class="danger" onclick={() => confirm(`Restore the policies from before rollout ${name}?`) && steer("_undo")}>Undo</button>
+      <button
+        class="danger"
+        onclick={() => confirm(`Restore the policies from before rollout ${name}?`) && steer("_undo")}
+      >
+        Undo
+      </button>
     {/if}
   {/snippet}
   <div class="stack tight">
@@ -95,10 +104,17 @@
           {index + 1}
           {#if isOpen(rollout) && index + 1 === stages.length}<Badge tone="info" label="Current" />{/if}
         </td>
-        <td>{planned.weight ? `${planned.weight}% of the calls` : planned.proxies}{planned.manual ? ", then an approval" : ""}</td>
+        <td>
+          {planned.weight ? `${planned.weight}% of the calls` : planned.proxies}{planned.manual
+            ? ", then an approval"
+            : ""}
+        </td>
         <td class="number">{stage?.proxies ?? "–"}</td>
         {#each [stage?.calls.staged, stage?.calls.before, stage?.calls.others] as calls}
-          <td class="number">{stage?.skipped ? "skipped" : formatFailed(calls)}<div class="muted">{formatResponses(calls)}</div></td>
+          <td class="number">
+            {stage?.skipped ? "skipped" : formatFailed(calls)}
+            <div class="muted">{formatResponses(calls)}</div>
+          </td>
         {/each}
       {/snippet}
     </Table>
