@@ -265,7 +265,7 @@ impl Writer<'_> {
             let why = format!("{path} exists and is no {}", id.kind);
             return Err(WriteError::Commit(CommitError::Refused(why)));
         }
-        Ok(self.mirror.answered(id, object))
+        Ok(self.mirror.reread(id, object))
     }
 
     /// What an object has to say of the owner of its resource.

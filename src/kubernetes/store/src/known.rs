@@ -258,7 +258,7 @@ fn version(object: &StoredObject) -> u64 {
 }
 
 /// Whether two states of a resource differ in nothing but their versions and times.
-fn is_same(a: &Resource, b: &Resource) -> bool {
+pub(crate) fn is_same(a: &Resource, b: &Resource) -> bool {
     a.spec == b.spec && a.status == b.status && a.meta.labels == b.meta.labels && a.meta.owner == b.meta.owner
 }
 

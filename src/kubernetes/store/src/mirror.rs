@@ -9,7 +9,7 @@ use store::{ChangeBatch, Feed, Guard, GuardFailure, Observation, Op, ReadPositio
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 
-use crate::known::{KnownObject, KnownObjects};
+use crate::known::{KnownObject, KnownObjects, is_same};
 use crate::location::{Locations, ObjectId};
 use crate::object::StoredObject;
 use crate::policy_status::PolicyObject;
@@ -123,6 +123,13 @@ impl Mirror {
             Some(object) => self.known().answered(id.clone(), object),
             None => self.known().deleted(id),
         }
+    }
+
+    /// The same for an object that was read after a conflict. A new condition is no news, and so fails no guard.
+    pub(crate) fn reread(&self, id: &ObjectId, object: Option<StoredObject>) -> Vec<Observation> {
+        let (mut news, state) = (self.answered(id, object), self.feed.snapshot());
+        news.retain(|it| !state.get(&it.key).zip(it.resource.as_ref()).is_some_and(|(old, new)| is_same(old, new)));
+        news
     }
 
     /// Publishes what was found while a transaction was under way.

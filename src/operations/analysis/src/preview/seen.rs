@@ -30,9 +30,14 @@ pub fn list_seen_breaks(effect: &MeshEffect, hour: &[PortSnapshot]) -> Vec<(Call
         }
     }
     for call in &effect.denied_callers.items {
-        let own = call.edges.iter().filter_map(|(from, to)| Some((from.clone(), namespaced_name(&Kri::parse(to)?))));
+        // Workloads can share an identity, and the calls of the last hour tell which of them have used it.
+        let mut edges = Vec::from_iter(call.edges.iter().filter(|(from, to)| seen.contains(&(to, Some(from)))));
+        if edges.is_empty() && call.edges.len() == 1 {
+            edges.extend(&call.edges);
+        }
         let server = call.server.split([':', '@']).next().unwrap_or_default();
-        let foreign = call.edges.is_empty().then(|| (name_foreign_caller(&call.caller), server.to_owned()));
+        let foreign = edges.is_empty().then(|| (name_foreign_caller(&call.caller), server.to_owned()));
+        let own = edges.into_iter().filter_map(|(from, to)| Some((from.clone(), namespaced_name(&Kri::parse(to)?))));
         for (from, to) in own.chain(foreign) {
             pairs.entry(CallPair { from, to }).or_insert_with(|| format!("the caller would be denied: {call}"));
         }

@@ -113,6 +113,12 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
         if progress.status.author.is_none() {
             progress.status.author = self.find_write(rollout, &progress.status).and_then(|write| write.author);
         }
+        // Kubernetes can store the final write without the status that belongs to it.
+        let is_written =
+            |changes: &&Vec<Change>| !stored.members.is_empty() && !changes.iter().any(Change::alters_content);
+        if let Some(changes) = changes.as_ref().filter(is_written) {
+            return self.complete(rollout, progress, changes).await;
+        }
         if let Some(changes) = changes
             && let Step::Begin(index) = self.observe(rollout, &mut progress).await
         {

@@ -160,7 +160,7 @@ fn a_zone_takes_a_stage_back_without_its_global_control_plane() {
 fn twenty_harmless_changes_finish_despite_errors_rare_callers_and_a_deployment() {
     let Some(fleet) = Fleet::new() else { return };
     let (load, started, global) = (start(&fleet, 1), Instant::now(), fleet.machine("global"));
-    for (name, pause_s) in [("reports", 20), ("nightly", 3600)] {
+    for (name, pause_s) in [("reports", 45), ("nightly", 3600)] {
         let caller = start_caller(&fleet, "west", name, &orders_in("west"));
         caller.start("job", &format!("bash -c 'while sleep {pause_s}; do curl -s 127.0.0.1:20001; done'"));
     }

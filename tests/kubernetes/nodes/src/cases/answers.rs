@@ -83,7 +83,7 @@ impl Operator<'_> {
 
         let limits =
             json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": {"connectionLimits": {"maxRequests": 777}}}]});
-        let name = create(policy("MeshCircuitBreaker", &limits), "1:5s:manual,all").await?;
+        let name = create(policy("MeshCircuitBreaker", &limits), "1:manual,all --pause 5s").await?;
         self.user.fails(&format!("rollout status {name}"), "waiting for approval").await?;
         self.user.gets("explain dataplane client", "777").await?;
         let (patch, command) =

@@ -4,7 +4,7 @@ pub(crate) mod conformance;
 pub(super) mod edge;
 
 use anyhow::Result;
-use serde_json::Value;
+use serde_json::{Value, json};
 use test_support::until;
 
 use crate::harness::{Namespace, pod, service};
@@ -43,6 +43,41 @@ pub(super) async fn fields(ns: &Namespace) -> Result<()> {
         message.is_some_and(|message| message.contains("spec.rules[6].filters[0]"))
     };
     ns.cluster.until("the status names the extension", &path, names_filter).await.map(drop)
+}
+
+/// A route that asks for stages keeps its previous version while the new one has a typo.
+pub(super) async fn staged(ns: &Namespace) -> Result<()> {
+    conformance::install_crds(&ns.cluster).await?;
+    ns.apply(&[service("web"), service("shadow"), pod("web"), pod("shadow"), pod("client")]).await?;
+    ns.ready(&["web", "shadow", "client"]).await?;
+    ns.curl_until("client", "http://web/", "200 web").await?;
+    let _load = ns.load("client", "--keep-alive http://web/").await?;
+    let path = format!("/apis/gateway.networking.k8s.io/v1/namespaces/{}/httproutes/web", ns.name);
+    for (backend, event, server) in
+        [("shadow", "Applied", "shadow"), ("wbe", "HeldBack", "shadow"), ("web", "Applied", "web")]
+    {
+        let labels = json!({"rollout.kuma.io/stages": "enabled", "rollout.kuma.io/pause": "2s"});
+        let spec = json!({
+            "parentRefs": [{"group": "", "kind": "Service", "name": "web"}],
+            "rules": [{"backendRefs": [{"name": backend, "port": 80}]}],
+        });
+        let metadata = json!({"name": "web", "labels": labels});
+        ns.apply(&[json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": metadata, "spec": spec})]).await?;
+        let find_reason = |route: &Value| route["status"]["parents"][0]["conditions"][2]["reason"].clone();
+        if event == "HeldBack" {
+            ns.cluster.until("the route is held back", &path, |route| find_reason(route) == event).await?;
+        } else {
+            ns.cluster.until("the route is staged", &path, |route| find_reason(route) == "Progressing").await?;
+            ns.cluster.until("its rollout completes", &path, |route| find_reason(route).is_null()).await?;
+        }
+        ns.until_event("web", event).await?;
+        ns.expect(
+            &format!("a call with the backend {backend}"),
+            ns.curl("client", "http://web/").await?.trim(),
+            format!("200 {server}"),
+        );
+    }
+    Ok(())
 }
 
 async fn headers(ns: &Namespace, other: &Namespace, web: &str) -> Result<()> {

@@ -32,6 +32,7 @@ pub(crate) const CASES: &[Case] = &[
     Case::new("migration-in-and-out", Meshed(|ns| Box::pin(super::migration::in_and_out(ns)))),
     Case::new("migration-opt-in", Meshed(|ns| Box::pin(super::migration::opt_in_and_forbid(ns)))),
     Case::new("gateway-api-fields", Meshed(|ns| Box::pin(super::gateway_api::fields(ns)))),
+    Case::new("gateway-api-staged", Meshed(|ns| Box::pin(super::gateway_api::staged(ns)))),
     Case::new("gateway-api-edge", Meshed(|ns| Box::pin(super::gateway_api::edge::meshed_backend(ns)))),
     Case::new("gateway-api-conformance-mesh", Meshed(|ns| Box::pin(super::gateway_api::conformance::mesh(ns)))),
     Case::new("gateway-api-conformance-gateway", Meshed(|ns| Box::pin(super::gateway_api::conformance::gateway(ns)))),

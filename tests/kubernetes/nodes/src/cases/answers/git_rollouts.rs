@@ -91,10 +91,12 @@ impl Team<'_> {
             .cluster
             .kubectl(&["-n", "kuma-system", "rollout", "status", "deployment/kuma-control-plane"], "")
             .await?;
+        let pods = "/api/v1/namespaces/kuma-system/pods";
+        self.ns.cluster.until("the previous Pod is gone", pods, |list| list["items"][1].is_null()).await?;
         for _ in 0..10 {
-            self.sync(&bad).await?;
-            let status = self.ns.curl("client", "-o /dev/null -w %{http_code} http://web/").await?;
-            ensure!(status == "200", "the reverted patch is in effect again: {status}");
+            until("the webhook answers", async || self.sync(&bad).await, |_| true).await?;
+            let status = self.ns.curl("client", "http://web/").await?;
+            ensure!(status.starts_with("200"), "the reverted patch is in effect again: {status}");
         }
         self.user.fails("check", "HeldBack").await?;
         let list = ["-n", "kuma-system", "get", "meshrollouts", "-l", "kuma.io/managed-by=write", "-o", "name"];
