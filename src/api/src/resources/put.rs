@@ -4,7 +4,7 @@ use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, Presence, Registration};
-use model::kinds::mesh_rollout::{CREATED_BY_WRITE, MeshRollout, RolloutStatus, is_automatic};
+use model::kinds::mesh_rollout::{CREATED_BY_WRITE, MeshRollout, RolloutStatus, STAGES, is_automatic};
 use model::kinds::mesh_service::MeshService;
 use model::kinds::mesh_trust::rollout::{TRUST_ZONES, keep_rollout_labels, trusts_zones};
 use model::kinds::references::{authority_secrets, explain_foreign_origin, has_own_authority, takes_stored_authority};
@@ -56,6 +56,10 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     check(call, key, body, &labels, stored)?;
     let mut warnings = keep_rollout_labels(&mut labels, stored.map(|stored| &stored.meta.labels));
     labels::keep_apply_set(&mut labels, stored.map(|stored| &stored.meta.labels));
+    if key.kind == registry::MESH && stored.is_some_and(|it| it.label(STAGES).is_some()) && !labels.contains_key(STAGES)
+    {
+        warnings.push(format!("this removes the label {STAGES}, so the changes of this mesh are no longer staged"));
+    }
     if stored.is_some_and(is_automatic) {
         labels.insert(labels::MANAGED_BY.to_owned(), CREATED_BY_WRITE.to_owned());
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::future::ready;
 
 use analysis::preview::field_changes;
-use api_types::{ApplyReport, Excerpt, NamedResource, PromoteRequest, RolloutChanges, WriteOutcome};
+use api_types::{ApplyReport, Excerpt, NamedResource, PromoteRequest, RolloutChanges, UndoRequest, WriteOutcome};
 use model::kinds::mesh_rollout::{
     CREATED_BY_APPLY, CallPair, MeshRollout, RolloutPhase, RolloutPolicy, RolloutStatus, RolloutStrategy, find_stop,
 };
@@ -13,6 +13,7 @@ use model::labels::NAMESPACE;
 use model::registry::MESH_ROLLOUT;
 use model::{Change, Document, Key, Resource, Spec, Timestamp};
 use rbac::AccessVerb;
+use rollouts::{RolloutZones, describe_broken};
 use serde_json::{Value, json};
 use store::{DraftState, Op, State, Txn};
 
@@ -33,7 +34,7 @@ const TITLE: &str = "Could not write the rollout";
 
 /// It has no fields, but every `POST` must be JSON.
 #[derive(schemars::JsonSchema)]
-struct EmptyRequest {}
+struct AbortRequest {}
 
 /// Adds the routes.
 pub(crate) fn add(routes: &mut Routes) {
@@ -55,13 +56,13 @@ pub(crate) fn add(routes: &mut Routes) {
         .post("/meshes/{mesh}/meshrollouts/{name}/_abort", Needs::Write(&[AccessVerb::Update], MESH_ROLLOUT), abort)
         .summary("End a rollout, and give all proxies the previous policies")
         .description("In a zone, it also ends a rollout of the global control plane, even while that is unreachable.")
-        .body::<EmptyRequest>()
+        .body::<AbortRequest>()
         .returns::<WriteResult<'_>>();
     routes
         .post("/meshes/{mesh}/meshrollouts/{name}/_undo", Needs::Write(&[AccessVerb::Create], MESH_ROLLOUT), undo)
         .summary("Restore the policies from before a completed rollout")
         .description("Creates a rollout that writes all of them in one transaction, without stages.")
-        .body::<EmptyRequest>()
+        .body::<UndoRequest>()
         .returns::<ApplyReport>();
 }
 
@@ -142,7 +143,21 @@ fn remove_values(value: &Value) -> Option<Value> {
     }
 }
 
+/// Refuses to restore policies that would now break calls, as when the previous backend of a route has been stopped.
+async fn check_calls(call: &Call, state: &State, mesh: &str, rollout: &MeshRollout) -> Result<(), Problem> {
+    check_creation(call, state, mesh, rollout)?;
+    let (policies, _) =
+        call.rollouts(state).resolve(mesh, rollout).map_err(|violations| Problem::invalid(TITLE, violations))?;
+    let zones = call.api.inspector.list_candidates(mesh, rollout, &policies).await;
+    let Some((pair, why)) = zones.answers.values().find_map(|zone| zone.broken.first()) else { return Ok(()) };
+    Err(Problem::conflict(format!(
+        "{}. Fix that first, or run `kumactl rollout undo --force`",
+        describe_broken(pair, why)
+    )))
+}
+
 async fn undo(call: Call) -> Answer {
+    let UndoRequest { force } = call.json_body()?;
     let key = Key::new(MESH_ROLLOUT, call.param("mesh"), call.param("name"));
     call.check_read(&key)?;
     let state = call.acknowledged_state().await?;
@@ -151,6 +166,9 @@ async fn undo(call: Call) -> Answer {
         return Err(Problem::read_only("the global control plane runs this rollout: undo it there"));
     }
     let rollout = call.rollouts(&state).plan_undo(stored).map_err(|why| Problem::conflict(why.to_string()))?;
+    if !force {
+        check_calls(&call, &state, &key.mesh, &rollout).await?;
+    }
     if is_read_only(MESH_ROLLOUT, call.settings()) {
         let command = format!("kumactl rollout undo {} --dry-run | kubectl create -f -", display_name(stored));
         return Err(Problem::read_only(&format!("this API is read-only. On Kubernetes, run `{command}`")));

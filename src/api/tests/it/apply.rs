@@ -166,6 +166,9 @@ async fn a_label_holds_each_change_back_until_its_rollout_completes() {
     server.local(&format!("DELETE /meshes/shop/meshrollouts/{}", name_rollout()), None).await;
     assert!(has_in_effect("1s"), "deleting a rollout does not release its policies");
 
+    let directory = json!({"apply": [timeout("a", "4s"), timeout("urgent", "1s")]});
+    server.local("POST /apply?skipStages=true", Some(directory)).await;
+    assert!(has_in_effect("1s"), "an urgent change of another file releases nothing");
     server.local(&format!("PUT {TIMEOUTS}/a?skipStages=true"), Some(timeout("a", "4s"))).await;
     let held = Vec::from_iter(server.store.snapshot().list_held().map(|(key, _)| key.name.to_string()));
     assert!(has_in_effect("4s") && held == ["b"], "{held:?}");

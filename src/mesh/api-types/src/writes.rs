@@ -82,3 +82,11 @@ pub struct RolloutChanges {
     /// One for each policy. A zone does not know the previous versions in a rollout of its global control plane.
     pub items: Vec<WriteOutcome>,
 }
+
+/// The body of `POST /meshes/{mesh}/meshrollouts/{name}/_undo`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct UndoRequest {
+    /// Restores the policies even if that breaks calls that were seen.
+    pub force: bool,
+}

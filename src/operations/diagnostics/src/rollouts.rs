@@ -209,9 +209,8 @@ fn list_reach(views: [&MeshView; 2], changes: &[Change]) -> Vec<PolicyReach> {
 }
 
 fn build_query(view: &MeshView, request: &StageRequest, members: &[Arc<DataplaneEntry>]) -> StageQuery {
-    let StageRequest { rollout_age_s, stage_age_s, selection_age_s, .. } = *request;
-    let mut query =
-        StageQuery { mesh: request.mesh.clone(), rollout_age_s, stage_age_s, selection_age_s, ..StageQuery::default() };
+    let StageRequest { rollout_age_s, stage_age_s, .. } = *request;
+    let mut query = StageQuery { mesh: request.mesh.clone(), rollout_age_s, stage_age_s, ..StageQuery::default() };
     for entry in members {
         let (name, workload) = with_workload(entry);
         let egresses =

@@ -12,7 +12,7 @@ use model::kinds::mesh_rollout::{
 };
 use model::registry::MESH_ROLLOUT;
 use model::{Fault, Key, Labels, Resource, Spec, Timestamp};
-use store::{Put, StatusChange, Txn};
+use store::{Op, Put, StatusChange, Txn};
 
 use crate::policies::{RolloutHome, RolloutWriteError};
 use crate::queue::is_incomplete;
@@ -102,7 +102,12 @@ impl RolloutHome<'_> {
         let Ok(mut after) = self.state.predict_holds(&completed.txn, now, self.site.origin()) else {
             return Ok(completed);
         };
-        let added = RolloutHome { state: &after, ..self }.plan_rollouts(Some(write), now)?;
+        // An urgent write of a whole directory must not release a policy that it does not change.
+        let written = BTreeSet::from_iter(completed.txn.ops.iter().map(Op::key));
+        let meant =
+            Vec::from_iter(write.keys.iter().filter(|key| write.keys.len() == 1 || written.contains(key)).cloned());
+        let added =
+            RolloutHome { state: &after, ..self }.plan_rollouts(Some(DirectWrite { keys: &meant, ..write }), now)?;
         for op in &added.ops {
             completed.txn = completed.txn.require_as_in(self.state, op.key().clone());
         }

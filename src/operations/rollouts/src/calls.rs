@@ -20,6 +20,8 @@ pub(crate) const EVIDENCE_CALLS: u64 = 20;
 pub(crate) const REFERENCE_CALLS_MIN: f64 = 10.0;
 /// One comparison exceeds this log-likelihood ratio by chance about once in 250,000.
 pub(crate) const LOG_RATIO_MIN: f64 = 10.0;
+/// More failed calls than these are not left over from before a change.
+const LEFTOVER_CALLS_MAX: f64 = 100.0;
 /// The causes of failures that come from the configuration of a proxy, and not from an application or the network.
 const POLICY_CAUSES: [FailureCause; 8] = [
     FailureCause::Blocked,
@@ -268,6 +270,11 @@ impl CallRow<'_> {
         let is_better = |reference: &MeasuredCalls| staged.share() >= 1.1 * reference.share() + rise_min;
         // Even a few calls can show that the change may not be the cause.
         let is_alone = references.iter().all(|(_, sample)| sample.all == 0.0 || is_better(sample));
+        // The change may be the fix for a new outage, after which each open connection still fails once.
+        let preceding = measure.count(&self.calls.preceding);
+        let may_be_leftover = staged.bad < LEFTOVER_CALLS_MAX
+            && preceding.bad >= f64::from(thresholds.calls_min)
+            && !is_better(&preceding);
         references.retain(|(_, sample)| sample.all >= REFERENCE_CALLS_MIN);
         if references.is_empty() && matches!(measure, Measure::Failed) {
             references.push(("tolerated", MeasuredCalls { bad: thresholds.failure_percent * 100.0, all: 10_000.0 }));
@@ -287,7 +294,10 @@ impl CallRow<'_> {
                 staged.all,
                 Vec::from_iter(compared).join(" and ")
             ),
-            is_certain: is_alone && log_ratio > LOG_RATIO_MIN && staged.bad >= f64::from(thresholds.calls_min),
+            is_certain: is_alone
+                && !may_be_leftover
+                && log_ratio > LOG_RATIO_MIN
+                && staged.bad >= f64::from(thresholds.calls_min),
         })
     }
 

@@ -85,15 +85,16 @@ impl<'a> StageCalls<'a> {
                 staged.add(&own);
                 others.add(&rest);
             } else {
-                staged.add(&CallTally::sum([&row.calls.early, &row.calls.staged]));
+                staged.add(&row.calls.staged);
                 others.add(row.others);
             }
         }
         // No row of a backend has the requests for which a gateway found no route.
         let gateways = self.rows.values().flatten().filter(|row| row.is_of_gateway());
         for row in gateways.filter(|row| !counted.contains_key(&(row.port, row.viewpoint, row.group))) {
-            let own = CallTally::sum([&row.calls.early, &row.calls.staged]);
-            for (sum, tally) in [(&mut staged, &own), (&mut before, &row.calls.before), (&mut others, row.others)] {
+            for (sum, tally) in
+                [(&mut staged, &row.calls.staged), (&mut before, &row.calls.before), (&mut others, row.others)]
+            {
                 let unrouted = tally.failed(|cause| cause == NoRoute) as u64;
                 sum.requests = sum.requests.saturating_add(unrouted);
                 sum.add_failures(NoRoute, unrouted);
@@ -127,9 +128,11 @@ impl<'a> StageCalls<'a> {
                 }
             }
             let active = BTreeSet::from_iter(own.iter().map(|row| row.group));
-            idle.extend(&self.list_workloads(reach) - &active);
+            // A policy for some services applies to all workloads that could call them, and most never do.
+            if reach.outbound || reach.inbound {
+                idle.extend(&self.list_workloads(reach) - &active);
+            }
         }
-        // A policy for one service applies to all workloads that could call it.
         let more =
             idle.len().checked_sub(IDLE_NAMED_MAX).filter(|more| *more > 0).map(|more| format!(" and {more} more"));
         let named = Vec::from_iter(idle.into_iter().take(IDLE_NAMED_MAX)).join(", ");

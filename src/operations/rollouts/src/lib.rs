@@ -39,5 +39,6 @@ pub use automatic::{CompletedWrite, DirectWrite};
 pub use controller::{RolloutZones, run};
 pub use observation::{StageFacts, StageObservation, StageRequest, ZoneResults};
 pub use policies::{RolloutHome, RolloutWriteError, build_write};
+pub use progress::describe_broken;
 pub use selection::{ZoneCandidates, rate_candidates};
 pub use undo::UndoError;

@@ -48,9 +48,6 @@ pub struct StageRequest {
     pub rollout_age_s: u32,
     /// The seconds since the proxies of this stage accepted the change; until then, since they were chosen.
     pub stage_age_s: u32,
-    /// The seconds since they were chosen.
-    #[serde(default)]
-    pub selection_age_s: u32,
     /// The calls that may fail.
     #[serde(default)]
     pub accept: Vec<CallPair>,

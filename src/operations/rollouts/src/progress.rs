@@ -7,6 +7,7 @@ use model::kinds::mesh_rollout::{
     CallPair, MeshRollout, RolloutEvidence, RolloutPhase, RolloutStatus, StageCounts, StageProgress, StageSize,
     WithoutTraffic, build_accept_labels, name_policies,
 };
+use model::registry::{MESH_FAULT_INJECTION, MESH_RATE_LIMIT};
 
 use crate::calls::EVIDENCE_CALLS;
 use crate::evidence::add_counts;
@@ -122,19 +123,19 @@ impl Progress<'_> {
 
     /// Reverts a rollout that would break calls which its author has not accepted. Returns whether it has done so.
     fn refuse_broken_calls(&mut self, zones: &ZoneResults<ZoneCandidates>) -> bool {
-        let all = zones.answers.values().flat_map(|zone| &zone.broken);
         let broken =
-            BTreeMap::from_iter(all.filter(|(pair, _)| !self.spec.accept.contains(pair)).map(|(it, why)| (it, why)));
-        if broken.is_empty() {
+            BTreeMap::from_iter(zones.answers.values().flat_map(|zone| &zone.broken).map(|(it, why)| (it, why)));
+        let refused = broken.iter().filter(|(pair, _)| !self.spec.accept.contains(pair));
+        let problems = Vec::from_iter(refused.map(|(pair, why)| describe_broken(pair, why)));
+        if problems.is_empty() {
             return false;
         }
-        let describe = |(pair, why): (&&CallPair, &&String)| {
-            format!("the calls from {} to {} would fail: {why}", pair.from, pair.to)
-        };
-        self.revert("it would break calls, so no proxy has got it".to_owned(), broken.iter().map(describe).collect());
-        let needed = BTreeSet::from_iter(broken.into_keys().chain(&self.spec.accept));
-        if needed.len() <= SUGGESTED_PAIRS_MAX {
-            self.status.problems.push(model::shortened(suggest_accepting(&needed, self.is_automatic)));
+        self.revert("it would break calls, so no proxy has got it".to_owned(), problems);
+        // A canary is never meant to break calls.
+        if broken.len() <= SUGGESTED_PAIRS_MAX && self.spec.strategy.backend.is_none() {
+            self.status
+                .problems
+                .push(model::shortened(suggest_accepting(&broken.into_keys().collect(), self.is_automatic)));
         }
         true
     }
@@ -156,6 +157,7 @@ impl Progress<'_> {
         let unobserved = self.spec.strategy.stages.len().saturating_sub(self.status.stages.len());
         let note = match self.name_untested() {
             Some(policies) => Some(format!("There is no evidence for {policies}: too few calls were seen.")),
+            None if self.status.stages.is_empty() => Some("It was applied at once, without stages.".to_owned()),
             None if unobserved > 0 => {
                 Some(format!("It was promoted, so its last {unobserved} stages were not observed."))
             }
@@ -297,7 +299,12 @@ impl Progress<'_> {
 
     fn revert_stage(&mut self, problems: Vec<String>) -> Step {
         let number = self.status.stages.iter().rposition(|stage| !stage.skipped).unwrap_or_default() + 1;
-        self.revert(format!("stage {number} failed"), problems)
+        let step = self.revert(format!("stage {number} failed"), problems);
+        if self.spec.policies.iter().any(|it| [MESH_FAULT_INJECTION.name, MESH_RATE_LIMIT.name].contains(&&*it.kind)) {
+            let example = CallPair { from: "CALLER".to_owned(), to: "SERVICE".to_owned() };
+            self.status.problems.push(suggest_accepting(&[&example].into(), self.is_automatic));
+        }
+        step
     }
 
     fn revert(&mut self, message: String, problems: Vec<String>) -> Step {
@@ -305,6 +312,11 @@ impl Progress<'_> {
         shorten_problems(&mut self.status.problems);
         self.set(RolloutPhase::Reverted, message)
     }
+}
+
+/// Says that the calls of a pair would fail.
+pub fn describe_broken(pair: &CallPair, why: &str) -> String {
+    format!("the calls from {} to {} would fail: {why}", pair.from, pair.to)
 }
 
 /// Says how to accept these calls: with labels for an automatic rollout, and otherwise with a flag.

@@ -16,6 +16,8 @@ use crate::timeline::{RETENTION_S, StoredTimeline, UnixSeconds, window_start};
 
 /// So much of the time before a rollout is compared with.
 const BASELINE_S: u32 = 600;
+/// Its last part shows an outage that has just begun.
+const PRECEDING_S: u32 = 10;
 /// With fewer calls in that time, all earlier calls are used.
 const BASELINE_CALLS_MIN: f64 = 10.0;
 
@@ -33,9 +35,6 @@ pub struct StageQuery {
     pub served: BTreeSet<String>,
     /// The seconds since the proxies got the change.
     pub stage_age_s: u32,
-    /// The seconds since the proxies were chosen.
-    #[serde(default)]
-    pub selection_age_s: u32,
     /// The seconds since the first stage began.
     pub rollout_age_s: u32,
 }
@@ -66,9 +65,9 @@ pub struct ComparedCalls {
     /// Whether a replica had steady calls of the workload until the stage began, and none since.
     #[serde(default, rename = "hasStopped", skip_serializing_if = "std::ops::Not::not")]
     pub has_stopped: bool,
-    /// The calls of the stage that came too early for `staged`, because their reports may include earlier calls.
+    /// The last seconds of `before`.
     #[serde(default)]
-    pub early: CallTally,
+    pub preceding: CallTally,
     /// The successful calls of the proxies that ran the change, in all stages.
     #[serde(default)]
     pub tested: u64,
@@ -89,7 +88,7 @@ impl ComparedCalls {
         self.staged.add(&other.staged);
         self.before.add(&other.before);
         self.others.add(&other.others);
-        self.early.add(&other.early);
+        self.preceding.add(&other.preceding);
         self.has_stopped |= other.has_stopped;
         self.tested = self.tested.saturating_add(other.tested);
         other.backends.iter().for_each(|(backend, tally)| self.add_backend(backend, tally));
@@ -102,7 +101,7 @@ struct Periods {
     stage_start: UnixSeconds,
     /// The calls by which the stage is judged.
     current: Range<UnixSeconds>,
-    early: Range<UnixSeconds>,
+    preceding: Range<UnixSeconds>,
     /// The calls of all stages.
     rollout: Range<UnixSeconds>,
     baseline: Range<UnixSeconds>,
@@ -117,7 +116,7 @@ impl Periods {
         Self {
             now,
             stage_start,
-            early: window_start(now, query.selection_age_s.max(query.stage_age_s))..current.start,
+            preceding: start.saturating_sub(PRECEDING_S)..start,
             current,
             rollout: now.saturating_sub(query.rollout_age_s) + report_interval_s..u32::MAX,
             baseline: start.saturating_sub(BASELINE_S)..if query.rollout_age_s == 0 { u32::MAX } else { start },
@@ -134,7 +133,6 @@ impl Periods {
         let [current, tested] = [&self.current, tested].map(|period| timeline.sum_period(period));
         calls.staged.add(&current);
         calls.tested = calls.tested.saturating_add((tested.calls() - tested.failed(|_| true)) as u64);
-        timeline.add_period_to(&mut calls.early, &self.early);
         current
     }
 
@@ -144,6 +142,7 @@ impl Periods {
             timeline.add_period_to(&mut before, &(window_start(self.now, RETENTION_S)..self.baseline.start));
         }
         calls.before.add(&before);
+        timeline.add_period_to(&mut calls.preceding, &self.preceding);
     }
 
     fn has_stopped(&self, timeline: &StoredTimeline) -> bool {

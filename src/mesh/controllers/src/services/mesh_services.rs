@@ -8,9 +8,8 @@ use model::kinds::int_or_string::IntOrString;
 use model::kinds::mesh_service::{GENERATOR, MeshService, MeshServicePort, MeshServiceSelector};
 use model::kinds::selector::LabelSelector;
 use model::names::is_like_synced;
-use model::registry::{DATAPLANE, MESH, MESH_SERVICE, ROUTES};
+use model::registry::{DATAPLANE, MESH, MESH_SERVICE};
 use model::{Key, Labels, Resource, Spec, Timestamp};
-use serde_json::Value;
 use store::ResourceTimers;
 
 use model::labels::{
@@ -22,6 +21,7 @@ use super::super::pass::Pass;
 use super::super::selectors::workload;
 use super::super::settings::ControllerSettings;
 use super::super::stale_insights::after;
+use super::routed::RoutedServices;
 
 /// A service that only a route keeps is deleted within this time after the route.
 const ROUTE_CHECK_INTERVAL: Duration = Duration::from_secs(600);
@@ -108,26 +108,12 @@ fn retire(pass: &mut Pass, service: &Resource, settings: &ControllerSettings, ti
         labels.insert(GRACE_LABEL.to_owned(), started.to_string());
         pass.put(service.key.clone(), labels, service.spec.clone(), None);
     } else if end <= pass.now() {
-        if !is_routed_elsewhere(pass, &service.key) {
+        if !RoutedServices::read(pass.state(), &service.key.mesh).has(&service.key.name) {
             return pass.delete(&service.key);
         }
         return pass.wake_at(after(pass.now(), ROUTE_CHECK_INTERVAL));
     }
     pass.wake_at(end);
-}
-
-/// Whether a route sends the calls for this service to another one, as after a canary. Its callers still need its name.
-fn is_routed_elsewhere(pass: &Pass, service: &Key) -> bool {
-    fn list<'a>(value: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
-        value.pointer(pointer).and_then(Value::as_array).into_iter().flatten()
-    }
-    let is_named = |reference: &Value| reference["labels"][DISPLAY_NAME] == *service.name;
-    ROUTES.into_iter().flat_map(|kind| pass.state().in_mesh(kind, &service.mesh)).any(|route| {
-        let spec: Value = serde_json::from_str(route.spec.json()).unwrap_or_default();
-        let rules =
-            list(&spec, "/to").filter(|item| is_named(&item["targetRef"])).flat_map(|item| list(item, "/rules"));
-        rules.flat_map(|rule| list(rule, "/default/backendRefs")).any(|backend| !is_named(backend))
-    })
 }
 
 /// One port for each inbound, in order.

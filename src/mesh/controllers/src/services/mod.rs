@@ -10,5 +10,6 @@ pub mod mesh_services;
 pub mod multi_zone_services;
 pub(crate) mod offline_instances;
 pub(crate) mod reconnects;
+pub mod routed;
 pub mod service_status;
 pub mod zone_addresses;

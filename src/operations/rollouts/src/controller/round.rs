@@ -204,7 +204,6 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
             members: progress.status.members.clone(),
             rollout_age_s: age_s(progress.status.start_time.unwrap_or(first.start_time)) + 1,
             stage_age_s: age_s(last.accept_time.unwrap_or(last.start_time)),
-            selection_age_s: age_s(last.start_time),
             accept: spec.accept.clone(),
             backend: spec.find_weight(&progress.status).and(spec.strategy.backend.clone()),
         };

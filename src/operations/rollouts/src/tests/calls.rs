@@ -23,14 +23,20 @@ fn calls(requests: u64, failed: u64, millis: u64) -> CallTally {
 
 /// The calls before the rollout, of the staged proxy, and of the other one. For `edge`, both are instances of that gateway.
 fn record(table: &TrafficTable, service: &str, tallies: [CallTally; 3]) {
+    record_at(table, START - 60, service, tallies);
+}
+
+fn record_at(table: &TrafficTable, before: u32, service: &str, tallies: [CallTally; 3]) {
     let (kind, role) = if service == "edge" { ("mgw", CallRole::Server) } else { ("msvc", CallRole::Caller(None)) };
     let port = table.add_port(ReportedPort {
         service: format!("kri_{kind}_m___{service}_"),
         section: "80".into(),
         mesh: "m".into(),
     });
-    let reports = [(START - 10, "web-1", false), (START + 10, "web-1", true), (START + 10, "web-2", false)];
-    for ((time, name, is_staged), tally) in reports.into_iter().zip(tallies) {
+    let reports = [(before, "web-1", false), (START + 10, "web-1", true), (START + 10, "web-2", false)];
+    for ((time, name, is_staged), tally) in
+        reports.into_iter().zip(tallies).filter(|(_, it)| *it != CallTally::default())
+    {
         let workload = Arc::new(CallingWorkload { name: "web".to_owned(), services: Vec::new() });
         let calls = TargetCalls::new(CallSide::Outbound, String::new(), [(None, tally)], &[]);
         table.record(time, &ReportingProxy { name: name.into(), workload, is_staged }, &port, role.clone(), &calls);
@@ -107,6 +113,16 @@ fn calls_must_be_worse_than_before_and_than_elsewhere() {
         its first second: doubt
         no calls: 0 calls speak for it
     "#]].assert_eq(&lines.concat());
+}
+
+#[test]
+fn the_last_failures_of_an_outage_do_not_revert_its_fix() {
+    for (failed, is_reverted) in [(8, false), (100, true)] {
+        let table = TrafficTable::new(0, 99);
+        record_at(&table, START - 60, "orders", [calls(1000, 0, 5), CallTally::default(), CallTally::default()]);
+        record_at(&table, START - 5, "orders", [calls(20, 20, 5), calls(failed, failed, 5), calls(0, 0, 5)]);
+        assert_eq!(!observe(&table, true).problems.is_empty(), is_reverted, "{failed}");
+    }
 }
 
 #[test]

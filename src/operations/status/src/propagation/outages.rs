@@ -1,12 +1,15 @@
 //! Services without a ready instance, and meshes that have lost all proxies. Offline Dataplanes do not show these: a Dataplane
 //! that its proxy has registered is deleted soon after the proxy stops.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use api_types::{Outage, Outages};
+use controllers::services::routed::RoutedServices;
 use model::kinds::mesh_service::{
     EndpointState, GENERATOR, MeshService, MeshServiceStatus, ServiceEndpoints, ServiceState,
 };
+use model::kri::display_name;
 use model::labels::MANAGED_BY;
 use model::registry::{MESH, MESH_SERVICE};
 use model::{Key, Resource};
@@ -22,7 +25,9 @@ pub(super) fn find(state: &State, online: &BTreeSet<&str>, keys: &[Key]) -> Outa
         if !online.contains(mesh) && services().any(|service| had_proxies(service)) {
             outages.offline_meshes.insert(outage(""));
         }
-        let unavailable = services().filter(|service| is_unavailable(service));
+        let routed = LazyCell::new(|| RoutedServices::read(state, mesh));
+        let unavailable =
+            services().filter(|service| is_unavailable(service) && !routed.is_replaced(display_name(service)));
         outages.unavailable_services.extend(
             unavailable.map(|service| Outage { has_instances: has_instances(service), ..outage(&service.key.name) }),
         );

@@ -170,6 +170,9 @@ pub(crate) enum RolloutCommand {
     Undo {
         #[command(flatten)]
         rollout: RolloutName,
+        /// restore them even if that breaks calls
+        #[arg(long)]
+        force: bool,
         /// print the MeshRollout that restores them, and do not create it
         #[arg(long)]
         dry_run: bool,

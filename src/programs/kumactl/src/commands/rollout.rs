@@ -2,13 +2,14 @@
 
 mod canary;
 pub(super) mod manifest;
+mod neighbors;
 mod text;
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use api_types::{ApplyReport, NamedResource, PromoteRequest, RolloutChanges};
+use api_types::{ApplyReport, NamedResource, PromoteRequest, RolloutChanges, UndoRequest};
 use jiff::Timestamp;
 use model::kinds::mesh_rollout::RolloutPhase;
 use model::registry::MESH_ROLLOUT;
@@ -57,14 +58,17 @@ pub(crate) async fn run(command: &RolloutCommand, client: &Client, now: Timestam
             let rollout = find(rollout, client).await?;
             client.post(&format!("{}/_abort", path(&rollout.key())), &serde_json::json!({})).await?;
             println!("Rollout {} is aborted. Its proxies return to the previous policies.", rollout.name);
+            text::note_connections(&rollout.spec).iter().for_each(|note| println!("{note}"));
         }
-        RolloutCommand::Undo { rollout, dry_run } => undo(&find(rollout, client).await?, *dry_run, client).await?,
+        RolloutCommand::Undo { rollout, force, dry_run } => {
+            undo(&find(rollout, client).await?, UndoRequest { force: *force }, *dry_run, client).await?
+        }
         RolloutCommand::Canary(flags) => canary::run(flags, client).await?,
     }
     Ok(())
 }
 
-async fn undo(rollout: &Rollout, dry_run: bool, client: &Client) -> Result<()> {
+async fn undo(rollout: &Rollout, request: UndoRequest, dry_run: bool, client: &Client) -> Result<()> {
     if dry_run {
         ensure!(rollout.status.phase == RolloutPhase::Completed, "rollout {} is not completed", rollout.name);
         let form =
@@ -72,8 +76,7 @@ async fn undo(rollout: &Rollout, dry_run: bool, client: &Client) -> Result<()> {
         manifest::print_rollout(&rollout.spec.build_undo(&rollout.status)?, &rollout.mesh, form);
         return Ok(());
     }
-    let report: ApplyReport =
-        client.post(&format!("{}/_undo", path(&rollout.key())), &serde_json::json!({})).await?.decode()?;
+    let report: ApplyReport = client.post(&format!("{}/_undo", path(&rollout.key())), &request).await?.decode()?;
     let key = report.rollout.as_ref().and_then(NamedResource::key).context("the response names no rollout")?;
     println!("Rollout {} restores the policies from before rollout {}.", key.name, rollout.name);
     follow(&key, None, Format::Table, client).await

@@ -46,7 +46,8 @@
   let error = $state.raw<unknown>();
 
   async function steer(action: "_promote" | "_abort" | "_undo") {
-    const request = { method: "POST", headers: JSON_BODY, body: JSON.stringify({ stage: stages.length }) };
+    const body = JSON.stringify(action === "_promote" ? { stage: stages.length } : {});
+    const request = { method: "POST", headers: JSON_BODY, body };
     error = undefined;
     await send(`${resourcePath({ type, mesh, name })}/${action}`, request).catch((thrown) => (error = thrown));
   }

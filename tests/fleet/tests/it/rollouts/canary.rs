@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
-use fleet::resources::{allow_all, identity, orders_in};
+use fleet::resources::{allow_all, identity, orders_in, resource};
 use fleet::{CallKind, Fleet, seconds, until};
 use serde_json::json;
 
@@ -25,8 +25,13 @@ fn start_version(fleet: &Fleet, name: &'static str, status: StatusCode, latency_
 fn only_a_good_version_gets_all_calls() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = &fleet.control_plane("cp", 1, "");
-    cp.apply(&[identity("identity"), allow_all()]);
-    start_server(&fleet, "cp", "orders-1");
+    let target = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "orders"}});
+    let rules =
+        ["/v1", "/"].map(|path| json!({"matches": [{"path": {"type": "PathPrefix", "value": path}}], "default": {}}));
+    let paths = resource("MeshHTTPRoute", "paths", json!({"to": [{"targetRef": target, "rules": rules}]}));
+    let limit = json!({"to": [{"targetRef": target, "default": {"connectionLimits": {"maxConnections": 777}}}]});
+    cp.apply(&[identity("identity"), allow_all(), paths, resource("MeshCircuitBreaker", "limit", limit)]);
+    let previous = start_server(&fleet, "cp", "orders-1");
     start_version(&fleet, "empty", StatusCode::NOT_FOUND, 30);
     start_version(&fleet, "slow", StatusCode::OK, 1000);
     start_version(&fleet, "good", StatusCode::OK, 30);
@@ -44,11 +49,18 @@ fn only_a_good_version_gets_all_calls() {
         cp,
         "rollout canary orders --to good --weights 10,50 --pause 5s",
         0,
-        "with 50% of the calls at good + is completed",
+        "with 50% of the calls at good + is completed + MeshCircuitBreaker limit applies to orders, and not to good",
     );
     let answered = load[0].tally(Instant::now(), seconds(2)).answered;
     assert_eq!(Vec::from_iter(answered.keys()), ["good"]);
     expect(cp, "rollout canary orders --to good", 1, "good already gets the calls to orders");
+    assert_eq!(client.get(20001, "/v1/42").as_deref(), Some("good"));
+    previous.stop("dp");
+    until("the instance is gone", || !cp.api("/meshes/default/dataplanes").to_string().contains("orders-1"));
+    assert!(!cp.api("/check").to_string().contains("ServiceEmpty"));
+    expect(cp, "rollout undo", 1, "the calls from client to orders would fail + --force");
+    previous.start_again("dp");
+    until("it is ready again", || previous.is_ready());
     expect(cp, "rollout undo", 0, "is completed");
     until("the previous version gets the calls", || client.call(20001).is_ok_and(|name| name != "good"));
 }

@@ -45,7 +45,9 @@ pub fn skips_stages(policy: &Resource) -> bool {
 /// Refuses unknown labels with [`STAGING_PREFIX`], and invalid values. A typo would otherwise turn the stages off in silence.
 pub fn check_staging_labels(labels: &Labels) -> Violations {
     let mut violations = Violations::new();
-    for (key, value) in labels.iter().filter(|(key, _)| key.starts_with(STAGING_PREFIX)) {
+    for (key, value) in
+        labels.iter().filter(|(key, _)| key.starts_with(STAGING_PREFIX) || key.ends_with("kuma.io/stages"))
+    {
         let (is_valid, expected) = match key.as_str() {
             STAGES => ([ENABLED, DISABLED].contains(&value.as_str()), "enabled or disabled"),
             PAUSE => (parse_pause(value).is_some(), "a duration from 0s to 10m"),
@@ -191,6 +193,7 @@ mod tests {
             (STAGES, "enabled", true),
             (STAGES, "true", false),
             ("rollout.kuma.io/stage", "enabled", false),
+            ("rollouts.kuma.io/stages", "enabled", false),
             (PAUSE, "30s", true),
             (PAUSE, "30", false),
             (PAUSE, "87600h", false),

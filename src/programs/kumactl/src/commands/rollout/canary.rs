@@ -10,9 +10,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::manifest::{Form, print_rollout};
+use super::neighbors::Neighbors;
 use crate::cli::CanaryFlags;
 use crate::client::{Client, ServerSettings};
 use crate::commands::write::send;
+use crate::output::clean;
 use crate::pages::{self, List};
 use crate::resources::{item_path, list_path};
 
@@ -85,7 +87,9 @@ pub(super) async fn run(flags: &CanaryFlags, client: &Client) -> Result<()> {
     let current = find_current_backend(mesh, &name, client).await?.unwrap_or_else(|| flags.service.clone());
     ensure!(current != flags.to, "{} already gets the calls to {}", flags.to, flags.service);
     let backends = [Backend::fetch(&current, mesh, client).await?, Backend::fetch(&flags.to, mesh, client).await?];
-    let routes = build_routes(&service, &backends)?;
+    let Neighbors { matches, warnings } = Neighbors::fetch(flags, &name, &current, client).await?;
+    warnings.iter().for_each(|warning| eprintln!("Warning: {}", clean(warning)));
+    let routes = build_routes(&service, &backends, matches)?;
     if flags.dry_run {
         let to_policy = |(kind, spec): (Kind, Value)| RolloutPolicy {
             kind: kind.name.to_owned(),
@@ -120,7 +124,17 @@ async fn find_current_backend(mesh: &str, route: &str, client: &Client) -> Resul
 }
 
 /// The specs of the routes that give the second backend all calls. The first one stays in them for the stages.
-fn build_routes(service: &Backend, [current, new]: &[Backend; 2]) -> Result<Vec<(Kind, Value)>> {
+fn build_routes(
+    service: &Backend,
+    [current, new]: &[Backend; 2],
+    other_matches: Vec<Value>,
+) -> Result<Vec<(Kind, Value)>> {
+    let mut all_matches = vec![json!([{"path": {"type": "PathPrefix", "value": "/"}}])];
+    for matches in other_matches {
+        if !all_matches.contains(&matches) {
+            all_matches.push(matches);
+        }
+    }
     let mut routes = Vec::new();
     for kind in [MESH_HTTP_ROUTE, MESH_TCP_ROUTE] {
         let mut items = Vec::new();
@@ -129,12 +143,13 @@ fn build_routes(service: &Backend, [current, new]: &[Backend; 2]) -> Result<Vec<
             if service.ports.len() > 1 {
                 target["sectionName"] = port.name.clone().unwrap_or_else(|| port.port.to_string()).into();
             }
-            let mut rule =
-                json!({"default": {"backendRefs": [current.to_reference(port, 0)?, new.to_reference(port, 100)?]}});
-            if kind == MESH_HTTP_ROUTE {
-                rule["matches"] = json!([{"path": {"type": "PathPrefix", "value": "/"}}]);
-            }
-            items.push(json!({"targetRef": target, "rules": [rule]}));
+            let default = json!({"backendRefs": [current.to_reference(port, 0)?, new.to_reference(port, 100)?]});
+            let rules = if kind == MESH_HTTP_ROUTE {
+                all_matches.iter().map(|matches| json!({"matches": matches, "default": default})).collect()
+            } else {
+                vec![json!({"default": default})]
+            };
+            items.push(json!({"targetRef": target, "rules": rules}));
         }
         routes.extend((!items.is_empty()).then(|| (kind, json!({"to": items}))));
     }

@@ -3,7 +3,7 @@
 use api_types::RolloutChanges;
 use jiff::Timestamp;
 use model::kinds::mesh_rollout::{CallCounts, MeshRollout, RolloutPhase, RolloutStatus, StageProgress, name_policies};
-use model::registry::MESH_ROLLOUT;
+use model::registry::{MESH_ROLLOUT, MESH_TCP_ROUTE};
 use model::{Key, Labels};
 use serde::Deserialize;
 
@@ -126,6 +126,7 @@ pub(super) fn format_details(Rollout { name, spec, status, .. }: &Rollout, chang
     if !status.untested.is_empty() && (status.phase.is_active() || status.phase == RolloutPhase::Completed) {
         lines.extend(titled("Not exercised:".to_owned(), status.untested.iter().map(|it| clean(it)).collect()));
     }
+    lines.extend(note_connections(spec).filter(|_| status.phase.has_ended()));
     lines.extend(status.notes.iter().map(|note| format!("Note: {}", clean(note))));
     lines.push(if status.stages.is_empty() {
         String::new()
@@ -169,6 +170,13 @@ fn format_stages(spec: &MeshRollout, stages: &[StageProgress]) -> String {
     let headers =
         ["STAGE", "SIZE", "PROXIES", "MEASURED", "CALLS", "FAILED", "4XX", "P90"].map(|name| (name, Fit::Always));
     table(Format::Table, &headers, rows)
+}
+
+/// The note for a rollout of TCP routes.
+pub(super) fn note_connections(spec: &MeshRollout) -> Option<String> {
+    let note =
+        "Note: Open TCP connections keep their backend. To move them, let the clients reconnect, or stop that backend.";
+    spec.policies.iter().any(|policy| policy.kind == MESH_TCP_ROUTE.name).then(|| note.to_owned())
 }
 
 fn name_subject(spec: &MeshRollout) -> String {

@@ -18,6 +18,7 @@ struct Team<'a> {
 pub(super) async fn run(ns: &Namespace, user: &ClusterUser) -> Result<()> {
     let (team, _load) = (Team { ns, user }, ns.load("client", "--keep-alive http://web/").await?);
     team.write_by_own_rollout().await?;
+    team.fail_without_stages().await?;
     let labels = ["rollout.kuma.io/stages=enabled", "rollout.kuma.io/pause=3s"];
     ns.kubectl(&[&["label", "namespace", &ns.name], &labels[..]].concat()).await?;
     let copied = ["-n", "kuma-system", "get", "configmap", "kuma-staged-namespaces"];
@@ -75,6 +76,17 @@ impl Team<'_> {
         let forged =
             self.ns.kubectl(&["patch", "meshrollout/test", "--subresource=status", "--type=merge", "-p", patch]).await;
         ensure!(format!("{forged:?}").contains("only by the control plane"), "{forged:?}");
+        self.sync(&timeout("7s")).await.map(drop)
+    }
+
+    /// A policy that is in effect, and makes calls fail, is not ready.
+    async fn fail_without_stages(&self) -> Result<()> {
+        let mut slow = self.ns.load("client", "--keep-alive http://web/sleep?0.1").await?;
+        slow.more(50).await?;
+        self.sync(&timeout("50ms")).await?;
+        let started = std::time::Instant::now();
+        self.until_reason("meshtimeout/test", "CallsFailing").await?;
+        self.ns.cluster.say(format!("  the policy is not ready after {:?}", started.elapsed()));
         self.sync(&timeout("7s")).await.map(drop)
     }
 

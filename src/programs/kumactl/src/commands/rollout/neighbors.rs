@@ -1,0 +1,74 @@
+//! Finds what other policies mean for a canary: the rules of other routes, and the settings that stay with the previous backend.
+
+use anyhow::Result;
+use model::Kind;
+use model::labels::DISPLAY_NAME;
+use model::registry::{MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE, MESH_LOAD_BALANCING_STRATEGY};
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::cli::CanaryFlags;
+use crate::client::Client;
+use crate::pages::{self, List};
+use crate::resources::list_path;
+
+#[derive(Deserialize)]
+struct StoredPolicy {
+    name: String,
+    spec: Value,
+}
+
+impl StoredPolicy {
+    fn list_items_for<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a Value> {
+        list(&self.spec["to"]).filter(move |item| is_named(&item["targetRef"], service))
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Neighbors {
+    /// The `matches` of the rules that name no backend. A rule of the canary with the same ones is merged with them.
+    pub(super) matches: Vec<Value>,
+    pub(super) warnings: Vec<String>,
+}
+
+impl Neighbors {
+    /// `own` is the name of the route of the canary, and `current` is the backend that gets the calls now.
+    pub(super) async fn fetch(flags: &CanaryFlags, own: &str, current: &str, client: &Client) -> Result<Self> {
+        let read = async |kind: Kind| {
+            anyhow::Ok(pages::all(client, &list_path(kind, &flags.mesh)).await?.decode::<List<StoredPolicy>>()?.items)
+        };
+        let mut found = Self::default();
+        for route in read(MESH_HTTP_ROUTE).await?.iter().filter(|route| route.name != own) {
+            let rules = Vec::from_iter(route.list_items_for(&flags.service).flat_map(|item| list(&item["rules"])));
+            let list_backends = |rule: &Value| Vec::from_iter(list(&rule["default"]["backendRefs"]).cloned());
+            let is_redirect =
+                |rule: &Value| list(&rule["default"]["filters"]).any(|it| it["type"] == "RequestRedirect");
+            let unrouted = rules.iter().filter(|rule| list_backends(rule).is_empty() && !is_redirect(rule));
+            found.matches.extend(unrouted.map(|rule| rule["matches"].clone()));
+            if rules.iter().flat_map(|rule| list_backends(rule)).any(|backend| is_named(&backend, current)) {
+                let name = &route.name;
+                found.warnings.push(format!(
+                    "MeshHTTPRoute {name} still sends requests to {current}: change it before you stop {current}"
+                ));
+            }
+        }
+        for kind in [MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_LOAD_BALANCING_STRATEGY] {
+            let policies = read(kind).await?;
+            let find = |service| policies.iter().find(|policy| policy.list_items_for(service).next().is_some());
+            if let Some(StoredPolicy { name, .. }) = find(current).filter(|_| find(&flags.to).is_none()) {
+                found
+                    .warnings
+                    .push(format!("{kind} {name} applies to {current}, and not to {}: add it there", flags.to));
+            }
+        }
+        Ok(found)
+    }
+}
+
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+fn is_named(reference: &Value, service: &str) -> bool {
+    reference["labels"][DISPLAY_NAME] == service
+}
