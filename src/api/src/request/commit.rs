@@ -12,7 +12,7 @@ use crate::response::errors::Problem;
 
 /// The query parameter of an urgent write.
 pub(crate) const SKIP_STAGES: &str = "skipStages";
-/// Its description in the reference.
+/// The description of [`SKIP_STAGES`] in the reference.
 pub(crate) const SKIP_STAGES_HELP: &str =
     "`true` gives the policies to all proxies at once, even if labels ask for stages.";
 

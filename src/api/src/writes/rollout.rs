@@ -110,7 +110,8 @@ async fn list_changes(call: Call) -> Answer {
     call.check_read(&key)?;
     let state = call.api.store.snapshot();
     let stored = state.get(&key).ok_or_else(|| Problem::not_found("Could not retrieve the rollout"))?;
-    let (spec, status) = (stored.spec::<MeshRollout>(), RolloutStatus::from_rollout(stored));
+    let spec = stored.spec::<MeshRollout>();
+    let status = RolloutStatus::from_rollout(stored);
     let changes =
         spec.into_iter().flat_map(|spec| &spec.policies).zip(&status.policies).filter_map(|(policy, staged)| {
             let key = staged.key(&key.mesh)?;

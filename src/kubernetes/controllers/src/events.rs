@@ -34,7 +34,7 @@ impl SentWarnings {
 /// A message about an object of a user.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Report {
-    /// What the user has: `Pod`, `Service` or a route.
+    /// The kind of the object: `Pod`, `Service` or a route.
     pub(crate) kind: &'static str,
     pub(crate) object: ObjectMeta,
     pub(crate) is_warning: bool,

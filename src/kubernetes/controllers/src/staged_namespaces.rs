@@ -56,7 +56,8 @@ pub(crate) async fn run(api: &KubernetesApi, store: &KubernetesStore, report: im
 }
 
 async fn save(store: &KubernetesStore, labels: &NamespaceLabels) -> Result<(), SaveError> {
-    let (key, config) = (Key::global(CONFIG, STAGED_NAMESPACES), serde_json::to_string(labels)?);
+    let key = Key::global(CONFIG, STAGED_NAMESPACES);
+    let config = serde_json::to_string(labels)?;
     if store.snapshot().spec::<Config>(&key).map_or(labels.is_empty(), |stored| stored.config == config) {
         return Ok(());
     }

@@ -127,7 +127,8 @@ impl Mirror {
 
     /// The same for an object that was read after a conflict. A new condition is no news, and so fails no guard.
     pub(crate) fn reread(&self, id: &ObjectId, object: Option<StoredObject>) -> Vec<Observation> {
-        let (mut news, state) = (self.answered(id, object), self.feed.snapshot());
+        let mut news = self.answered(id, object);
+        let state = self.feed.snapshot();
         news.retain(|it| !state.get(&it.key).zip(it.resource.as_ref()).is_some_and(|(old, new)| is_same(old, new)));
         news
     }

@@ -123,7 +123,8 @@ impl Inspector {
         let query = StageQuery { mesh: views[0].mesh().to_string(), proxies, ..StageQuery::default() };
         let (report, traffic) =
             futures::join!(self.status.collect_stage(query.clone(), None), self.measure_traffic(&query.mesh));
-        let (report, traffic) = (report?, Arc::new(traffic));
+        let report = report?;
+        let traffic = Arc::new(traffic);
         if changes_limits(&changes) {
             add_exceeded_limits(&mut effect, views.clone(), Arc::clone(&traffic)).await;
         }

@@ -302,7 +302,8 @@ impl CallRow<'_> {
     }
 
     pub(crate) fn describe(&self) -> String {
-        let (port, group) = (name_port(self.port), self.group);
+        let port = name_port(self.port);
+        let group = self.group;
         match (self.viewpoint, self.routed_from) {
             (_, Some(called)) => {
                 format!("the calls to {} that go from {group} to the backend {port}", name_port(called))

@@ -49,7 +49,10 @@ pub fn rate_candidates(
     query.proxies.values().for_each(|workload| *sizes.entry(workload).or_default() += 1);
     for (name, workload) in &query.proxies {
         let activity = traffic.proxies.get(name).copied().unwrap_or_default();
-        let (mut calls, mut http, mut is_used, mut policies) = (0, false, false, BTreeMap::new());
+        let mut calls = 0;
+        let mut http = false;
+        let mut is_used = false;
+        let mut policies = BTreeMap::new();
         for (index, reach) in reach.iter().enumerate().filter(|(_, reach)| reach.proxies.contains(name)) {
             let reached = rows.get(&**workload).into_iter().flatten().filter(|row| row.is_reached_by(reach));
             is_used |= reached.clone().next().is_some();

@@ -25,7 +25,8 @@ impl RolloutHome<'_> {
     /// # Errors
     /// If the rollout is not completed, or if that would overwrite a later change.
     pub fn plan_undo(self, rollout: &Resource) -> Result<MeshRollout, UndoError> {
-        let (name, status) = (display_name(rollout).to_owned(), RolloutStatus::from_rollout(rollout));
+        let name = display_name(rollout).to_owned();
+        let status = RolloutStatus::from_rollout(rollout);
         let spec = match rollout.spec::<MeshRollout>() {
             Some(spec) if status.phase == RolloutPhase::Completed => spec,
             _ if status.phase.has_ended() => return Err(UndoError::Incomplete(name)),

@@ -16,7 +16,7 @@ use crate::timeline::{RETENTION_S, StoredTimeline, UnixSeconds, window_start};
 
 /// So much of the time before a rollout is compared with.
 const BASELINE_S: u32 = 600;
-/// Its last part shows an outage that has just begun.
+/// The last seconds before a rollout show an outage that has just begun.
 const PRECEDING_S: u32 = 10;
 /// With fewer calls in that time, all earlier calls are used.
 const BASELINE_CALLS_MIN: f64 = 10.0;

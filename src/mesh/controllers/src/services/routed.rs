@@ -11,7 +11,7 @@ use store::State;
 #[derive(Debug, Default)]
 pub struct RoutedServices {
     named: BTreeSet<String>,
-    /// Those whose calls a route for all callers sends to others, and the backends without a weight in such a route.
+    /// The services whose calls a route for all callers sends to others, and the backends without a weight in such a route.
     bypassed: BTreeSet<String>,
     /// The backends with a weight.
     used: BTreeSet<String>,

@@ -61,7 +61,8 @@ impl State {
         let Some(rollout) = held.rollout.as_ref().and_then(|key| self.get(key)) else {
             return report(FaultReason::Progressing, " until the control plane has started its rollout".to_owned());
         };
-        let (name, status) = (display_name(rollout), RolloutStatus::from_rollout(rollout));
+        let name = display_name(rollout);
+        let status = RolloutStatus::from_rollout(rollout);
         if !status.phase.has_ended() {
             return report(FaultReason::Progressing, format!(" until rollout {name} completes"));
         }

@@ -18,7 +18,8 @@ pub(super) type StageStarts = BTreeMap<Key, (u64, Timestamp)>;
 impl<'a, Z: RolloutZones> Round<'a, Z> {
     /// The rollouts of the global control plane whose stages are in effect here.
     pub(super) fn list_copies(&self) -> impl Iterator<Item = &'a Arc<Resource>> {
-        let (state, site) = (self.home.state, self.home.site);
+        let state = self.home.state;
+        let site = self.home.site;
         state.list_kind(MESH_ROLLOUT).filter(move |copy| {
             !site.is_origin_of(&copy.meta.labels)
                 && find_active(copy).is_some()

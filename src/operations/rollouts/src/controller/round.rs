@@ -148,7 +148,8 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
 
     /// The changes of a rollout; `None` if it ends here, or has to wait.
     fn prepare(&self, rollout: &'a Resource, progress: &mut Progress<'_>) -> Option<Vec<Change>> {
-        let (spec, mesh) = (progress.spec, &*rollout.key.mesh);
+        let spec = progress.spec;
+        let mesh = &*rollout.key.mesh;
         if !progress.is_automatic && progress.status.policies.len() != spec.policies.len() {
             self.resolve(rollout, progress)?;
         }
@@ -173,7 +174,8 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
 
     /// Gives a new or edited rollout its first status; `None` if it ends here.
     fn resolve(&self, rollout: &Resource, progress: &mut Progress<'_>) -> Option<()> {
-        let (spec, mesh) = (progress.spec, &*rollout.key.mesh);
+        let spec = progress.spec;
+        let mesh = &*rollout.key.mesh;
         progress.status = RolloutStatus { plan_hash: Some(spec.hash_plan()), ..RolloutStatus::default() };
         // Kubernetes may have stored it without the webhooks.
         let document = Document { mesh, name: &rollout.key.name, labels: &rollout.meta.labels, spec: &rollout.spec };
@@ -195,7 +197,8 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
     }
 
     async fn observe(&self, rollout: &Resource, progress: &mut Progress<'_>) -> Step {
-        let (spec, stages) = (progress.spec, &progress.status.stages);
+        let spec = progress.spec;
+        let stages = &progress.status.stages;
         let Some((first, last)) = stages.first().zip(stages.last()) else { return Step::Begin(0) };
         let age_s = |time| progress.age_s(time).min(COMPARED_AGE_MAX_S);
         let request = StageRequest {

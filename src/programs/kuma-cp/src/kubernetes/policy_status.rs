@@ -105,7 +105,8 @@ impl Drop for PolicyStatusWriter<'_> {
 
 /// The conditions of the policies whose recent change has made calls fail. Policies that are meant to refuse calls stay ready.
 async fn list_failing(inspector: &Inspector, objects: &[Arc<PolicyObject>]) -> BTreeMap<Key, Condition> {
-    let (state, now) = (inspector.status.store.snapshot(), Timestamp::now());
+    let state = inspector.status.store.snapshot();
+    let now = Timestamp::now();
     let is_recent = |key: &Key| {
         state.get(key).is_some_and(|it| now.as_second() - it.meta.modification_time.as_second() < WATCHED_S)
     };

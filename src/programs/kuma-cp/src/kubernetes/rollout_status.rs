@@ -30,7 +30,8 @@ pub(crate) async fn run(cluster: &Cluster) {
 
 async fn update(cluster: &Cluster, object: &PolicyObject) {
     let Some(rollout) = cluster.store.snapshot().get(&object.key).cloned() else { return };
-    let (wanted, stored) = (RolloutStatus::from_rollout(&rollout).to_condition(), object.ready());
+    let wanted = RolloutStatus::from_rollout(&rollout).to_condition();
+    let stored = object.ready();
     if stored.as_ref() == Some(&wanted) {
         return;
     }

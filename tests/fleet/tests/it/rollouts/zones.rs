@@ -76,7 +76,8 @@ fn stop_bad_changes(kills_leader: bool) {
         (timeout("5ms"), "took longer than the request timeout of 5ms"),
         (route("/v2"), "status 404"),
     ] {
-        let (started, texts) = (Instant::now(), format!("no proxy has got it + {cause} + --accept client:orders"));
+        let started = Instant::now();
+        let texts = format!("no proxy has got it + {cause} + --accept client:orders");
         roll_out(&fleet.machine("global"), &policy, "", 2, &texts);
         assert_eq!(count_affected(&load, started, Instant::now()), 0);
     }
@@ -134,7 +135,8 @@ fn a_new_leader_stops_them_too() {
 #[test]
 fn a_zone_takes_a_stage_back_without_its_global_control_plane() {
     let Some(fleet) = Fleet::new() else { return };
-    let (load, global) = (start(&fleet, 1), fleet.machine("global"));
+    let load = start(&fleet, 1);
+    let global = fleet.machine("global");
     let await_stage = |policy: &Value, flags: &str| {
         roll_out(&global, policy, &format!("zone=east{flags} --detach"), 0, "has started");
         let is_staged = || fleet.machine("east").api("/meshrollouts").to_string().contains(r#""phase":"Progressing""#);

@@ -118,9 +118,9 @@ pub struct StageCounts {
 pub struct CallCounts {
     /// All of them.
     pub total: u64,
-    /// Those that failed or were denied.
+    /// The calls that failed or were denied.
     pub failed: u64,
-    /// Those that got a 4xx status from the application.
+    /// The calls that got a 4xx status from the application.
     #[serde(default)]
     pub client_errors: u64,
     /// The 90th percentile of the latency in milliseconds; of several zones, the highest.

@@ -17,12 +17,12 @@ use crate::{Change, Key, Labels, Meta, Resource, Timestamp, registry};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct StagedPolicy {
-    /// Its kind.
+    /// The kind of the policy.
     #[serde(rename = "type", skip_serializing_if = "String::is_empty")]
     pub kind: String,
-    /// Its stored name.
+    /// The stored name of the policy.
     pub name: String,
-    /// Its labels, with those that the control plane computes.
+    /// The labels of the new version, with those that the control plane computes.
     pub labels: Labels,
     /// The version that was in effect when the rollout began; absent for a new policy.
     pub previous: Option<PolicyVersion>,

@@ -82,7 +82,9 @@ impl Backend {
 
 /// Starts the rollout, and follows it.
 pub(super) async fn run(flags: &CanaryFlags, client: &Client) -> Result<()> {
-    let (mesh, name, strategy) = (&flags.mesh, format!("{}-canary", flags.service), flags.to_strategy()?);
+    let mesh = &flags.mesh;
+    let name = format!("{}-canary", flags.service);
+    let strategy = flags.to_strategy()?;
     let service = Backend::fetch(&flags.service, mesh, client).await?;
     let current = find_current_backend(mesh, &name, client).await?.unwrap_or_else(|| flags.service.clone());
     ensure!(current != flags.to, "{} already gets the calls to {}", flags.to, flags.service);

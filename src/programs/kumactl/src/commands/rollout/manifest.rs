@@ -47,7 +47,8 @@ pub(super) enum Form<'a> {
 }
 
 pub(super) fn print_rollout(rollout: &MeshRollout, mesh: &str, form: Form<'_>) {
-    let (kind, name) = (model::registry::MESH_ROLLOUT.name, name_rollout(rollout, jiff::Timestamp::now()));
+    let kind = model::registry::MESH_ROLLOUT.name;
+    let name = name_rollout(rollout, jiff::Timestamp::now());
     let document = match form {
         Form::Universal => json!({"type": kind, "mesh": mesh, "name": name, "spec": rollout}),
         Form::Kubernetes(namespace) => {

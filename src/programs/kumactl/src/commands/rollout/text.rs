@@ -91,7 +91,9 @@ pub(super) fn format_progress(Rollout { spec, status, .. }: &Rollout) -> String 
     let Some(stage) = status.stages.iter().rfind(|stage| !stage.skipped) else { return clean(&status.message) };
     let CallCounts { total, failed, .. } = stage.calls.staged;
     let calls = (total > 0).then(|| format!("; {} of {total} calls failed", format_share(failed, total)));
-    let (number, count, members) = (status.stages.len(), spec.strategy.stages.len(), name_members(status));
+    let number = status.stages.len();
+    let count = spec.strategy.stages.len();
+    let members = name_members(status);
     let weight = spec.find_weight(status).zip(spec.strategy.backend.as_ref());
     let place =
         weight.map_or(format!("on {members}"), |(weight, backend)| format!("with {weight}% of the calls at {backend}"));

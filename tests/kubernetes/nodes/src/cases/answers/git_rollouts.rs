@@ -16,7 +16,8 @@ struct Team<'a> {
 }
 
 pub(super) async fn run(ns: &Namespace, user: &ClusterUser) -> Result<()> {
-    let (team, _load) = (Team { ns, user }, ns.load("client", "--keep-alive http://web/").await?);
+    let team = Team { ns, user };
+    let _load = ns.load("client", "--keep-alive http://web/").await?;
     team.write_by_own_rollout().await?;
     team.fail_without_stages().await?;
     let labels = ["rollout.kuma.io/stages=enabled", "rollout.kuma.io/pause=3s"];
