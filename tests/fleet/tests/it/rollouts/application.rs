@@ -15,12 +15,13 @@ pub(super) const BACKGROUND_ERROR: &str = "500 background";
 pub(super) const FAIL_ALL: &str = "r:respond({[':status'] = '503'}, 'oops')";
 const LATENCY: Duration = Duration::from_millis(30);
 
-/// Starts an instance of `orders`. One in 50 of the calls to all instances fails.
+/// Starts an instance of `orders`. One in 47 of the calls to all instances fails. With a multiple of the number of clients, the
+/// same client would get all these failures.
 pub(super) fn start_server(fleet: &Fleet, zone: &str, name: &str) -> Rc<FleetMachine> {
     static REQUESTS: AtomicUsize = AtomicUsize::new(1);
     let respond = async || {
         tokio::time::sleep(LATENCY).await;
-        let fails = REQUESTS.fetch_add(1, Ordering::Relaxed).is_multiple_of(50);
+        let fails = REQUESTS.fetch_add(1, Ordering::Relaxed).is_multiple_of(47);
         (if fails { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::OK }, "background")
     };
     fleet.machine(name).serve_routes("127.0.0.1:9000", axum::Router::new().fallback(respond));
