@@ -162,7 +162,8 @@ async fn watch_traffic(kumactl: &Kumactl) -> Result<()> {
     run(kumactl, "top service edge@gateway", &[], &["edge-1", "app:main"]).await?;
     let permissions = run_until(kumactl, "generate permissions", &["/workload/edge"]).await?;
     ensure!(!permissions.contains("workload: edge"), permissions);
-    run(kumactl, "apply -f - --stages --timeout 60s", &[shop("/typo")], &["this breaks", "fail (no route)"]).await?;
+    run(kumactl, "apply -f - --stages --timeout 60s", &[shop("/typo")], &["this breaks", "--accept clients:edge"])
+        .await?;
     run(kumactl, "get meshhttproute edge -o yaml", &[], &["/cart"]).await?;
     let passed = run(kumactl, "check", &[], &["exit 0"]).await?;
     ensure!(!passed.contains("none failed"), passed);

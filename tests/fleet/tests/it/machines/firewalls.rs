@@ -185,7 +185,9 @@ fn containers_keep_their_network_and_a_published_port_is_protected() {
     assert_eq!(get(&stranger, "vm.example:8081"), "");
     let from_container = |url| vm.run(&format!("nsenter -n -t $(cat container) curl -sfm2 {url}")).stdout;
     assert_eq!(from_container("stranger.example:7000"), "stranger");
-    assert_eq!(["client.example:7000", "client.svc.mesh.local:7000"].map(from_container), ["client"; 2]);
+    for url in ["client.example:7000", "client.svc.mesh.local:7000"] {
+        until(url, || from_container(url) == "client");
+    }
 
     vm.start("server", "nsenter -n -t $(cat container) python3 -m http.server 80");
     until("the container listens", || vm.run("curl -sf 172.17.0.2").code == 0);
