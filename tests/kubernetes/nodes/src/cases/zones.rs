@@ -125,8 +125,8 @@ fn call_both_ways(fleet: &Fleet, shop: &Namespace, runtime: &Handle) -> Result<(
 
     global.write("typo.json", &permission([&of_machine.replace("teller", "tellr"), &of_pods]).to_string());
     let rollout = global.run("kumactl apply -f typo.json --stages --timeout 50s").text;
-    ensure!(rollout.contains("stage 1 failed") && rollout.contains("Taken back from: web-"), "{rollout}");
-    shop.cluster.say("a permission with a typo, from the global control plane, stops at one Pod");
+    ensure!(rollout.contains("no proxy has got it") && rollout.contains("--accept teller:web"), "{rollout}");
+    shop.cluster.say("a permission with a typo, from the global control plane, reaches no Pod");
 
     runtime.block_on(shop.kubectl(&["delete", "pod", "legacy"]))?;
     until("kumactl check passes", || global.run("kumactl check").code == 0);
