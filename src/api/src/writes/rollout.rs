@@ -9,7 +9,7 @@ use model::kinds::mesh_rollout::{
     CREATED_BY_APPLY, CallPair, MeshRollout, RolloutPhase, RolloutPolicy, RolloutStatus, RolloutStrategy, find_stop,
 };
 use model::kri::display_name;
-use model::labels::NAMESPACE;
+use model::labels::{MESH, NAMESPACE, ORIGIN, ORIGIN_ZONE};
 use model::registry::MESH_ROLLOUT;
 use model::{Change, Document, Key, Resource, Spec, Timestamp};
 use rbac::AccessVerb;
@@ -276,10 +276,10 @@ fn check_stop(call: &Call, state: &State, copy: &Resource) -> Result<Checked, Pr
         }
     }
     if is_read_only(MESH_ROLLOUT, call.settings()) {
-        let labels = json!({"kuma.io/mesh": copy.key.mesh, "kuma.io/origin": "zone"});
+        let labels = json!({MESH: copy.key.mesh, ORIGIN: ORIGIN_ZONE});
         let metadata =
             json!({"generateName": "stop-", "namespace": call.settings().system_namespace, "labels": labels});
-        let stop = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshRollout", "metadata": metadata, "spec": {"stops": name}});
+        let stop = model::crd::build_object(MESH_ROLLOUT.name, &metadata, &json!({"stops": name}));
         return Err(Problem::read_only(&format!(
             "this API is read-only. On Kubernetes, run `echo '{stop}' | kubectl create -f -`"
         )));

@@ -33,9 +33,9 @@ pub struct DirectWrite<'a> {
 /// Why a policy needs a rollout.
 enum Attempt {
     First,
-    /// Its previous rollout has another version.
+    /// The previous rollout of the policy has another version.
     Rewritten,
-    /// It is tried again with a rewritten policy, because both were part of one change with this strategy.
+    /// The policy is tried again with a rewritten one, because both were part of one change with this strategy.
     Unchanged(RolloutStrategy),
 }
 
@@ -63,7 +63,7 @@ pub struct CompletedWrite {
     pub txn: Txn,
     /// A warning for each of its policies that ends a rollout.
     pub warnings: Vec<(Key, String)>,
-    /// Its policies that are held back, each with its automatic rollout.
+    /// The written policies that are held back, each with its automatic rollout.
     pub holds: Vec<(Fault, Key)>,
 }
 

@@ -36,9 +36,9 @@ const DEFAULT_REQUEST_TIMEOUT: GoDuration = GoDuration::from_secs(15);
 /// The sums of the calls in a zone, with their callers.
 #[derive(Debug, Default)]
 pub struct MeasuredTraffic {
-    /// Those of the last hour.
+    /// The sums of the last hour.
     pub hour: Vec<PortSnapshot>,
-    /// Those of shorter windows, each with its length in seconds.
+    /// The sums of shorter windows, each with its length in seconds.
     pub recent: Vec<(u32, Vec<PortSnapshot>)>,
 }
 
