@@ -24,8 +24,11 @@ pub fn after_report(dataplane: &Dataplane, report: &[ClusterEndpointsHealth]) ->
     if let Some(state) = rules_state {
         changed.set_redirect_state(state);
     }
+    // Callers reach a pending machine in plaintext, so its join must not end before the check of its rules has passed.
+    let is_pending = changed.redirection().is_some_and(|it| it.state == Some(RedirectState::Pending));
     let is_proxy_healthy = is_healthy(ENVOY_ADMIN).or_else(|| is_healthy(ENVOY_ADMIN_BEFORE)).unwrap_or(true)
-        && rules_state != Some(RedirectState::Missing);
+        && rules_state != Some(RedirectState::Missing)
+        && !is_pending;
     let is_drained = dataplane.drain().is_some();
     for (inbound, before) in list_inbounds(&mut changed).zip(dataplane.inbounds()) {
         if inbound.service_probe.is_some() {

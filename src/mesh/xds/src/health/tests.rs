@@ -143,3 +143,15 @@ fn neither_missing_rules_nor_maintenance_leave_an_inbound_ready() {
     repaired.set_drain(None);
     assert_eq!(states(&repaired), [(InboundState::Ready, true)]);
 }
+
+#[test]
+fn a_joining_machine_is_not_ready_until_callers_can_use_mtls() {
+    let mut joining = dataplane(json!({"port": 80, "serviceProbe": {"listening": {}}}));
+    joining.networking.as_mut().unwrap().transparent_proxying.as_mut().unwrap().state = Some(RedirectState::Pending);
+    for (rules, expected) in
+        [(HealthStatus::Unhealthy, InboundState::NotReady), (HealthStatus::Healthy, InboundState::Ready)]
+    {
+        let results = report(&[("localhost:80", HealthStatus::Healthy), ("rules:installed", rules)]);
+        assert_eq!(after_report(&joining, &results).unwrap().inbounds()[0].state, expected);
+    }
+}

@@ -172,9 +172,10 @@ fn a_running_fleet_joins_one_machine_at_a_time_and_ends_with_strict_mtls() {
         restart(&fleet, host);
         wait_until_healthy(&fleet);
     }
-    // Without the mesh too, a restart fails the write that the member has in progress.
+    // Without the mesh too, a restart fails the write that the member has in progress. Only the client's own timeout means that
+    // a connection has hung.
     let failures = list_failures(&app, "etcd");
-    assert!(failures.len() <= 3 && !failures.concat().contains("deadline"), "{failures:#?}");
+    assert!(failures.len() <= 3 && !failures.concat().contains("code = DeadlineExceeded"), "{failures:#?}");
     until("check has nothing to report", || {
         let check = cp.run("kumactl check");
         check.code == 0 && !check.text.contains("Redirection") && !check.text.contains("Plaintext")
