@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::kinds::mesh_service::{MeshService, MeshServiceStatus};
 use model::kri::display_name;
-use model::labels::{DELETION_GRACE_PERIOD_STARTED_AT, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, ZONE};
+use model::labels::{CAPACITY, DELETION_GRACE_PERIOD_STARTED_AT, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, ZONE};
 use model::{Key, Resource, Spec};
 
 use super::copy_name::copy_name;
@@ -55,11 +55,17 @@ pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCop
         }
         None => resource.spec.clone(),
     };
-    let status = match resource.status::<MeshServiceStatus>().filter(|status| status.endpoints.is_some()) {
-        // Endpoints are left out: they change often, and other zones call the zone ingress instead.
-        Some(status) => Spec::from_typed(MeshServiceStatus { endpoints: None, ..status.clone() }).ok(),
-        None => resource.status.clone().filter(|_| kind.has_status),
-    };
+    let status =
+        match resource.status::<MeshServiceStatus>().filter(|it| it.endpoints.is_some() || it.capacity.is_some()) {
+            // Endpoints are left out: they change often, and other zones call the zone ingress instead.
+            Some(status) => {
+                labels.extend(status.published_capacity.map(|capacity| (CAPACITY.to_owned(), capacity.to_label())));
+                let public =
+                    MeshServiceStatus { endpoints: None, capacity: None, published_capacity: None, ..status.clone() };
+                Spec::from_typed(public).ok()
+            }
+            None => resource.status.clone().filter(|_| kind.has_status),
+        };
     Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status })
 }
 

@@ -42,7 +42,7 @@ pub enum SigningKeys {
 pub struct ZonePeer {
     /// Name of the zone.
     pub name: Arc<str>,
-    /// The disabled zones. Their resources are not sent to any other zone.
+    /// The disabled zones. Other zones get only their MeshServices, so that names and routes stay valid.
     pub disabled: BTreeSet<Arc<str>>,
     /// Whether the zone supports producer policies: policies that a service's owner writes in one zone, and that also apply to
     /// the service's clients in other zones.
@@ -99,6 +99,11 @@ impl ZonePeer {
         labels
     }
 
+    /// Whether the callers of the zone leave a zone that has services but no address. Those of Kuma would get errors.
+    fn avoids_unreachable_zones(&self) -> bool {
+        self.features.knows_kind(registry::MESH_DRAIN)
+    }
+
     /// Whether the zone may get a copy of the resource.
     pub(crate) fn admits(&self, resource: &Resource) -> bool {
         let kind = resource.key.kind;
@@ -114,7 +119,7 @@ impl ZonePeer {
         let from = zone_of(resource);
         kind.kds.has(KdsFlags::SYNCED_ACROSS_ZONES)
             && *from != *self.name
-            && !self.disabled.contains(from)
+            && (!self.disabled.contains(from) || kind == registry::MESH_SERVICE && self.avoids_unreachable_zones())
             && (!kind.is_policy || self.takes_producer_policies)
     }
 }

@@ -77,6 +77,7 @@ app: {{ include "kuma.controlPlane.name" . }}
 - hostnamegenerators
 - meshaccesslogs
 - meshcircuitbreakers
+- meshdrains
 - meshes
 - meshexternalauthorizations
 - meshexternalservices
@@ -98,6 +99,7 @@ app: {{ include "kuma.controlPlane.name" . }}
 - meshrollouts
 - meshscopes
 - meshservices
+- meshsuspensions
 - meshtcproutes
 - meshtimeouts
 - meshtlses

@@ -52,6 +52,7 @@ rules:
     resources:
       - meshaccesslogs/status
       - meshcircuitbreakers/status
+      - meshdrains/status
       - meshexternalauthorizations/status
       - meshfaultinjections/status
       - meshhealthchecks/status

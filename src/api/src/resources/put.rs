@@ -6,8 +6,10 @@ use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, Presence, Registration};
 use model::kinds::mesh_rollout::{CREATED_BY_WRITE, MeshRollout, RolloutStatus, STAGES, is_automatic};
 use model::kinds::mesh_service::MeshService;
+use model::kinds::mesh_suspension::{MeshSuspension, SuspendedPolicy};
 use model::kinds::mesh_trust::rollout::{TRUST_ZONES, keep_rollout_labels, trusts_zones};
 use model::kinds::references::{authority_secrets, explain_foreign_origin, has_own_authority, takes_stored_authority};
+use model::kri::display_name;
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
 use rbac::AccessVerb;
@@ -73,6 +75,7 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     warnings.extend(body.mesh_warning(key.kind));
     warnings.extend(rbac::warn_of_unknown_names(&state, site, &spec));
     warnings.extend(check_authority(&state, key, &spec, site)?);
+    check_effect(&state, key, &spec, site, title)?;
     sources::check(call, key, &labels, &spec, &state)?;
     let previous_plan = stored.and_then(Resource::spec).map(MeshRollout::hash_plan);
     let started = spec.get::<MeshRollout>().filter(|rollout| Some(rollout.hash_plan()) != previous_plan);
@@ -94,6 +97,30 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
         return Ok(checked);
     }
     mesh_defaults::add(call, key, body, &state, checked).await
+}
+
+/// Refuses the writes with which an operator may try to act without the global control plane, and that would change nothing.
+fn check_effect(state: &State, key: &Key, spec: &Spec, site: &Site, title: &str) -> Result<(), Problem> {
+    if key.kind == registry::ZONE && matches!(site, Site::Zone { federated: true, .. }) {
+        let remedy = format!("to move the calls of this zone away from another, run `kumactl drain zone {}`", key.name);
+        return Err(Problem::invalid_field(
+            title,
+            "type",
+            format!("a Zone has an effect only on the global control plane: {remedy}"),
+        ));
+    }
+    let Some(suspension) = spec.get::<MeshSuspension>() else { return Ok(()) };
+    let policies = suspension.policy_kind().into_iter().flat_map(|kind| state.in_mesh(kind, &key.mesh));
+    let copies = Vec::from_iter(policies.filter(|policy| !policy.is_local()));
+    if !copies.iter().any(|policy| suspension.suspends(policy)) {
+        let SuspendedPolicy { kind, name } = &suspension.policy;
+        let hint = model::input::hint(name, None, copies.iter().map(|policy| display_name(policy)));
+        let why = format!(
+            "this zone has no {kind} {name:?} from a global control plane; edit or delete its own policies instead{hint}"
+        );
+        return Err(Problem::invalid_field(title, "spec.policy.name", why));
+    }
+    Ok(())
 }
 
 /// Checks the policies of a new or edited rollout against the stored ones, other rollouts and the quotas.

@@ -60,6 +60,7 @@ pub(crate) fn table(settings: &Settings) -> Routes {
     crate::inventory::routes::add(&mut routes);
     crate::explain::add(&mut routes);
     crate::traffic::add(&mut routes);
+    crate::status::drains::add(&mut routes);
     crate::writes::preview::add(&mut routes);
     crate::editing::routes::add(&mut routes);
     status_routes(&mut routes);

@@ -146,7 +146,6 @@ fn remove_values(value: &Value) -> Option<Value> {
 
 /// Refuses to restore policies that would now break calls, as when the previous backend of a route has been stopped.
 async fn check_calls(call: &Call, state: &State, mesh: &str, rollout: &MeshRollout) -> Result<(), Problem> {
-    check_creation(call, state, mesh, rollout)?;
     let (policies, _) =
         call.rollouts(state).resolve(mesh, rollout).map_err(|violations| Problem::invalid(TITLE, violations))?;
     let zones = call.api.inspector.list_candidates(mesh, rollout, &policies).await;
@@ -167,6 +166,7 @@ async fn undo(call: Call) -> Answer {
         return Err(Problem::read_only("the global control plane runs this rollout: undo it there"));
     }
     let rollout = call.rollouts(&state).plan_undo(stored).map_err(|why| Problem::conflict(why.to_string()))?;
+    let (created, txn) = check_creation(&call, &state, &key.mesh, &rollout)?;
     if !force {
         check_calls(&call, &state, &key.mesh, &rollout).await?;
     }
@@ -174,7 +174,6 @@ async fn undo(call: Call) -> Answer {
         let command = format!("kumactl rollout undo {} --dry-run | kubectl create -f -", display_name(stored));
         return Err(Problem::read_only(&format!("this API is read-only. On Kubernetes, run `{command}`")));
     }
-    let (created, txn) = check_creation(&call, &state, &key.mesh, &rollout)?;
     let committed = call.commit(txn).await?.map_err(|error| Problem::from_commit(TITLE, &created, &error))?;
     let revision = Some(committed.revision.0);
     let report = ApplyReport { revision, resources: Vec::new(), rollout: Some((&created).into()), held_by: Vec::new() };

@@ -26,6 +26,7 @@ mod tokens;
 mod writes;
 
 pub use answers::access::*;
+pub use answers::drain::*;
 pub use answers::effect::*;
 pub use answers::excerpt::*;
 pub use answers::explain::*;

@@ -121,6 +121,15 @@ impl Index {
         self.meshes.get(mesh).map(|own| own.services.select(labels)).unwrap_or_default()
     }
 
+    /// Whether a MeshMultiZoneService selects this MeshService.
+    pub(crate) fn is_in_multi_zone_service(&self, state: &State, service: &Resource) -> bool {
+        let labels = &service.meta.labels;
+        let candidates =
+            self.meshes.get(&service.key.mesh).into_iter().flat_map(|own| own.multi_zone.candidates(labels));
+        let mut specs = candidates.filter_map(|key| state.get(key)?.spec::<MeshMultiZoneService>());
+        specs.any(|spec| spec.selector.mesh_service.matches(labels))
+    }
+
     /// The services that can select one of these dataplanes.
     pub(crate) fn services_of(&self, dataplanes: &[Arc<Resource>]) -> BTreeSet<Key> {
         let mut found = WorkSet::default();

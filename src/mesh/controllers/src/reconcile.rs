@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use model::Key;
-use model::registry::{DATAPLANE, MESH};
+use model::kinds::mesh_suspension::MeshSuspension;
+use model::registry::{DATAPLANE, MESH, MESH_SUSPENSION};
 use store::ResourceTimers;
 
 use super::identities::{ExpiryTimes, WaitingMeshes};
 use super::pass::Pass;
+use super::services::capacity::CapacityTimers;
 use super::services::count_pacer::CountPacer;
 use super::services::{
     hostnames, mesh_services, multi_zone_services, offline_instances, reconnects, service_status, zone_addresses,
@@ -23,6 +25,7 @@ pub struct ReconcileState {
     last_allocated: LastAllocated,
     timers: ResourceTimers,
     counts: CountPacer,
+    capacities: CapacityTimers,
     offline_timers: offline_instances::OfflineTimers,
     reconnects: reconnects::ReconnectProgress,
     waiting_for_authorities: WaitingMeshes,
@@ -60,7 +63,9 @@ pub fn reconcile_all(
     if timed || pass.work_set().token_secrets {
         revoked_tokens::deregister(pass, settings, timers);
     }
+    end_suspensions(pass);
     reconcile_state.counts.begin_pass(pass);
+    reconcile_state.capacities.begin_pass(pass);
     pass.leave_out(|state, mesh: &Arc<str>| state.get(&Key::global(MESH, mesh)).is_none());
     let ReconcileState { waiting_for_authorities, expiry_of_authorities, .. } = reconcile_state;
     identities::reconcile(pass, timed, settings, waiting_for_authorities, expiry_of_authorities);
@@ -72,10 +77,24 @@ pub fn reconcile_all(
     measure("component_vip_allocator", || vips::reconcile(pass, settings, &mut reconcile_state.last_allocated));
     measure("component_mzms_status_updater", || multi_zone_services::reconcile(pass));
     measure("component_hostname_generator", || hostnames::reconcile(pass));
-    let counts = &mut reconcile_state.counts;
-    measure("component_ms_status_updater", || service_status::reconcile(pass, settings, counts));
+    let ReconcileState { counts, capacities, .. } = reconcile_state;
+    measure("component_ms_status_updater", || service_status::reconcile(pass, settings, counts, capacities));
     measure("component_workload_status_updater", || workloads::reconcile_status(pass, counts));
     measure("component_motb_status_updater", || backend_refs::reconcile(pass));
+}
+
+/// Deletes the MeshSuspensions whose time is over. If the clock is wrong, a policy returns too early, which loses no data.
+fn end_suspensions(pass: &mut Pass) {
+    for suspension in Vec::from_iter(pass.state().list_kind(MESH_SUSPENSION).cloned()) {
+        let Some(spec) = suspension.spec::<MeshSuspension>() else { continue };
+        let end = pass.to_monotonic(spec.end_time(suspension.meta.creation_time));
+        if end <= pass.now() {
+            tracing::info!(suspension = %suspension.key, "a suspension has expired, so its policy applies again");
+            pass.delete(&suspension.key);
+        } else {
+            pass.wake_at(end);
+        }
+    }
 }
 
 fn measure(histogram: &'static str, controller: impl FnOnce()) {

@@ -144,6 +144,9 @@ kinds! {
     /// `MeshCircuitBreaker`.
     MESH_CIRCUIT_BREAKER = policy(1300, "MeshCircuitBreaker", "mcb", ["meshcircuitbreaker", "meshcircuitbreakers", "Mesh Circuit Breaker", "Mesh Circuit Breakers"],
         Traits { since: Since::Kuma, parts: Parts::ToAndRules, may_deny: false, fails_closed: false, checks_requests: false, at_gateway: GatewayRules::Never, reaches_ingress: true }, kinds::mesh_circuit_breaker::CODEC);
+    /// `MeshDrain`: the zones and instances that calls leave.
+    MESH_DRAIN = policy(450, "MeshDrain", "mdrain", ["meshdrain", "meshdrains", "Mesh Drain", "Mesh Drains"],
+        Traits { since: Since::Release0_3, parts: Parts::Default, may_deny: false, fails_closed: false, checks_requests: false, at_gateway: GatewayRules::Never, reaches_ingress: true }, kinds::mesh_drain::CODEC);
     /// `MeshExternalAuthorization`: a service that decides about each request.
     MESH_EXTERNAL_AUTHORIZATION = policy(1150, "MeshExternalAuthorization", "mea", ["meshexternalauthorization", "meshexternalauthorizations", "Mesh External Authorization", "Mesh External Authorizations"],
         Traits { since: Since::Release0_2, parts: Parts::Rules, may_deny: true, fails_closed: true, checks_requests: true, at_gateway: GatewayRules::IfSelected, reaches_ingress: true }, kinds::mesh_external_authorization::CODEC);
@@ -196,6 +199,8 @@ kinds! {
         Traits { since: Since::Release0_1, parts: Parts::Default, may_deny: true, fails_closed: false, checks_requests: false, at_gateway: GatewayRules::Never, reaches_ingress: false }, kinds::mesh_scope::CODEC);
     /// `MeshService`: a destination inside the mesh.
     MESH_SERVICE = Descriptor { name: "MeshService", kds: Z2G.and(ACROSS), path: "meshservices", short: "msvc", kumactl_arg: "meshservice", kumactl_list_arg: "meshservices", singular: "Mesh Service", plural: "Mesh Services", is_destination: true, has_status: true, codec: kinds::mesh_service::CODEC, ..base(Since::Kuma) };
+    /// `MeshSuspension`: a policy of the global control plane that a zone ignores for a limited time.
+    MESH_SUSPENSION = Descriptor { name: "MeshSuspension", kds: Z2G, path: "meshsuspensions", short: "msusp", kumactl_arg: "meshsuspension", kumactl_list_arg: "meshsuspensions", singular: "Mesh Suspension", plural: "Mesh Suspensions", system_namespace_only: true, codec: kinds::mesh_suspension::CODEC, ..base(Since::Release0_3) };
     /// `MeshTCPRoute`.
     MESH_TCP_ROUTE = policy(200, "MeshTCPRoute", "mtcpr", ["meshtcproute", "meshtcproutes", "Mesh TCP Route", "Mesh TCP Routes"],
         Traits { since: Since::Kuma, parts: Parts::To, may_deny: false, fails_closed: false, checks_requests: false, at_gateway: GatewayRules::Never, reaches_ingress: false }, kinds::mesh_tcp_route::CODEC);
@@ -275,7 +280,10 @@ mod tests {
         assert_eq!(list(|kind| kind.checks_requests), "mea mra");
         assert_eq!(list(|kind| kind.at_gateway == GatewayRules::IfSelected), "mea mfi mrl mra");
         assert_eq!(list(|kind| kind.at_gateway == GatewayRules::Always), "mal");
-        assert_eq!(list(|kind| kind.since != Since::Kuma && kind.form == Form::Spec), "mea mgw mra mrollout mscope");
+        assert_eq!(
+            list(|kind| kind.since != Since::Kuma && kind.form == Form::Spec),
+            "mdrain mea mgw mra mrollout mscope msusp"
+        );
     }
 
     #[test]

@@ -4,6 +4,7 @@ mod gateways;
 mod requests;
 mod trust_domains;
 mod workloads;
+mod zones;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use model::kinds::mesh_identity::{MeshIdentity, best_match};
 use model::kinds::mesh_scope::MeshScope;
 use model::kinds::target_ref::{BackendRef, RefKind, TargetRef};
 use model::kri::display_name;
-use model::labels::{DISPLAY_NAME, GATEWAY, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, WORKLOAD};
+use model::labels::{DISPLAY_NAME, GATEWAY, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, WORKLOAD, ZONE};
 use model::{Kind, Labels, Resource, VIOLATIONS_MAX, input, registry, shortened};
 
 use crate::backend::{self, Referrer};
@@ -25,6 +26,7 @@ pub use gateways::{explain_unattached, list_route_mistakes};
 pub use requests::{find_tcp_port, find_unknown_issuer, for_delete};
 pub use trust_domains::KnownTrustDomains;
 pub use workloads::{KnownWorkloads, UnknownWorkload};
+pub use zones::{depends_on_zones, find_lost_failover, find_unknown_zone};
 
 /// The warnings for a policy that is being written. `in_mesh` lists the resources of a kind in its mesh.
 pub fn for_write<'a, I>(policy: Resource, in_mesh: impl Fn(Kind) -> I) -> Vec<String>
@@ -46,6 +48,10 @@ where
     if !is_global {
         warnings.extend(KnownTrustDomains::read(&in_mesh).iter().flat_map(|domains| domains.warnings(&policy)));
     }
+    let own_zone = (!is_global).then(|| policy.resource.label(ZONE).unwrap_or_default());
+    warnings.extend(find_unknown_zone(&policy.resource, own_zone, &in_mesh));
+    warnings.extend(find_lost_failover(&policy.resource, &in_mesh));
+    warnings.extend(zones::find_instance_setting(&policy, &in_mesh));
     if trust_domains::spiffe_ids(&policy).next().is_some() {
         let known = if is_global { KnownWorkloads::in_all_zones(&in_mesh) } else { KnownWorkloads::in_zone(&in_mesh) };
         warnings.extend(known.find_unknown(&policy).iter().map(ToString::to_string));

@@ -54,24 +54,6 @@ pub(crate) fn canonical_ip(address: &str) -> Option<std::net::IpAddr> {
     address.parse::<std::net::IpAddr>().ok().map(|ip| ip.to_canonical())
 }
 
-/// The address and the port of an endpoint; empty if it has none.
-pub(crate) fn address_of(endpoint: &endpoint::LbEndpoint) -> (String, u32) {
-    use self::core::{address, socket_address};
-    use self::endpoint::lb_endpoint::HostIdentifier;
-
-    let Some(HostIdentifier::Endpoint(endpoint)) = &endpoint.host_identifier else { return Default::default() };
-    match endpoint.address.as_ref().and_then(|address| address.address.as_ref()) {
-        Some(address::Address::SocketAddress(socket)) => {
-            let port = match socket.port_specifier {
-                Some(socket_address::PortSpecifier::PortValue(port)) => port,
-                Some(socket_address::PortSpecifier::NamedPort(_)) | None => 0,
-            };
-            (socket.address.clone(), port)
-        }
-        Some(_) | None => Default::default(),
-    }
-}
-
 /// An address on a TCP port.
 pub fn socket_address(address: &str, port: u16) -> core::Address {
     core::Address {

@@ -15,6 +15,7 @@
 //! | `health` | health discovery (HDS): the checks that Envoy runs on its workload, and the effect of their results |
 //! | `inspect` | the configuration of a proxy as JSON, also with shadow policies |
 //! | `json` | converts Envoy's messages to JSON and back |
+//! | `locality` | how a caller divides its calls among zones and instances: failover, spillover, affinity and drains |
 //! | `nack_cause` | finds the stored resource that made Envoy reject its configuration |
 //! | `policies` | one file for each policy, and their list in `registry.rs` |
 //! | `policies/failover` | defaults that move traffic away from unresponsive endpoints: pings, keepalives, retries, outlier detection |
@@ -34,7 +35,7 @@
 //! | part | shared by proxies with the same | generated again when this changes |
 //! |---|---|---|
 //! | one outbound | rules for its destination | the port, its rules, the backends of its routes |
-//! | endpoints of one cluster | load balancing rules and affinity; node or availability zone, if a Service asks for that | these endpoints |
+//! | endpoints of one cluster | load balancing rules, affinity and drains; node or availability zone, if a Service asks for that | these endpoints |
 //! | one route of a gateway | route, and rules for its backends | the route, or the rules for its backends |
 //! | listeners and certificates of a gateway | MeshGateway, routes and inbound rules | the MeshGateway, its routes or its inbound rules |
 //! | inbounds | ports and inbound rules | these rules |
@@ -57,6 +58,7 @@ pub mod generators;
 pub mod health;
 pub mod inspect;
 pub mod json;
+pub mod locality;
 pub mod nack_cause;
 pub mod names;
 pub mod policies;

@@ -80,9 +80,15 @@ pub fn parse_gateway_port(name: &str) -> Option<u16> {
     listener_of(name).strip_prefix(GATEWAY_LISTENER)?.parse().ok()
 }
 
-/// The identifier of the port that a cluster leads to. A gateway has a cluster for each way in which it calls a port.
+/// The identifier of the port that a cluster leads to. A port can have further clusters: one for each way in which a gateway
+/// calls it, and one for each zone of a weighted route.
 pub fn port_of_cluster(cluster: &str) -> &str {
     listener_of(cluster)
+}
+
+/// What follows the port in the name of such a further cluster.
+pub(crate) fn variant_of_cluster(cluster: &str) -> Option<&str> {
+    cluster.split_once(PART_SEPARATOR).map(|(_, variant)| variant)
 }
 
 /// A resource that was split from a listener, or from one of its filter chains.

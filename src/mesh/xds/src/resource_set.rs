@@ -143,14 +143,6 @@ impl ResourceSet {
         self.clusters_of_mut(Origin::Outbound).filter_map(|cluster| Some((cluster.destination.clone()?, cluster)))
     }
 
-    /// The endpoints of outbound clusters, each with its destination port.
-    pub fn outbound_endpoints_mut(&mut self) -> impl Iterator<Item = (Kri, &mut EndpointsResource)> {
-        self.endpoints
-            .values_mut()
-            .filter(|endpoints| endpoints.origin == Origin::Outbound)
-            .filter_map(|endpoints| Some((endpoints.destination.clone()?, endpoints)))
-    }
-
     /// The outbound clusters and those of a zone egress, each with its destination port.
     pub fn destination_clusters_mut(&mut self) -> impl Iterator<Item = (Kri, &mut ClusterResource)> {
         self.clusters

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `permissions` | whether a port accepts a caller, or one of its requests |
 //! | `explain` | where the values of a proxy come from, and what happens to a request |
+//! | `failover` | where calls go when a zone fails or is drained, and whether a zone can be lost |
 //! | `gateways` | the routes and instances of gateways, and the backends that deny them |
 //! | `neighbors` | who may call a service, and which services it may call |
 //! | `observed` | derives permissions from the observed callers, and finds those that would be denied |
@@ -18,6 +19,7 @@
 mod callers;
 mod envoy_config;
 pub mod explain;
+pub mod failover;
 pub mod gateways;
 mod json;
 pub mod neighbors;

@@ -14,6 +14,7 @@
 //! | `connections` | the open inbound connections of a proxy |
 //! | `config` | the configuration that a proxy should run |
 //! | `explain` | which policy set a value, and what happens to a request |
+//! | `failover` | whether standbys work, whether a zone can be drained, and the calls that a drain has left |
 //! | `neighbors` | who may call a service, and which services it may call |
 //! | `search` | finds the resources that a search text refers to |
 //! | `traffic` | the calls that proxies have reported: their rates, their problems, and the permissions that they need |
@@ -29,6 +30,7 @@ mod config;
 mod connections;
 mod envoy_admin;
 mod explain;
+mod failover;
 mod history_questions;
 mod inspector;
 mod neighbors;

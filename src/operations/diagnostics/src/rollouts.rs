@@ -18,7 +18,7 @@ use model::labels::ZONE;
 use model::registry::{DATAPLANE, MESH_ROLLOUT, MESH_ZONE_ADDRESS};
 use model::{Change, Key};
 use rollouts::{
-    RolloutZones, StageFacts, StageObservation, StageRequest, ZoneCandidates, ZoneResults, rate_candidates,
+    DrainStage, RolloutZones, StageFacts, StageObservation, StageRequest, ZoneCandidates, ZoneResults, rate_candidates,
 };
 use serde::{Deserialize, Serialize};
 use status::{Question, StageReport, StatusError, run_blocking};
@@ -179,6 +179,7 @@ impl Inspector {
         if reach.iter().any(|it| it.inbound) {
             query.served.clone_from(&served);
         }
+        let drain = staged.as_ref().and_then(|it| DrainStage::from_changes(&it.changes, &view.settings().zone));
         let report = self.status.collect_stage(query.clone(), staged.as_ref().map(|it| &it.rollout.key)).await?;
         let observe = move || {
             let StageReport { traffic, answered, rejections } = report;
@@ -194,6 +195,7 @@ impl Inspector {
                 others: view.dataplanes().count() - entries.len(),
                 is_online: &|name| state.is_proxy_online(&Key::new(DATAPLANE, &query.mesh, name)),
                 thresholds,
+                drain,
             };
             facts.observe()
         };
@@ -223,7 +225,7 @@ fn build_query(view: &MeshView, request: &StageRequest, members: &[Arc<Dataplane
         query.proxies.insert(name, workload);
     }
     for address in view.list_kind(MESH_ZONE_ADDRESS).filter(|address| !address.is_local()) {
-        let Some(zone) = address.label(ZONE).filter(|zone| request.members.contains_key(*zone)) else { continue };
+        let Some(zone) = address.label(ZONE) else { continue };
         let ingresses = address.spec().into_iter().flat_map(MeshZoneAddress::endpoints);
         query.addresses.extend(ingresses.map(|ingress| (ingress.into(), (CallViewpoint::ReachedZone, zone.into()))));
     }

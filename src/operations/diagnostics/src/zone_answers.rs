@@ -19,6 +19,7 @@ use crate::admin_pages::AdminPageError;
 use crate::check::monitoring::FindingsQuestion;
 use crate::config::{ConfigOptions, ProxyConfigError};
 use crate::explain::{ArrivalTopic, DataplaneTopic, ExplainQuestion, RequestTopic};
+use crate::failover::{PathsQuestion, RefusalsQuestion, RemainingCallsQuestion};
 use crate::history_questions::{ChangeQuestion, HistoryQuestion};
 use crate::inspector::Inspector;
 use crate::neighbors::{DecisionsQuestion, ParticipantsQuestion};
@@ -60,6 +61,9 @@ fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatch
         .on(|question: CallersQuestion| zone.review_own_callers(question))
         .on(|question: AuditQuestion| zone.audit_own_callers(question))
         .on(|question: PlaintextCallersQuestion| zone.list_plaintext_ports(question))
+        .on(|question: PathsQuestion| zone.list_own_paths(question))
+        .on(|question: RefusalsQuestion| zone.list_own_refusals(question))
+        .on(|question: RemainingCallsQuestion| zone.count_own_remaining_calls(question))
         .on(|HistoryQuestion(filter)| ready(zone.history.page(&state(), &filter)))
         .on(|ChangeQuestion { revision, filter }| ready(zone.history.change(&state(), revision, &filter)))
         .try_on(|question: CandidatesQuestion| zone.list_own_candidates(question))

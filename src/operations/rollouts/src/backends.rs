@@ -4,7 +4,9 @@
 
 use call_stats::{CallTally, CallViewpoint, ComparedCalls, Measure, ReportedPort, TrafficThresholds};
 
-use crate::calls::{CallRow, LOG_RATIO_MIN, REFERENCE_CALLS_MIN, Regression, choose_rise_min, compute_log_ratio};
+use crate::calls::{
+    CallRow, ControlGroup, LOG_RATIO_MIN, REFERENCE_CALLS_MIN, Regression, choose_rise_min, compute_log_ratio,
+};
 
 /// The backends get the same calls at the same time, so this part of the usual rise is already meaningful.
 const RISE_FACTOR: f64 = 0.25;
@@ -34,7 +36,8 @@ impl<'a> CallRow<'a> {
             let mut others = self.calls.staged.clone();
             others.subtract(own);
             let calls = ComparedCalls { staged: own.clone(), before: self.calls.before.clone(), ..Default::default() };
-            let backend = CallRow { port, calls: &calls, routed_from: Some(self.port), others: &others, ..*self };
+            let backend =
+                CallRow { port, calls: &calls, control: ControlGroup::Backends(self.port), others: &others, ..*self };
             let measures = [Measure::Failed, Measure::ClientError, Measure::Waiting];
             for measure in measures.into_iter().chain(backend.find_slow_measure(thresholds)) {
                 let regression = backend.compare(measure, RISE_FACTOR * choose_rise_min(measure), thresholds, rows);

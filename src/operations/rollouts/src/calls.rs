@@ -41,10 +41,20 @@ pub(crate) struct CallRow<'a> {
     pub(crate) viewpoint: CallViewpoint,
     pub(crate) group: &'a str,
     pub(crate) calls: &'a ComparedCalls,
-    /// Set if these are only the calls that a route has led from that port to this one.
-    pub(crate) routed_from: Option<&'a ReportedPort>,
-    /// The other proxies of the same workload, or else of other workloads.
+    /// The calls at the same time that these are compared with.
     pub(crate) others: &'a CallTally,
+    pub(crate) control: ControlGroup<'a>,
+}
+
+/// Whose calls [`CallRow::others`] are.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ControlGroup<'a> {
+    /// The other proxies of the same workload, or else of other workloads.
+    Proxies,
+    /// The other backends of the route of this called port. The row has only the calls that the route has led to one backend.
+    Backends(&'a ReportedPort),
+    /// The instances that a drain moves calls away from.
+    DrainedZone,
 }
 
 /// The rows of the proxies of a stage, by group.
@@ -63,7 +73,7 @@ pub(crate) fn list_rows(traffic: &StageTraffic) -> BTreeMap<&str, Vec<CallRow<'_
                     viewpoint,
                     group,
                     calls,
-                    routed_from: None,
+                    control: ControlGroup::Proxies,
                     others,
                 });
             }
@@ -265,13 +275,19 @@ impl CallRow<'_> {
         if matches!(measure, Measure::Failed) {
             others.bad = self.others.failed(|cause| self.calls.staged.failed(|own| own == cause) > 0.0);
         }
-        let elsewhere = if self.routed_from.is_some() { "at the other backends" } else { "at other proxies" };
-        let mut references = vec![("before", measure.count(&self.calls.before)), (elsewhere, others)];
+        let preceding = measure.count(&self.calls.preceding);
+        let mut references = vec![("before", measure.count(&self.calls.before))];
+        match self.control {
+            ControlGroup::Proxies => references.push(("at other proxies", others)),
+            ControlGroup::Backends(_) => references.push(("at the other backends", others)),
+            ControlGroup::DrainedZone => {
+                references.extend([("just before", preceding), ("at the drained zone", others)])
+            }
+        }
         let is_better = |reference: &MeasuredCalls| staged.share() >= 1.1 * reference.share() + rise_min;
         // Even a few calls can show that the change may not be the cause.
         let is_alone = references.iter().all(|(_, sample)| sample.all == 0.0 || is_better(sample));
         // The change may be the fix for a new outage, after which each open connection still fails once.
-        let preceding = measure.count(&self.calls.preceding);
         let may_be_leftover = staged.bad < LEFTOVER_CALLS_MAX
             && preceding.bad >= f64::from(thresholds.calls_min)
             && !is_better(&preceding);
@@ -304,8 +320,8 @@ impl CallRow<'_> {
     pub(crate) fn describe(&self) -> String {
         let port = name_port(self.port);
         let group = self.group;
-        match (self.viewpoint, self.routed_from) {
-            (_, Some(called)) => {
+        match (self.viewpoint, self.control) {
+            (_, ControlGroup::Backends(called)) => {
                 format!("the calls to {} that go from {group} to the backend {port}", name_port(called))
             }
             (CallViewpoint::Sent | CallViewpoint::Caller, _) => format!("the calls from {group} to {port}"),

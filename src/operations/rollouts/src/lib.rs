@@ -14,6 +14,7 @@
 //! | `selection` | which proxies a stage gets |
 //! | `calls` | whether the calls of a stage are worse than before the rollout, and worse than at the other proxies |
 //! | `backends` | whether one backend of a route is worse than the others |
+//! | `drains` | how the stages of MeshDrains differ: calls move on purpose, and the drained zone may fail |
 //! | `observation` | a zone's report about the proxies and calls of a stage |
 //! | `progress` | whether a stage continues, has passed or has failed |
 //! | `evidence` | which calls speak for a stage, and which it has not exercised |
@@ -25,6 +26,7 @@ mod automatic;
 mod backends;
 mod calls;
 mod controller;
+mod drains;
 mod evidence;
 mod observation;
 mod policies;
@@ -37,6 +39,7 @@ mod undo;
 
 pub use automatic::{CompletedWrite, DirectWrite};
 pub use controller::{RolloutZones, run};
+pub use drains::DrainStage;
 pub use observation::{StageFacts, StageObservation, StageRequest, ZoneResults};
 pub use policies::{RolloutHome, RolloutWriteError, build_write};
 pub use progress::describe_broken;

@@ -8,8 +8,9 @@ use model::kinds::mesh_rollout::{CallPair, RolloutStatus, StageCounts, StageMemb
 use serde::{Deserialize, Serialize};
 use xds::view::PolicyReach;
 
-use crate::calls::{CallRow, Regression, list_rows};
-use crate::evidence::StageCalls;
+use crate::calls::{CallRow, ControlGroup, Regression, list_rows};
+use crate::drains::{DrainStage, allow_distance};
+use crate::evidence::{StageCalls, UntestedCalls};
 
 /// A proxy whose stream broke has crashed unless it is back within this time, with the configuration that it had.
 const RECONNECT_S: u32 = 10;
@@ -111,6 +112,8 @@ pub struct StageFacts<'a> {
     /// Whether the store says that a proxy is connected to any replica.
     pub is_online: &'a dyn Fn(&str) -> bool,
     pub thresholds: TrafficThresholds,
+    /// Set if the rollout only changes MeshDrains.
+    pub drain: Option<DrainStage>,
 }
 
 impl StageFacts<'_> {
@@ -118,7 +121,13 @@ impl StageFacts<'_> {
     pub fn observe(mut self) -> StageObservation {
         let (problems, served) = (std::mem::take(&mut self.rejections), std::mem::take(&mut self.served));
         let mut observation = StageObservation { problems, served, ..StageObservation::default() };
+        let rejected = observation.problems.len();
         self.observe_streams(&mut observation);
+        // A zone is often drained because its machines are failing.
+        if self.drain == Some(DrainStage::LeavesOwnZone) {
+            observation.pending.clear();
+            observation.problems.truncate(rejected);
+        }
         self.observe_calls(&mut observation);
         shorten_problems(&mut observation.problems);
         observation
@@ -165,8 +174,18 @@ impl StageFacts<'_> {
         judged.sort_by_key(|row| row.viewpoint);
         let busy = judged.iter().filter(|row| row.calls.staged != Default::default()).count().max(1);
         let mut named = BTreeSet::new();
+        let drained = self.drain.as_ref().map(|drain| drain.sum_drained_calls(calls.rows.values().flatten()));
         for row in judged {
-            let Some(regression) = self.find_regression(row, &calls.rows[row.group], busy) else { continue };
+            let group = &calls.rows[row.group];
+            let regression = match &drained {
+                Some(drained) => {
+                    let others = &drained.get(row.port).cloned().unwrap_or_default();
+                    let row = CallRow { others, control: ControlGroup::DrainedZone, ..*row };
+                    row.find_regression(&[], &allow_distance(self.thresholds), busy)
+                }
+                None => self.find_regression(row, group, busy),
+            };
+            let Some(regression) = regression else { continue };
             match (row.viewpoint, regression.is_certain) {
                 (CallViewpoint::ReachedZone, true) => {
                     let of_zone = observation.remote_problems.entry(row.group.to_owned()).or_default();
@@ -179,7 +198,8 @@ impl StageFacts<'_> {
                 (_, false) => observation.doubt = Some(regression.message),
             }
         }
-        let untested = calls.list_untested();
+        // A drain applies to all workloads, but moves the calls of only a few.
+        let untested = if self.drain.is_some() { UntestedCalls::default() } else { calls.list_untested() };
         observation.untested_total = untested.names.len();
         observation.untested = untested.names.into_iter().take(UNTESTED_MAX).collect();
         observation.awaited = untested.awaited;
@@ -190,6 +210,9 @@ impl StageFacts<'_> {
     /// Calls that the change does not apply to count only if other proxies show that they would otherwise work. In a large
     /// stage, some application is always failing for reasons of its own.
     fn is_judged(&self, row: &CallRow<'_>) -> bool {
+        if self.drain.is_some() && row.viewpoint != CallViewpoint::Sent {
+            return false;
+        }
         let is_reached = self.reach.iter().any(|reach| row.is_reached_by(reach)) || row.is_of_gateway();
         let is_compared = row.viewpoint == CallViewpoint::ReachedZone || row.others.calls() > 0.0;
         (is_reached || is_compared) && !row.is_accepted(&self.request.accept)

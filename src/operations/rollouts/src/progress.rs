@@ -173,9 +173,11 @@ impl Progress<'_> {
         self.spec.is_promoted(self.status.stages.len())
     }
 
-    /// Names a zone that has proxies in the stages, and has not answered.
+    /// Names a zone that has proxies in the stages, and has not answered. A drain does not wait for the zone that it empties.
     fn name_silent<T>(&self, zones: &ZoneResults<T>) -> Option<String> {
-        let (zone, why) = zones.missing.iter().find(|(zone, _)| self.status.members.contains_key(*zone))?;
+        let drained = self.spec.find_drained_zone(&self.status);
+        let is_awaited = |zone: &String| self.status.members.contains_key(zone) && drained.as_ref() != Some(zone);
+        let (zone, why) = zones.missing.iter().find(|(zone, _)| is_awaited(zone))?;
         Some(format!("waiting for zone {zone}: {why:.300}"))
     }
 

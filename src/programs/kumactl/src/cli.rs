@@ -25,7 +25,9 @@ use jiff::Timestamp;
 pub(crate) use auth::{AuthCommand, CanIFlags, OtherUser};
 pub(crate) use config::{AddFlags, ConfigCommand, ControlPlanesCommand, LoginFlags};
 pub(crate) use convert::ConvertFlags;
-pub(crate) use drain::{DrainCommand, InstanceFlags, UndrainCommand};
+pub(crate) use drain::{
+    DrainCommand, DrainFlags, InstanceFlags, LabelFlags, MoveFlags, PolicyName, SuspendFlags, UndrainCommand,
+};
 pub(crate) use explain::ExplainCommand;
 pub(crate) use generate::{GenerateCommand, OfflineFlags, PermissionsFlags};
 pub(crate) use history::{HistoryFlags, RollbackFlags};
@@ -56,7 +58,7 @@ impl Documented for Cli {
     const GROUPS: &'static [(&'static str, &'static [&'static str])] = &[
         ("Read and change resources", &["get", "apply", "diff", "delete", "wait", "rollout", "history", "rollback"]),
         ("Troubleshoot", &["status", "check", "inspect", "explain", "top", "search"]),
-        ("Maintain machines", &["drain", "undrain"]),
+        ("Maintain machines and zones", &["drain", "undrain", "suspend", "resume"]),
         ("Manage access and certificates", &["auth", "generate", "revoke", "rotate"]),
         ("Operate the control plane", &["raft", "backup"]),
         ("Install and migrate", &["install", "uninstall", "export", "convert"]),
@@ -118,16 +120,20 @@ pub(crate) enum Command {
     Delete(DeleteFlags),
     /// Show what applying or deleting resources would change (exit code 0: nothing; 1: something; 2: error)
     Diff(DiffFlags),
-    /// Take an instance out of service for maintenance
+    /// Move the calls of an instance, a zone or an availability zone to others
     Drain {
         #[command(subcommand)]
         command: DrainCommand,
     },
-    /// Return a drained instance to service
+    /// Return the calls to what was drained
     Undrain {
         #[command(subcommand)]
         command: UndrainCommand,
     },
+    /// In a zone, ignore a policy of the global control plane for a limited time
+    Suspend(SuspendFlags),
+    /// End the suspension of a policy
+    Resume(PolicyName),
     /// Explain the values of a proxy, or what happens to a request
     Explain {
         #[command(subcommand)]

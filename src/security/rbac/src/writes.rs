@@ -9,7 +9,7 @@ use model::kinds::references::{is_reserved_for_tokens, is_stored_secret};
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, ZONE_MEMBERSHIP};
 use model::kri::display_name;
 use model::labels::{GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, WORKLOAD};
-use model::registry::{DATAPLANE, KINDS, MESH, MESH_IDENTITY, MESH_PROXY_PATCH, MESH_ROLLOUT, SECRET};
+use model::registry::{DATAPLANE, KINDS, MESH, MESH_IDENTITY, MESH_PROXY_PATCH, MESH_ROLLOUT, MESH_SUSPENSION, SECRET};
 use model::{Key, Labels, Spec};
 use store::State;
 
@@ -67,6 +67,10 @@ impl Permissions {
                 let why = "because localPort with the protocol HTTP can send requests to any program on the machines of the proxies";
                 self.check_with_implied(&Right { kind: Some(MESH_PROXY_PATCH), ..right })
                     .map_err(|denied| denied.explain(why))?;
+            }
+            if key.kind == MESH_SUSPENSION {
+                self.check_administrator()
+                    .map_err(|denied| denied.explain("because a suspension overrules the global control plane"))?;
             }
             self.check_granted(state, spec)
                 .map_err(|denied| denied.explain("because nobody may grant more than they have"))?;

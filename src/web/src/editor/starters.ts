@@ -28,6 +28,7 @@ export const STARTERS: Record<string, [string, object]> = {
     "Stop calling instances that fail",
     outbound({ outlierDetection: { maxEjectionPercent: 50, detectors: { totalFailures: { consecutive: 5 } } } }),
   ],
+  MeshDrain: ["Move calls away from a zone", proxy({ zone: "my-zone", percent: 10 })],
   MeshExternalService: [
     "Call a service outside the mesh",
     {

@@ -259,6 +259,22 @@ pub struct ExplainedBackend {
     pub values: Vec<EffectiveValue>,
     /// Its endpoints, grouped by zone and result. Without endpoints, one empty group says why.
     pub endpoints: Vec<EndpointGroup>,
+    /// How the caller divides its calls among zones, in the order of failover. Empty if there is no choice and no drain.
+    #[serde(default)]
+    pub zones: Vec<ZoneShare>,
+}
+
+/// One zone in the locality plan of a caller.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ZoneShare {
+    /// The name of the zone.
+    pub zone: String,
+    /// Its share of the calls to the backend while no endpoint fails, from 0 to 100.
+    pub percent: f64,
+    /// Its priority in Envoy, where 0 comes first; null if the caller never uses the zone.
+    pub priority: Option<u32>,
+    /// Why it has this share, and how many of its instances are ready.
+    pub message: String,
 }
 
 /// Endpoints that treat the request alike.

@@ -1,6 +1,7 @@
 //! Computed answers: explanations, previews, traffic, and the lists of services, proxies and policies.
 
 pub(crate) mod access;
+pub(crate) mod drain;
 pub(crate) mod effect;
 pub(crate) mod excerpt;
 pub(crate) mod explain;

@@ -197,6 +197,18 @@ codes! {
         "a zone does not answer, so the state of its proxies is unknown",
         "run `kumactl check` in that zone; if it is gone for good, delete its Zone",
         "operate/zones.md#when-something-fails";
+    ZONE_DISABLED = Warning "ZoneDisabled":
+        "a zone is disabled, so other zones cannot call its services",
+        "set `enabled: true` in its Zone; to move calls away without failing any, use `kumactl drain zone` instead",
+        "operate/zones.md#disable-or-remove-a-zone";
+    STANDBY_UNREACHABLE = Warning "StandbyUnreachable":
+        "a control plane cannot connect to the ingress of a zone that its callers would fail over to",
+        "check that the ingress runs, and that firewalls allow its port from the other zones, including their control planes",
+        "tasks/regions/failover.md#check-the-standbys";
+    STANDBY_DENIES = Warning "StandbyDenies":
+        "the instances that a caller would fail over to would refuse it",
+        "allow the caller in that zone too, or exclude the zone with `crossZone.failover`; `kumactl explain request` names the rule",
+        "tasks/regions/failover.md#check-the-standbys";
     MESH_OFFLINE = Error "MeshOffline":
         "the mesh has services, but no connected proxy",
         "start the proxies, or delete the MeshServices that are no longer used";

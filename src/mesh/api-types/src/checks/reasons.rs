@@ -88,6 +88,18 @@ reasons! {
         "an instance is out of service for maintenance",
         "when the work is done, run `kumactl undrain instance NAME`",
         "tasks/machines/maintenance.md";
+    CallsDrained:
+        "a MeshDrain moves calls away from a zone or from some instances",
+        "when the work is done, run `kumactl undrain` with the arguments of the drain, on the control plane that has the policy",
+        "tasks/regions/evacuate.md";
+    PolicySuspended:
+        "a zone ignores a policy of its global control plane for a limited time",
+        "fix or delete the policy on the global control plane before the suspension ends; then run `kumactl resume` in the zone",
+        "tasks/regions/without-global.md";
+    FailoverOff:
+        "a preference for near instances turns the failover to other zones off",
+        "add `crossZone.failover` for the MeshMultiZoneService: the type `Any` allows all zones, and `None` confirms that calls stay",
+        "tasks/regions/failover.md";
     PlaintextCallers:
         "a permissive port has callers without mTLS, which strict mTLS would refuse",
         "join the machines that the message names before you turn on strict mTLS",

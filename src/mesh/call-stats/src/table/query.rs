@@ -42,6 +42,8 @@ pub struct TrafficQuery {
 pub enum SeriesFilter {
     /// The totals, and optionally the callers, each as one bucket for the window.
     Sums { window_s: u32, with_callers: bool },
+    /// The calls that each instance has received, as one bucket for the window.
+    Instances { window_s: u32 },
     /// The totals over the last hour.
     History,
     /// All series and samples. With `with_outgoing`, also the calls that the services make, and those that routes lead away
@@ -141,7 +143,7 @@ impl TrafficQuery {
                 Details { with_outgoing: true } | Sums { with_callers: true, .. },
                 SeriesSubject::Caller(_, routed_from),
             ) => has_port || routed_from.as_ref().is_some_and(|called| self.has_service(&called.service)),
-            (Details { .. }, _) => has_port,
+            (Details { .. }, _) | (SeriesFilter::Instances { .. }, SeriesSubject::Instance(_)) => has_port,
             _ => has_port && subject.is_total(),
         }
     }
@@ -165,7 +167,7 @@ impl Reader<'_> {
     fn read_port(&mut self, port: Arc<ReportedPort>, stored: MutexGuard<'_, PortSeries>) -> PortSnapshot {
         let (query, now, current) = (self.query, self.now, window_start(self.now, CURRENT_S));
         let window_s = match query.series {
-            SeriesFilter::Sums { window_s, .. } => Some(window_s),
+            SeriesFilter::Sums { window_s, .. } | SeriesFilter::Instances { window_s } => Some(window_s),
             SeriesFilter::Suspects(_) => Some(CURRENT_S),
             SeriesFilter::History | SeriesFilter::Details { .. } => None,
         };

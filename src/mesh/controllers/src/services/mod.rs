@@ -2,6 +2,7 @@
 //! the status of MeshServices, and the addresses at which other zones reach them. `drain` is no controller: it plans the
 //! writes with which operators start and end the maintenance of an instance.
 
+pub mod capacity;
 pub mod count_pacer;
 pub mod drain;
 pub mod hostnames;

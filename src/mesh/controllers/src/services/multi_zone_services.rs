@@ -15,6 +15,7 @@ pub fn reconcile(pass: &mut Pass) {
         let Some(spec) = multi.spec::<MeshMultiZoneService>() else { continue };
         let wanted = spec.selector.mesh_service.match_labels.clone().unwrap_or_default();
         let services = pass.index().services(&key.mesh, &wanted);
+        services.iter().for_each(|service| pass.recount(service.clone()));
         let label = |service: &model::Resource, key| service.label(key).unwrap_or_default().to_owned();
         let mut matched: Vec<_> = services
             .iter()

@@ -18,11 +18,12 @@ use model::{Key, Labels, Resource, Spec};
 use super::super::pass::Pass;
 use super::super::selectors::{selects, serves_all_ports};
 use super::super::settings::ControllerSettings;
+use super::capacity::{CapacityTimers, count_capacity};
 use super::count_pacer::CountPacer;
 use crate::identities::mesh_ca::{self, has_provider};
 
 /// Updates state, identities and status of local MeshServices.
-pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, pacer: &mut CountPacer) {
+pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, pacer: &mut CountPacer, timers: &mut CapacityTimers) {
     let mut by_mesh: BTreeMap<Arc<str>, MeshIdentities<'_>> = BTreeMap::new();
     for key in pass.work_set().services.clone() {
         let Some(service) = pass.state().get(&key).filter(|s| s.is_local()).cloned() else { continue };
@@ -59,9 +60,16 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, pacer: &mut Cou
         let tls = MeshServiceTls { status: Some(mesh_identities.tls(&status, &selected)) };
         // `kumactl check` needs to know whether a service has any instance.
         let is_urgent = has_new_spec || tls != status.tls || proxies.total.min(status.dataplane_proxies.total) == 0;
-        if proxies != status.dataplane_proxies && (is_urgent || pacer.allows_write(pass, &key)) {
+        let capacity = count_capacity(pass, &service, &selected, proxies.healthy);
+        let lacks_instances = [capacity, status.capacity].iter().flatten().any(|it| it.ready < it.expected);
+        let moves_calls = capacity != status.capacity && lacks_instances;
+        if (proxies, capacity) != (status.dataplane_proxies, status.capacity)
+            && (is_urgent || moves_calls || pacer.allows_write(pass, &key))
+        {
             status.dataplane_proxies = proxies;
+            status.capacity = capacity;
         }
+        status.published_capacity = timers.publish(pass, &key, &status);
         status.tls = tls;
         pass.put_status(&service.key, status);
     }

@@ -121,6 +121,12 @@ reasons! {
     RedirectionRepaired,
     /// Warning: an instance is out of service for maintenance.
     InstanceDrained,
+    /// Warning: a MeshDrain moves calls away from a zone or from some instances.
+    CallsDrained,
+    /// Warning: a zone ignores a policy of its global control plane for a limited time.
+    PolicySuspended,
+    /// Warning: a MeshLoadBalancingStrategy prefers near instances, and so turns the failover to other zones off.
+    FailoverOff,
     /// Warning: a permissive port has had callers without mTLS, which strict mTLS would refuse.
     PlaintextCallers,
     /// Warning: a node port, load balancer or external IP leads to a port that accepts only mTLS.
@@ -205,6 +211,9 @@ impl FaultReason {
                 | Self::RedirectionBypassed
                 | Self::RedirectionRepaired
                 | Self::InstanceDrained
+                | Self::CallsDrained
+                | Self::PolicySuspended
+                | Self::FailoverOff
                 | Self::ExternalTrafficRefused
                 | Self::IngressRefused
                 | Self::ScrapeRefused

@@ -87,6 +87,9 @@ pub struct OutlierDetection {
     pub detectors: Option<Detectors>,
     /// If less than this percentage of endpoints is healthy, calls go to all of them. 0 disables this.
     pub healthy_panic_threshold: Option<IntOrString>,
+    /// For the detectors, an HTTP response counts as an error if its headers take longer than this. The caller still gets the
+    /// response. Only in `to`. Not in Kuma.
+    pub slow_response_threshold: Option<GoDuration>,
 }
 
 /// What makes an endpoint an outlier.
@@ -156,11 +159,20 @@ impl SpecType for MeshCircuitBreaker {
         for (i, rule) in self.rules.iter().enumerate() {
             // The reference still says `from` here.
             violations.nest(&format!("spec.from[{i}].default"), rule.default.violations());
+            if rule.default.slow_threshold().is_some() {
+                let field = format!("spec.rules[{i}].default.outlierDetection.slowResponseThreshold");
+                violations.add(field, "has no effect on incoming calls, which have only one endpoint: use spec.to");
+            }
         }
     }
 }
 
 impl CircuitBreakerConf {
+    /// The `slowResponseThreshold` of the outlier detection.
+    pub fn slow_threshold(&self) -> Option<GoDuration> {
+        self.outlier_detection.as_ref()?.slow_response_threshold
+    }
+
     fn violations(&self) -> Violations {
         let mut violations = Violations::new();
         if self.connection_limits.is_none() && self.outlier_detection.is_none() {
@@ -195,6 +207,7 @@ impl OutlierDetection {
         let mut violations = Violations::new();
         positive(&mut violations, "interval", self.interval);
         positive(&mut violations, "baseEjectionTime", self.base_ejection_time);
+        positive(&mut violations, "slowResponseThreshold", self.slow_response_threshold);
         at_most_100(&mut violations, "maxEjectionPercent", self.max_ejection_percent);
         if let Some(threshold) = &self.healthy_panic_threshold {
             percentage(&mut violations, "healthyPanicThreshold", threshold);

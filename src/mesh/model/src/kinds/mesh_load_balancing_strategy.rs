@@ -38,6 +38,9 @@ pub struct LoadBalancingConf {
     pub load_balancer: Option<LoadBalancer>,
     /// The parts of a request that `RingHash` and `Maglev` hash.
     pub hash_policies: Option<Vec<HashPolicy>>,
+    /// The time during which the share of a new instance grows from a tenth to its full size. Needs `RoundRobin` or
+    /// `LeastRequest`. Not in Kuma.
+    pub warm_up: Option<GoDuration>,
 }
 
 /// Which endpoints are preferred.
@@ -47,10 +50,28 @@ pub struct LoadBalancingConf {
 pub struct LocalityAwareness {
     /// Spreads calls over all zones instead of preferring the local one.
     pub disabled: Option<bool>,
-    /// Preferences among the endpoints in the zone of the caller.
+    /// Preferences among the endpoints in the zone of the caller. With it, calls fail over only as `crossZone` allows.
     pub local_zone: Option<LocalZone>,
     /// When calls fail over to other zones, and to which.
     pub cross_zone: Option<CrossZone>,
+}
+
+impl LocalityAwareness {
+    /// Whether calls to a MeshMultiZoneService may leave the zone only as `crossZone.failover` allows.
+    pub fn restricts_zones(&self) -> bool {
+        self.disabled != Some(true) && (self.local_zone.is_some() || self.cross_zone.is_some())
+    }
+
+    /// The affinity tags that are in effect.
+    pub fn affinity_tags(&self) -> &[AffinityTag] {
+        let local = self.local_zone.as_ref().filter(|_| self.disabled != Some(true));
+        local.and_then(|local| local.affinity_tags.as_deref()).unwrap_or_default()
+    }
+
+    /// The items of `crossZone.failover`.
+    pub fn failover(&self) -> &[Failover] {
+        self.cross_zone.as_ref().and_then(|cross| cross.failover.as_deref()).unwrap_or_default()
+    }
 }
 
 /// Preferences within the zone.
@@ -142,7 +163,7 @@ pub struct ToZones {
 /// Share of healthy endpoints below which calls go elsewhere.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailoverThreshold {
-    /// Calls fail over if less than this percentage of endpoints is healthy. Default: `50`.
+    /// Calls fail over if less than this percentage of the instances of a zone is ready. Default: `50`.
     pub percentage: IntOrString,
 }
 

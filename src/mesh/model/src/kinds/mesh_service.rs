@@ -1,5 +1,6 @@
 //! MeshService: a destination inside the mesh, and the dataplanes behind it.
 
+mod capacity;
 mod endpoints;
 mod without_sidecar;
 
@@ -7,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
+pub use self::capacity::ServiceCapacity;
 pub use self::endpoints::{EndpointState, PodEndpoint, ServiceEndpoints};
 use super::destination::{Address, HostnameGeneratorStatus, Vip};
 use super::destination_ports;
@@ -181,6 +183,10 @@ pub struct MeshServiceStatus {
     pub dataplane_proxies: DataplaneProxies,
     /// The endpoints of its Kubernetes Service. Not in Kuma.
     pub endpoints: Option<ServiceEndpoints>,
+    /// Its ready and expected instances, if it is part of a MeshMultiZoneService. Not in Kuma.
+    pub capacity: Option<ServiceCapacity>,
+    /// The capacity that other zones know. It follows lasting changes only. Not in Kuma.
+    pub published_capacity: Option<ServiceCapacity>,
 }
 
 text_enum! {

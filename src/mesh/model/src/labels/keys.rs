@@ -38,6 +38,8 @@ pub const APPLY_SET: &str = "applyset.kuma.io/name";
 pub const MANAGED_BY: &str = "kuma.io/managed-by";
 /// When a generated MeshService lost its last dataplane.
 pub const DELETION_GRACE_PERIOD_STARTED_AT: &str = "kuma.io/deletion-grace-period-started-at";
+/// On the copy of a MeshService, the numbers of its ready and expected instances.
+pub const CAPACITY: &str = "kuma.io/capacity";
 /// Beginning of the labels that track which labels a generator propagated.
 pub const PROPAGATED_KEY_PREFIX: &str = "kuma.io/pkey-";
 /// Kubernetes Service behind a MeshService.

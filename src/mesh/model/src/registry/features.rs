@@ -3,15 +3,19 @@
 
 use std::collections::BTreeSet;
 
-use super::{KINDS, MESH_ROLLOUT, MESH_SERVICE, MESH_TRAFFIC_PERMISSION};
+use super::{
+    KINDS, MESH_CIRCUIT_BREAKER, MESH_LOAD_BALANCING_STRATEGY, MESH_ROLLOUT, MESH_SERVICE, MESH_TRAFFIC_PERMISSION,
+};
 use crate::descriptor::{Kind, Since};
+use crate::kinds::mesh_circuit_breaker::MeshCircuitBreaker;
+use crate::kinds::mesh_load_balancing_strategy::MeshLoadBalancingStrategy;
 use crate::kinds::mesh_rollout::MeshRollout;
 use crate::kinds::mesh_service::MeshService;
 use crate::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
 use crate::resource::Spec;
 
 /// The fields that must not be ignored. Add a line for each new one; new kinds need none.
-const FIELDS: [ReleaseFeature; 3] = [
+const FIELDS: [ReleaseFeature; 5] = [
     ReleaseFeature {
         name: "conditions of permissions",
         since: Since::Release0_2,
@@ -30,6 +34,24 @@ const FIELDS: [ReleaseFeature; 3] = [
         kind: MESH_ROLLOUT,
         is_used_by: |spec| {
             spec.get::<MeshRollout>().is_some_and(|it| it.strategy.backend.is_some() || it.stops.is_some())
+        },
+    },
+    ReleaseFeature {
+        name: "warm-up of instances",
+        since: Since::Release0_3,
+        kind: MESH_LOAD_BALANCING_STRATEGY,
+        is_used_by: |spec| {
+            spec.get::<MeshLoadBalancingStrategy>()
+                .is_some_and(|it| it.to.iter().any(|to| to.default.warm_up.is_some()))
+        },
+    },
+    ReleaseFeature {
+        name: "ejection of slow endpoints",
+        since: Since::Release0_3,
+        kind: MESH_CIRCUIT_BREAKER,
+        is_used_by: |spec| {
+            spec.get::<MeshCircuitBreaker>()
+                .is_some_and(|it| it.to.iter().any(|to| to.default.slow_threshold().is_some()))
         },
     },
 ];

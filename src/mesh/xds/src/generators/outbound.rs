@@ -82,8 +82,15 @@ pub struct Endpoint {
     pub tags: Labels,
     /// Its location, if known.
     pub locality: Option<Locality>,
-    /// Whether only a caller that has no other endpoint gets it.
+    /// Whether it is believed not to work, so that callers try it after all others.
     pub is_last_resort: bool,
+}
+
+impl Endpoint {
+    /// The zone of the ingress that it is; `None` for an endpoint in this zone.
+    pub fn remote_zone(&self) -> Option<&str> {
+        self.locality.as_ref().filter(|it| it.priority == OTHER_ZONE_PRIORITY).map(|it| it.zone.as_str())
+    }
 }
 
 /// The address of an outbound listener and its destination.
@@ -174,15 +181,7 @@ pub fn endpoints(name: &Kri, destination: &Kri, endpoints: &[Endpoint]) -> Endpo
 
 /// Endpoints with all their labels, grouped by locality, in a fixed order.
 pub fn load_assignment(name: &str, endpoints: &[Endpoint]) -> ClusterLoadAssignment {
-    load_assignment_with(name, endpoints, &EndpointLabels::all())
-}
-
-/// The same with only some labels.
-pub(crate) fn load_assignment_with<'a>(
-    name: &str,
-    endpoints: impl IntoIterator<Item = &'a Endpoint>,
-    labels: &EndpointLabels,
-) -> ClusterLoadAssignment {
+    let labels = &EndpointLabels::all();
     let mut groups: BTreeMap<Option<&Locality>, Vec<&Endpoint>> = BTreeMap::new();
     for endpoint in endpoints {
         groups.entry(endpoint.locality.as_ref()).or_default().push(endpoint);
@@ -196,7 +195,7 @@ pub(crate) fn load_assignment_with<'a>(
                 ..Default::default()
             }),
             priority: locality.map_or(0, |l| l.priority),
-            lb_endpoints: members.into_iter().map(|endpoint| lb_endpoint(endpoint, labels)).collect(),
+            lb_endpoints: members.into_iter().map(|endpoint| lb_endpoint(endpoint, endpoint.weight, labels)).collect(),
             ..Default::default()
         }
     };
@@ -207,9 +206,9 @@ pub(crate) fn load_assignment_with<'a>(
     }
 }
 
-fn lb_endpoint(endpoint: &Endpoint, labels: &EndpointLabels) -> LbEndpoint {
+pub(crate) fn lb_endpoint(endpoint: &Endpoint, weight: u32, labels: &EndpointLabels) -> LbEndpoint {
     LbEndpoint {
-        load_balancing_weight: Some(UInt32Value { value: endpoint.weight }),
+        load_balancing_weight: Some(UInt32Value { value: weight }),
         metadata: labels.metadata(&endpoint.tags),
         ..endpoint_of(socket_address(&endpoint.address, endpoint.port))
     }

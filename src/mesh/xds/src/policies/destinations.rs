@@ -4,17 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
-use model::registry::MESH_SERVICE;
+use model::registry::{MESH_MULTI_ZONE_SERVICE, MESH_SERVICE, ROUTES};
 use model::{Fault, FaultReason};
-use policy::ResourceRule;
+use policy::backend::list_in_route;
+use policy::{ResourceRule, Shadow};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::generators::outbound::{self, DestinationPort, OutboundListener, OutboundTraits, Split};
 use crate::generators::tls::TlsIdentity;
+use crate::locality::name_route_variant;
 use crate::names::{Kri, part_of};
 use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
-use crate::view::MeshView;
+use crate::view::{DataplaneEntry, Details, MeshView};
 
 /// The destinations that routes can refer to.
 pub trait Destinations {
@@ -25,6 +27,11 @@ pub trait Destinations {
     /// Resolves a backend of a route in `namespace` for calls to `called`. The section is kept as written; for a
     /// MeshService without one it is its only port, if it has a single one.
     fn resolve(&self, namespace: &str, called: &Kri, backend: &BackendRef) -> Option<Kri>;
+
+    /// The MeshServices of a MeshMultiZoneService; none for other destinations.
+    fn list_members(&self, _service: &Kri) -> &[Kri] {
+        &[]
+    }
 }
 
 impl Destinations for MeshView {
@@ -41,6 +48,13 @@ impl Destinations for MeshView {
             .kri;
         let only_port = MeshView::port(self, &kri).filter(|_| kri.kind == MESH_SERVICE && kri.section.is_empty());
         Some(only_port.map_or(kri, |port| port.port.kri.clone()))
+    }
+
+    fn list_members(&self, service: &Kri) -> &[Kri] {
+        match self.destination(service).map(|it| &it.details) {
+            Some(Details::MultiZone(members)) => members,
+            _ => &[],
+        }
     }
 }
 
@@ -68,7 +82,7 @@ pub(super) struct Backend {
     pub name: Kri,
     pub port: DestinationPort,
     pub weight: u32,
-    /// Ends the name of its cluster, if a gateway calls the port in another way than sidecars do.
+    /// Ends the name of its cluster, if a gateway calls the port in another way than sidecars do, or if it prefers a zone.
     pub variant: Option<String>,
 }
 
@@ -88,6 +102,53 @@ impl Backend {
         let name = destinations.resolve(namespace, called, backend)?;
         let port = destinations.port(&name)?;
         Some(Self { name, port, weight: backend.weight, variant: None })
+    }
+}
+
+/// Keeps the failover of a route that divides the calls to a MeshMultiZoneService among its zones.
+///
+/// Envoy never moves the share of one backend to another. So each backend that stands for all instances in a zone is replaced by a
+/// cluster of the called service itself, which prefers that zone and fails over to the other zones of the route.
+pub(super) fn keep_failover<'a>(
+    destinations: &dyn Destinations,
+    called: &Backend,
+    backends: impl IntoIterator<Item = &'a mut Backend>,
+) {
+    let members = destinations.list_members(&called.port.kri);
+    let is_whole_zone = |backend: &&mut Backend| {
+        let port = &backend.port.kri;
+        let in_zone = Vec::from_iter(members.iter().filter(|member| member.zone == port.zone));
+        let called_port = |member: &Kri| destinations.port(&member.with_section(&called.port.kri.section));
+        matches!(in_zone[..], [only] if called_port(only).is_some_and(|it| it.kri == *port))
+    };
+    let shares = Vec::from_iter(backends.into_iter().filter(is_whole_zone));
+    let zones = BTreeSet::from_iter(shares.iter().map(|backend| Arc::clone(&backend.port.kri.zone)));
+    for backend in shares.into_iter().filter(|_| zones.len() > 1) {
+        let own = &backend.port.kri.zone;
+        let ordered = [own].into_iter().chain(zones.iter().filter(|zone| *zone != own));
+        let variant = Some(name_route_variant(ordered.map(|zone| &**zone)));
+        *backend = Backend { weight: backend.weight, variant, ..called.clone() };
+    }
+}
+
+impl MeshView {
+    /// The clusters among which a caller divides its calls to a port, with their weights. There are several only for a route to
+    /// which [`keep_failover`] applies.
+    pub fn list_zone_clusters(&self, caller: &DataplaneEntry, port: &DestinationPort) -> Vec<(String, u32)> {
+        let called = Backend { name: port.kri.clone(), port: port.clone(), weight: 1, variant: None };
+        let kinds = ROUTES.into_iter().filter(|_| port.kri.kind == MESH_MULTI_ZONE_SERVICE);
+        let routes =
+            kinds.filter_map(|kind| Some(self.policies().rules_for(kind)?.rules(&caller.subject, Shadow::Excluded)));
+        let mut backends = Vec::new();
+        for item in routes.filter_map(|rules| rules.to.compute(&port.kri)?.origin.last().cloned()).take(1) {
+            let written = list_in_route(&item.policy.spec.to[item.rule_index].conf).filter(|it| it.weight > 0);
+            backends
+                .extend(written.filter_map(|it| Backend::resolve(self, &item.policy.kri.namespace, &port.kri, &it)));
+        }
+        keep_failover(self, &called, &mut backends);
+        backends.retain(|backend| backend.variant.is_some());
+        let clusters = if backends.is_empty() { std::slice::from_ref(&called) } else { &backends };
+        clusters.iter().map(|backend| (backend.name_cluster().to_string(), backend.weight)).collect()
     }
 }
 

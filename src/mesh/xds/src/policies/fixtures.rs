@@ -14,7 +14,7 @@ use crate::bootstrap::ProxyMetadata;
 use crate::generators::envoy_builders::{cluster_route, prefix_match};
 use crate::generators::inbound::{self, InboundListener, InboundTraits};
 use crate::generators::internal_addresses::InternalAddresses;
-use crate::generators::outbound::{self, DestinationPort, Endpoint, Locality, OutboundListener, OutboundTraits, Split};
+use crate::generators::outbound::{self, DestinationPort, OutboundListener, OutboundTraits, Split};
 use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::json::to_json;
@@ -263,26 +263,8 @@ fn add_outbounds(set: &mut ResourceSet, identity: Option<&TlsIdentity>) {
         };
         set.add_listener(listener);
         set.add_cluster(outbound::cluster(&kri, &port, identity).expect("a server name"));
-        set.add_endpoints(outbound::endpoints(&kri, &kri, &endpoints()));
+        set.add_endpoints(outbound::endpoints(&kri, &kri, &[]));
     }
-}
-
-/// Two endpoints in the local zone, and one in each of two others.
-fn endpoints() -> Vec<Endpoint> {
-    let endpoint = |address: &str, zone: &str, node: &str| Endpoint {
-        address: address.to_owned(),
-        port: 8080,
-        weight: 1,
-        is_last_resort: false,
-        tags: [("kuma.io/zone".to_owned(), zone.to_owned()), ("node".to_owned(), node.to_owned())].into(),
-        locality: Some(Locality { zone: zone.to_owned(), ..Default::default() }),
-    };
-    vec![
-        endpoint("10.1.0.1", "east", "n1"),
-        endpoint("10.1.0.2", "east", "n2"),
-        endpoint("10.2.0.1", "west", "n3"),
-        endpoint("10.3.0.1", "north", "n4"),
-    ]
 }
 
 /// A listener as JSON.
@@ -293,9 +275,4 @@ pub(super) fn listener(set: &ResourceSet, name: &str) -> Value {
 /// A cluster as JSON.
 pub(super) fn cluster(set: &ResourceSet, name: &str) -> Value {
     to_json(&set.clusters[name].clone().pack()).expect("JSON")
-}
-
-/// The endpoints of a cluster as JSON.
-pub(super) fn load_assignment(set: &ResourceSet, name: &str) -> Value {
-    to_json(&*set.endpoints[name].endpoints).expect("JSON")
 }

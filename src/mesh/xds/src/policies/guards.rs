@@ -1,7 +1,6 @@
 //! Protects a proxy from callers and servers. It follows the policies, so that patches find Kuma's filters.
 
 pub(crate) mod direct_access;
-pub(crate) mod duplicate_endpoints;
 pub(crate) mod health_checks;
 pub(crate) mod other_zones;
 pub(crate) mod out_of_scope;

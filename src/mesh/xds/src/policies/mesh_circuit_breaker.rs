@@ -2,6 +2,8 @@
 //! Resource: Kuma `MeshCircuitBreaker`. Touches: Cluster.circuit_breakers, Cluster.outlier_detection,
 //! Cluster.common_lb_config.healthy_panic_threshold.
 
+mod slow_responses;
+
 use model::defaults::NO_LIMIT;
 use model::kinds::duration::GoDuration;
 use model::kinds::int_or_string::IntOrString;
@@ -37,14 +39,31 @@ fn edit(edit: &mut Edit<'_>) {
             apply(&conf, &mut cluster.cluster);
         }
     }
-    for (destination, cluster) in edit.set.destination_clusters_mut() {
-        if let Some(conf) = edit.unapplied.to::<CircuitBreakerConf>(edit.rules.to.compute(&destination)) {
-            apply(&conf, &mut cluster.cluster);
-        }
-    }
+    edit_destinations(edit);
     // The passthrough has no other endpoint to choose, so it gets no outlier detection.
     if let Some(conf) = edit.read_mesh_wide_conf::<CircuitBreakerConf>() {
         edit.set.passthrough_clusters_mut().for_each(|cluster| apply_limits(&conf, &mut cluster.cluster));
+    }
+}
+
+fn edit_destinations(edit: &mut Edit<'_>) {
+    let mut measures_responses = false;
+    for (destination, cluster) in edit.set.destination_clusters_mut() {
+        let rule = edit.rules.to.compute(&destination);
+        let Some(conf) = edit.unapplied.to::<CircuitBreakerConf>(rule) else { continue };
+        apply(&conf, &mut cluster.cluster);
+        let is_judged = cluster.protocol.is_http() && cluster.cluster.outlier_detection.is_some();
+        let Some(threshold) = conf.slow_threshold().filter(|_| is_judged) else { continue };
+        if edit.proxy.has_old_envoy {
+            let policy = rule.and_then(|rule| rule.origin.last()).map(|origin| &origin.policy);
+            edit.unapplied.blame(policy, "slowResponseThreshold needs a newer Envoy: upgrade the proxy");
+        } else {
+            slow_responses::count_as_errors(cluster, threshold.to_std());
+            measures_responses = true;
+        }
+    }
+    if measures_responses {
+        slow_responses::hide_header(edit.set);
     }
 }
 

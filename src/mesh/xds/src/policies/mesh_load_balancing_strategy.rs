@@ -1,13 +1,12 @@
 //! MeshLoadBalancingStrategy: load balancing between endpoints.
-//! Resource: Kuma `MeshLoadBalancingStrategy`. Touches: Cluster.lb_policy, RouteAction.hash_policy,
-//! ClusterLoadAssignment.
+//! Resource: Kuma `MeshLoadBalancingStrategy`. Touches: Cluster.lb_policy, RouteAction.hash_policy.
 //!
-//! Without a policy, endpoints in the local zone have priority.
+//! Its preferences for zones and near instances are part of the plan in [`crate::locality`].
 
 pub(crate) mod client_affinity;
-mod locality;
 mod sessions;
 
+use model::kinds::duration::GoDuration;
 use model::kinds::mesh_load_balancing_strategy::{
     HashFunction, HashPolicy, HashPolicyType, LoadBalancer, LoadBalancerType, LoadBalancingConf, RingHash,
 };
@@ -18,7 +17,8 @@ use super::{Edit, Part, PolicyPlugin, Reads};
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::cluster::common_lb_config::{LocalityConfigSpecifier, LocalityWeightedLbConfig};
 use crate::envoy::cluster::cluster::{
-    LbConfig, LbPolicy, LeastRequestLbConfig, MaglevLbConfig, RingHashLbConfig, ring_hash_lb_config,
+    LbConfig, LbPolicy, LeastRequestLbConfig, MaglevLbConfig, RingHashLbConfig, RoundRobinLbConfig, SlowStartConfig,
+    ring_hash_lb_config,
 };
 use crate::envoy::core::RuntimeDouble;
 use crate::envoy::duration;
@@ -26,12 +26,13 @@ use crate::envoy::route::route_action::{ClusterSpecifier, HashPolicy as EnvoyHas
 use crate::envoy::route::weighted_cluster::RandomValueSpecifier;
 use crate::envoy::route::{Route, route::Action};
 use crate::envoy::{BoolValue, UInt32Value};
+use crate::locality::weighs_localities;
 use crate::resource_set::{Origin, routes_mut};
 use envoy_types::pb::google::protobuf::UInt64Value;
 
 pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
     kind: registry::MESH_LOAD_BALANCING_STRATEGY,
-    edits: &[(Part::Outbound, &[Reads::DestinationRules]), (Part::Endpoints, &[Reads::DestinationRules])],
+    edits: &[(Part::Outbound, &[Reads::DestinationRules])],
     edit,
 };
 
@@ -40,7 +41,6 @@ const ACTIVE_REQUEST_BIAS_KEY: &str = "upstream.least_request.active_request_bia
 
 fn edit(edit: &mut Edit<'_>) {
     clusters(edit);
-    endpoints(edit);
     outbound_routes(edit);
     egress_routes(edit);
 }
@@ -49,7 +49,7 @@ fn edit(edit: &mut Edit<'_>) {
 pub(crate) fn replaces_hints(rule: &policy::ResourceRule) -> bool {
     let conf = rule.conf.typed::<LoadBalancingConf>().ok();
     let awareness = conf.as_ref().and_then(|conf| conf.locality_awareness.as_ref());
-    awareness.is_some_and(|awareness| locality::is_disabled(awareness) || locality::has_affinity(awareness))
+    awareness.is_some_and(|awareness| awareness.disabled == Some(true) || !awareness.affinity_tags().is_empty())
 }
 
 fn clusters(edit: &mut Edit<'_>) {
@@ -59,8 +59,14 @@ fn clusters(edit: &mut Edit<'_>) {
         if let Some(balancer) = &conf.load_balancer {
             balance(&mut cluster.cluster, balancer);
         }
+        if let Some(window) = conf.warm_up
+            && !warm_up(&mut cluster.cluster, window)
+        {
+            let policy = rule.and_then(|rule| rule.origin.last()).map(|origin| &origin.policy);
+            edit.unapplied.blame(policy, "warmUp has no effect: it needs the loadBalancer RoundRobin or LeastRequest");
+        }
         // Endpoints of external services keep their own priorities.
-        if cluster.origin == Origin::Outbound && conf.locality_awareness.as_ref().is_some_and(locality::has_affinity) {
+        if cluster.origin == Origin::Outbound && weighs_localities(&conf, &destination) {
             cluster.cluster.common_lb_config.get_or_insert_default().locality_config_specifier =
                 Some(LocalityConfigSpecifier::LocalityWeightedLbConfig(LocalityWeightedLbConfig::default()));
             limit_ring(&mut cluster.cluster);
@@ -82,23 +88,20 @@ fn limit_ring(cluster: &mut Cluster) {
     }
 }
 
-fn endpoints(edit: &mut Edit<'_>) {
-    let proxy = edit.proxy;
-    for (destination, endpoints) in edit.set.outbound_endpoints_mut() {
-        let conf = edit.unapplied.to::<LoadBalancingConf>(edit.rules.to.for_destination(&destination));
-        let awareness = conf.as_ref().and_then(|conf| conf.locality_awareness.as_ref());
-        let external = destination.kind == registry::MESH_EXTERNAL_SERVICE;
-        match awareness.filter(|awareness| locality::regroups(awareness) && !external) {
-            Some(awareness) => {
-                let rebuilt = locality::rebuild(&endpoints.endpoints, awareness, proxy);
-                *endpoints.edit() = rebuilt;
-            }
-            None => {
-                let prefer_local = !awareness.is_some_and(locality::is_disabled);
-                locality::prefer_zone(endpoints, proxy.zone, prefer_local);
-            }
-        }
-    }
+/// Enables Envoy's slow start, which begins with a tenth of the weight. Returns `false` if the load balancer has none.
+fn warm_up(cluster: &mut Cluster, window: GoDuration) -> bool {
+    let default = match cluster.lb_policy() {
+        LbPolicy::RoundRobin => LbConfig::RoundRobinLbConfig(RoundRobinLbConfig::default()),
+        LbPolicy::LeastRequest => LbConfig::LeastRequestLbConfig(LeastRequestLbConfig::default()),
+        _ => return false,
+    };
+    let slow_start = match cluster.lb_config.get_or_insert(default) {
+        LbConfig::RoundRobinLbConfig(config) => &mut config.slow_start_config,
+        LbConfig::LeastRequestLbConfig(config) => &mut config.slow_start_config,
+        _ => return false,
+    };
+    *slow_start = Some(SlowStartConfig { slow_start_window: Some(duration(window.to_std())), ..Default::default() });
+    true
 }
 
 fn outbound_routes(edit: &mut Edit<'_>) {

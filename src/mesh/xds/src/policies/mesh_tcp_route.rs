@@ -9,7 +9,7 @@ use model::kinds::target_ref::BackendRef;
 use model::{Fault, Kri};
 use policy::Rules;
 
-use super::destinations::{Backend, Clusters, OutboundInputs, read_conf};
+use super::destinations::{Backend, Clusters, OutboundInputs, keep_failover, read_conf};
 use crate::generators::outbound::{OutboundListener, Split, tcp_listener};
 use crate::protocol::Protocol;
 use crate::resource_set::{ListenerResource, ResourceSet};
@@ -89,8 +89,9 @@ fn splits(rules: &TcpRules, own: &Backend, inputs: &OutboundInputs<'_>, clusters
         }
         Backend::resolve(inputs.destinations, &rules.namespace, &own.name, reference)
     };
-    let backends = refs.iter().filter(|reference| reference.weight > 0).filter_map(resolve);
-    backends.map(|backend| clusters.split(&backend)).collect()
+    let mut backends = Vec::from_iter(refs.iter().filter(|reference| reference.weight > 0).filter_map(resolve));
+    keep_failover(inputs.destinations, own, &mut backends);
+    backends.iter().map(|backend| clusters.split(backend)).collect()
 }
 
 #[cfg(test)]

@@ -25,8 +25,6 @@ pub enum Part {
     Outbound,
     /// Listeners of a gateway. They are assembled from inbounds and outbounds that policies have edited.
     Gateway,
-    /// Endpoints of one cluster.
-    Endpoints,
     /// Listeners and clusters for redirected connections that match no inbound or outbound.
     Passthrough,
     /// The listeners of the inbound passthrough of a Pod with an identity. They have permissions, so fewer proxies share them.
@@ -120,15 +118,14 @@ impl PolicyPlugin {
 }
 
 impl ProxyTraits<'_> {
-    /// What policies can read about the proxy to edit a part. For endpoints and documents, the caller has already reduced
+    /// What policies can read about the proxy to edit a part. For documents, the caller has already reduced
     /// the labels and the metadata to those in the key.
     fn visible_in(&self, part: Part) -> Self {
-        let Self { inbounds, authorization_checks, passthrough, trust_domains, labels, .. } = *self;
+        let Self { inbounds, authorization_checks, passthrough, trust_domains, .. } = *self;
         match part {
             Part::Base | Part::ExtendedBase | Part::Whole => *self,
             Part::Inbounds => Self { inbounds, authorization_checks, trust_domains, ..self.anonymous() },
             Part::Outbound | Part::Gateway => self.anonymous(),
-            Part::Endpoints => Self { labels, ..self.anonymous() },
             Part::Passthrough => {
                 let address = if is_ipv6(self.address) { "::" } else { "0.0.0.0" };
                 Self { address, inbounds, passthrough, ..self.anonymous() }

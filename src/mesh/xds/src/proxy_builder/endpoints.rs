@@ -7,18 +7,19 @@ mod outbound;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::registry::MESH_LOAD_BALANCING_STRATEGY;
+use model::registry::{MESH_DRAIN, MESH_LOAD_BALANCING_STRATEGY};
 use model::{Fault, Kri};
 
 pub(crate) use self::affinity::Affinity;
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
+use super::policy_inputs::hash_proxy_conf;
 use crate::encode::encode;
-use crate::generators::outbound::{Endpoint, EndpointLabels, load_assignment_with};
-use crate::policies::{self, Part, ProxyTraits, UnappliedPolicies, guards};
+use crate::generators::outbound::EndpointLabels;
+use crate::locality::{LocalityPlan, LocalityRules, list_drains, list_route_zones};
 use crate::proxy_config::{EncodedResource, Layer, ResourceType, VersionedResource};
-use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
-use crate::view::{CallerLocation, EndpointSet, EndpointsVersion, MeshView, TopologyLevel};
+use crate::resource_set::Origin;
+use crate::view::{CallerLocation, EndpointSet, EndpointsVersion, MeshView, TopologyLevel, ZoneCapacities};
 
 /// A cluster that gets its endpoints from the control plane.
 #[derive(Clone, Debug)]
@@ -133,7 +134,8 @@ impl ProxyContext<'_> {
         source: impl FnOnce() -> S,
         former: Option<&Arc<EndpointsPart>>,
     ) -> Arc<EndpointsPart> {
-        let policies = inputs.affinity.as_ref().map(|affinity| affinity.key(self));
+        let drains = self.rules.get(&MESH_DRAIN).and_then(|rules| rules.proxy.as_deref()).map(hash_proxy_conf);
+        let policies = (inputs.affinity.as_ref().map(|affinity| affinity.key(self)), drains);
         let class = digest((S::ORIGIN, inputs.clusters.hash, inputs.labels, inputs.source, policies));
         let (version, former) = (self.view.endpoints_version(), former.filter(|former| former.class == class));
         if let Some(former) = former.filter(|former| former.version == version) {
@@ -184,41 +186,31 @@ impl ProxyContext<'_> {
         selection: Option<&Selection<'_>>,
     ) -> Arc<EncodedResource> {
         let (name, destination) = (&eds.name, &eds.destination);
-        let (all, unusable): (&[Endpoint], &[usize]) =
-            selection.map_or((&[], &[]), |it| (&it.all.endpoints, &it.unusable));
+        let all = selection.map_or(&[][..], |it| &it.all.endpoints);
+        let unusable = selection.map_or(&[][..], |it| &it.unusable);
+        let balancing = inputs.affinity.as_ref().and(self.rules.get(&MESH_LOAD_BALANCING_STRATEGY));
         let near = inputs.affinity.as_ref().map(|it| it.labels_for(self, destination, all)).unwrap_or_default();
-        let rules = inputs
-            .affinity
-            .as_ref()
-            .map(|_| self.rules_digest(self.rules.get(&MESH_LOAD_BALANCING_STRATEGY), destination));
+        let drains = list_drains(self.view, self.rules.get(&MESH_DRAIN), destination);
+        let policies = (self.rules_digest(balancing, destination), &near, &drains);
         let endpoints = (selection.map(|it| it.all.hash), unusable, &eds.labels, inputs.labels);
-        self.shared().endpoint_sets.get_or_make(digest((name, destination, origin, endpoints, rules, &near)), || {
+        self.shared().endpoint_sets.get_or_make(digest((name, destination, origin, endpoints, policies)), || {
             self.shared().count(|count| &mut count.encoded_endpoints);
-            let mut sent = eds.labels.clone();
-            sent.add(inputs.labels);
-            let mut read = sent.clone();
-            if rules.is_some() {
-                read.add_for_load_balancing(near.keys().map(String::as_str).chain([model::labels::ZONE]));
-            }
-            let generate = |with_last_resort: bool| {
-                let usable = (0..).zip(all).filter(|(index, _)| unusable.binary_search(index).is_err());
-                let usable = usable.map(|(_, endpoint)| endpoint).filter(|it| with_last_resort || !it.is_last_resort);
-                let endpoints = Arc::new(load_assignment_with(name, usable, &read));
-                let mut set = ResourceSet::new();
-                set.add_endpoints(EndpointsResource { origin, destination: Some(destination.clone()), endpoints });
+            let rules = LocalityRules {
+                zone: &self.view.settings().zone,
+                labels: &near,
+                destination,
                 // An invalid policy is already reported with the cluster.
-                let traits = ProxyTraits { labels: &near, ..self.traits() };
-                policies::apply(Part::Endpoints, &self.rules, &traits, &mut set, &mut UnappliedPolicies::default());
-                guards::duplicate_endpoints::remove(traits.zone, &mut set);
-                set.endpoints.into_values().next().map(|resource| resource.endpoints).unwrap_or_default()
+                conf: balancing.and_then(|rules| rules.to.for_destination(destination)?.conf.typed().ok()),
+                drains: drains.clone(),
+                route_zones: list_route_zones(name),
             };
-            let mut message = generate(false);
-            // Policies may have left out all other endpoints.
-            if message.endpoints.iter().all(|group| group.lb_endpoints.is_empty()) {
-                message = generate(true);
-            }
-            sent.remove_others(Arc::make_mut(&mut message));
-            encode(ResourceType::Endpoint, name, &*message)
+            let mut labels = eds.labels.clone();
+            labels.add(inputs.labels);
+            let usable = (0..).zip(all).filter(|(index, _)| unusable.binary_search(index).is_err()).map(|(_, it)| it);
+            let unknown = ZoneCapacities::new();
+            let capacities = selection.map_or(&unknown, |it| &it.all.capacities);
+            let message = LocalityPlan::compute(&rules, usable, capacities).to_assignment(name, &labels);
+            encode(ResourceType::Endpoint, name, &message)
         })
     }
 }

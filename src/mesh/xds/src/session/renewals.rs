@@ -1,6 +1,6 @@
 //! Applies a changed connection manager to the open connections of an outbound. `split/renewal.rs` says how.
 //!
-//! That costs memory, so it is done only for the outbounds that the proxy uses, and only until old connections have expired.
+//! Such a renewal costs memory, so it is made only for the outbounds that the proxy uses, and only until old connections have expired.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::kinds::dataplane::ListenerType;
 use model::labels::GATEWAY;
-use model::registry::{MESH_EXTERNAL_SERVICE, MESH_PASSTHROUGH, MESH_PROXY_PATCH, MESH_SCOPE};
+use model::registry::{MESH_DRAIN, MESH_EXTERNAL_SERVICE, MESH_PASSTHROUGH, MESH_PROXY_PATCH, MESH_SCOPE};
 use model::{Key, Kind, Kri};
 use policy::outbound::targets::targets_of;
 use policy::selection::{Selection, select};
@@ -40,9 +40,8 @@ pub(super) fn touch_non_callers(view: &MeshView, changed: &PolicyTargets, touche
 
 /// The kinds whose rules for a destination also edit parts that a proxy has without calling it, such as clusters of collectors.
 fn kinds_beyond_callers() -> impl Iterator<Item = Kind> {
-    let is_beyond = |(part, reads): &(Part, &[Reads])| {
-        !matches!(part, Part::Outbound | Part::Endpoints) && reads.contains(&Reads::DestinationRules)
-    };
+    let is_beyond =
+        |(part, reads): &(Part, &[Reads])| *part != Part::Outbound && reads.contains(&Reads::DestinationRules);
     POLICIES.iter().filter(move |plugin| plugin.edits.iter().any(is_beyond)).map(|plugin| plugin.kind)
 }
 
@@ -77,7 +76,7 @@ impl PolicyReach {
             if key.kind == MESH_PASSTHROUGH {
                 reach.services.insert(call_stats::PASSTHROUGH.to_owned());
             } else if spec.default.is_some() {
-                (reach.inbound, reach.outbound) = (key.kind != MESH_SCOPE, true);
+                (reach.inbound, reach.outbound) = (![MESH_SCOPE, MESH_DRAIN].contains(&key.kind), true);
             }
             // Items that have only moved change which of them wins.
             let is_reordered = other.is_some_and(|other| {

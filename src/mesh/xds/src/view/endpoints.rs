@@ -6,7 +6,7 @@ mod plaintext;
 pub(super) mod topology;
 
 use std::cell::LazyCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use model::Labels;
 use model::address::is_ipv6;
 use model::kinds::dataplane::{Inbound, Presence};
 use model::kinds::mesh_external_service::MeshExternalService;
-use model::kinds::mesh_service::EndpointState;
+use model::kinds::mesh_service::{EndpointState, ServiceCapacity};
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::kinds::references::Material;
 use model::labels::MANAGED_BY;
@@ -33,12 +33,16 @@ const SERVICE: &str = "kuma.io/service";
 /// Tag with the protocol of an endpoint.
 const PROTOCOL: &str = "kuma.io/protocol";
 
+/// The capacity of a MeshMultiZoneService in each zone in which it is available and known.
+pub type ZoneCapacities = BTreeMap<Arc<str>, ServiceCapacity>;
+
 /// The endpoints of a destination port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointSet {
     /// In a fixed order.
     pub endpoints: Vec<Endpoint>,
-    /// A hash of the endpoints.
+    pub capacities: ZoneCapacities,
+    /// A hash of the endpoints and the capacities.
     pub hash: InputsHash,
     /// Whether one of them has an IPv6 address.
     pub has_ipv6: bool,
@@ -56,7 +60,14 @@ impl EndpointSet {
         let has_ipv6 = endpoints.iter().any(|endpoint| is_ipv6(&endpoint.address));
         let are_remote =
             endpoints.iter().all(|endpoint| endpoint.address.parse().is_ok_and(|ip| settings.is_remote(ip)));
-        Arc::new(Self { hash: digest(hashes), endpoints, has_ipv6, are_remote })
+        Arc::new(Self { hash: digest(hashes), endpoints, capacities: ZoneCapacities::new(), has_ipv6, are_remote })
+    }
+
+    fn with_capacities(mut self: Arc<Self>, capacities: ZoneCapacities) -> Arc<Self> {
+        let set = Arc::make_mut(&mut self);
+        set.hash = digest((set.hash, &capacities));
+        set.capacities = capacities;
+        self
     }
 
     /// Whether most of these endpoints remain, and their number passes no power of four. So a caller that misses several such
@@ -150,7 +161,8 @@ impl MeshView {
                     }
                     (
                         Some(Arc::clone(&member_ids)),
-                        EndpointSet::new(endpoints, &self.settings),
+                        EndpointSet::new(endpoints, &self.settings)
+                            .with_capacities(self.sum_capacities(&members, port)),
                         EndpointSet::new(local, &self.settings),
                     )
                 }
@@ -160,13 +172,30 @@ impl MeshView {
                 of_members.any(|it| it.port.has_plaintext) || !self.plaintext_pods(destination, port).is_empty();
             let proxies_serve_http = !has_plaintext && self.proxies_serve_http(destination, port);
             let routing = self.routing(destination, port, &endpoints);
-            let balancing = (routing.has_client_affinity, routing.level());
+            // A weighted route to the members of a MeshMultiZoneService depends on their list.
+            let selected = if let Details::MultiZone(selected) = &destination.details { &selected[..] } else { &[] };
+            let balancing = (routing.has_client_affinity, routing.level(), selected);
             let port = DestinationPort { kri, protocol: port.protocol, has_plaintext, spiffe_ids };
             let client_hash =
                 digest((&port.kri, port.protocol, &port.spiffe_ids, has_plaintext, proxies_serve_http, balancing));
             Arc::new(PortEndpoints { port, proxies_serve_http, routing, client_hash, endpoints, local })
         });
         DestinationEndpoints { ports: ports.collect() }
+    }
+
+    /// The capacity of the available members that have a port, by zone.
+    fn sum_capacities(&self, members: &[(&Destination, bool)], port: &Port) -> ZoneCapacities {
+        let mut capacities = ZoneCapacities::new();
+        for (member, _) in members.iter().filter(|(it, is_available)| *is_available && it.port(&port.section).is_some())
+        {
+            let Some(capacity) = self.resource(&member.key).and_then(|it| ServiceCapacity::from_service(it)) else {
+                continue;
+            };
+            let zone = if member.is_local { &self.settings.zone } else { &member.kri.zone };
+            let sum = capacities.entry(Arc::clone(zone)).or_default();
+            *sum = sum.plus(capacity);
+        }
+        capacities
     }
 
     fn proxies_serve_http(&self, destination: &Destination, port: &Port) -> bool {

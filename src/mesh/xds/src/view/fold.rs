@@ -8,7 +8,8 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use model::kinds::config::{Config, VIRTUAL_RANGES};
 use model::kinds::dataplane::ListenerType;
-use model::kinds::mesh_service::ServiceEndpoints;
+use model::kinds::mesh_service::{ServiceCapacity, ServiceEndpoints};
+use model::kinds::mesh_suspension::MeshSuspension;
 use model::kinds::references::authority_secrets;
 use model::{Change, Key, Kind, Kri, Resource, registry};
 use policy::{Policy, PolicyTargets};
@@ -96,8 +97,10 @@ impl<'a> Fold<'a> {
             kind if kind.is_destination => {
                 self.listed_endpoints(key, [stored.as_ref(), after]);
                 self.destination(key, after);
+                self.note_capacity(key, [stored.as_ref(), after]);
             }
             kind if kind.is_policy => self.policy(key, after, stored.as_ref()),
+            kind if kind == registry::MESH_SUSPENSION => self.apply_suspension([stored.as_ref(), after]),
             kind if kind == registry::MESH_GATEWAY => self.stale_gateways.extend([key.clone()]),
             kind if kind == registry::MESH_IDENTITY => self.identity(key, after),
             kind if kind == registry::MESH_TRUST => self.trust(key, after),
@@ -177,6 +180,14 @@ impl<'a> Fold<'a> {
         }
     }
 
+    /// The capacity of a service changes only the endpoints of its MeshMultiZoneServices.
+    fn note_capacity(&mut self, key: &Key, versions: [Option<&Arc<Resource>>; 2]) {
+        let [old, new] = versions.map(|service| ServiceCapacity::from_service(service?));
+        if let Some(service) = self.view.destinations.get(key).filter(|_| old != new) {
+            self.stale.extend(self.view.destinations.with_member(&service.kri).cloned());
+        }
+    }
+
     fn destination(&mut self, key: &Key, after: Option<&Arc<Resource>>) {
         let read = after.and_then(|resource| match Destination::read(resource) {
             Ok(destination) => Some(Arc::new(self.view.with_confirmed_addresses(destination))),
@@ -239,9 +250,23 @@ impl<'a> Fold<'a> {
         {
             return;
         }
-        self.policies.entry(key.kind).or_default().insert(key.clone(), after.cloned());
+        self.set_policy(key, after);
         if key.kind == registry::MESH_HTTP_ROUTE {
             self.referable(key, after);
+        }
+    }
+
+    /// A suspended policy counts as deleted.
+    fn set_policy(&mut self, key: &Key, policy: Option<&Arc<Resource>>) {
+        let in_effect = policy.filter(|policy| self.view.find_suspension(policy).is_none());
+        self.policies.entry(key.kind).or_default().insert(key.clone(), in_effect.cloned());
+    }
+
+    /// Reads the policies again that the old or the new version of a MeshSuspension names.
+    fn apply_suspension(&mut self, versions: [Option<&Arc<Resource>>; 2]) {
+        for suspension in versions.into_iter().flatten().filter_map(|it| it.spec::<MeshSuspension>()) {
+            let policies = Vec::from_iter(self.view.list_suspended(suspension).cloned());
+            policies.iter().for_each(|policy| self.set_policy(&policy.key, Some(policy)));
         }
     }
 

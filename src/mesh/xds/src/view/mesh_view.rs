@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use imbl::OrdMap;
 use model::kinds::config::{ANNOUNCEMENT_FOR_PROXIES, VIRTUAL_RANGES};
 use model::kinds::mesh_identity;
+use model::kinds::mesh_suspension::MeshSuspension;
 use model::kinds::references::{Material, is_own_secret};
 use model::kinds::secret::Secret;
 use model::{Change, Key, Kind, Kri, Resource, Scope, registry};
@@ -205,6 +206,11 @@ impl MeshView {
         found
     }
 
+    /// The MeshMultiZoneServices that contain a MeshService.
+    pub fn list_multi_zone_services(&self, member: &Kri) -> impl Iterator<Item = &Arc<Destination>> {
+        self.destinations.with_member(member).filter_map(|key| self.destinations.get(key))
+    }
+
     pub fn endpoints_of(&self, destination: &Key) -> Option<&DestinationEndpoints> {
         self.destination_endpoints.get(destination)
     }
@@ -246,6 +252,17 @@ impl MeshView {
 
     pub fn policies(&self) -> &Arc<Policies> {
         &self.policies
+    }
+
+    /// The MeshSuspension because of which proxies ignore a stored policy.
+    pub fn find_suspension(&self, policy: &Resource) -> Option<&Arc<Resource>> {
+        self.list_kind(registry::MESH_SUSPENSION)
+            .find(|it| it.spec::<MeshSuspension>().is_some_and(|it| it.suspends(policy)))
+    }
+
+    /// The stored policies that a MeshSuspension applies to.
+    pub(super) fn list_suspended(&self, suspension: &MeshSuspension) -> impl Iterator<Item = &Arc<Resource>> {
+        suspension.policy_kind().into_iter().flat_map(|kind| self.list_kind(kind)).filter(|it| suspension.suspends(it))
     }
 
     /// The virtual addresses and names of all destinations. The pointer changes when any of them changes, or the scope of a proxy.
@@ -329,7 +346,7 @@ impl MeshView {
 }
 
 /// The kinds that affect proxies, besides policies and the mesh itself.
-const HELD_KINDS: [Kind; 11] = [
+const HELD_KINDS: [Kind; 12] = [
     registry::DATAPLANE,
     registry::MESH_SERVICE,
     registry::MESH_EXTERNAL_SERVICE,
@@ -340,6 +357,7 @@ const HELD_KINDS: [Kind; 11] = [
     registry::MESH_ZONE_ADDRESS,
     registry::MESH_OPEN_TELEMETRY_BACKEND,
     registry::MESH_ROLLOUT,
+    registry::MESH_SUSPENSION,
     registry::SECRET,
 ];
 

@@ -33,7 +33,7 @@ pub(crate) use dataplanes::InboundFields;
 pub use dataplanes::{DataplaneEntry, GatewayEntry, UnreadableSpec, application, find_gateway, name_workload};
 pub use destinations::{Destination, Details, Port};
 pub(crate) use endpoints::topology::{CallerLocation, TopologyLevel};
-pub use endpoints::{DestinationEndpoints, EndpointSet, PortEndpoints};
+pub use endpoints::{DestinationEndpoints, EndpointSet, PortEndpoints, ZoneCapacities};
 pub use identities::ZoneEgress;
 pub(crate) use mesh_view::DESTINATION_KINDS;
 pub use mesh_view::MeshView;

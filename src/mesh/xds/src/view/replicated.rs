@@ -49,11 +49,11 @@ impl MeshView {
     pub fn replicated_since<'a>(&'a self, previous: &'a Self, ingress: &str) -> [Replicated<'a>; 2] {
         let views = [previous, self];
         let [before, after] = views.map(|view| view.dataplane(ingress).map(Arc::as_ptr));
-        if before != after {
+        let changed: Vec<_> = self.list_changed_since(previous).collect();
+        if before != after || changed.iter().any(|key| key.kind == registry::MESH_SUSPENSION) {
             // Other policies may select the ingress now.
             return views.map(|view| view.replicated_to(ingress));
         }
-        let changed: Vec<_> = self.list_changed_since(previous).collect();
         views.map(|view| view.filter_replicated(ingress, changed.iter().copied()))
     }
 

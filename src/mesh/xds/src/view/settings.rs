@@ -83,7 +83,7 @@ impl ViewSettings {
     }
 
     /// Whether an address leads to another machine. A virtual one leads into the outbounds of a transparent proxy.
-    pub(crate) fn is_remote(&self, address: IpAddr) -> bool {
+    pub fn is_remote(&self, address: IpAddr) -> bool {
         is_remote(address) && !self.is_virtual(address)
     }
 

@@ -24,6 +24,7 @@ use super::names::{ExplainError, describe_port};
 use super::server::{ArrivingCall, ClientTls, Instance, ServerSide, empty_group, instances, trusted_domains};
 use super::{probes, values};
 use crate::envoy_config::has_discovery;
+use crate::failover::describe_plan;
 use crate::permissions::{ArrivingRequest, identity_of};
 
 /// Explains backends, and collects what concerns the whole answer.
@@ -64,7 +65,7 @@ impl<'a> Backends<'a> {
             let message = "unknown: the cluster is missing, or a MeshProxyPatch sets its endpoints";
             let service = ExplainedService { name: name.to_owned(), kri: name.to_owned() };
             let endpoints = vec![empty_group(view, RequestVerdict::Unknown, message)];
-            return Ok(ExplainedBackend { service, percent, values: Vec::new(), endpoints });
+            return Ok(ExplainedBackend { service, percent, values: Vec::new(), endpoints, zones: Vec::new() });
         };
         let rules = [MESH_TIMEOUT, MESH_LOAD_BALANCING_STRATEGY].map(|kind| self.proxy.rules(kind).to);
         let rules = rules.iter().filter_map(|to| to.for_destination(&service.port_kri(port)));
@@ -88,7 +89,8 @@ impl<'a> Backends<'a> {
             let message = format!("no endpoints: {}", why_none(view, self.proxy.entry, service, port));
             endpoints.push(empty_group(view, RequestVerdict::Failed, message));
         }
-        Ok(ExplainedBackend { service: describe_port(service, port), percent, values, endpoints })
+        let zones = describe_plan(&self.proxy.view().plan_zones(self.proxy.entry, name));
+        Ok(ExplainedBackend { service: describe_port(service, port), percent, values, endpoints, zones })
     }
 
     fn endpoints(

@@ -27,5 +27,5 @@ pub use names::{ExplainError, find_dataplane, find_stored_service};
 pub(crate) use names::{describe_port, full_name, not_found, service_name, service_names, spellings};
 pub(crate) use request::NO_ROUTE;
 pub use request::request;
-pub use server::{ArrivingCall, ServerSide, arrival};
+pub use server::{ArrivingCall, ServerSide, arrival, list_refusals};
 pub use verdict::CallerSide;

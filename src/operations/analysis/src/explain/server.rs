@@ -13,6 +13,7 @@ use policy::warnings::KnownWorkloads;
 use policy::{InboundKey, InboundRule};
 use serde::{Deserialize, Serialize};
 use xds::generators::dataplane::zone_listeners;
+use xds::generators::outbound::DestinationPort;
 use xds::view::{DataplaneEntry, Destination, Details, Port};
 use xds::{MeshView, WorkloadIdentity};
 
@@ -36,6 +37,42 @@ pub struct ArrivingCall {
     /// `None` from an earlier release, and after a rewrite that cannot be evaluated.
     #[serde(default)]
     pub(super) request: Option<ArrivingRequest>,
+}
+
+impl ArrivingCall {
+    /// Any call of a proxy to a port, as its generated cluster makes it.
+    pub(crate) fn from_caller(view: &MeshView, caller: &DataplaneEntry, port: &DestinationPort) -> Self {
+        let tls = identity_of(view, caller).zip(port.spiffe_ids.as_deref()).map(|(spiffe_id, accepted)| ClientTls {
+            spiffe_id,
+            server_name: model::sni::server_name(&port.kri).unwrap_or_default(),
+            accepted_ids: accepted.clone(),
+            trusted_domains: trusted_domains(view, caller),
+        });
+        Self { port: port.kri.to_string(), tls, request: None }
+    }
+}
+
+/// For each call, why an instance of this zone would refuse it whatever the request is.
+pub fn list_refusals(view: &MeshView, calls: &[ArrivingCall]) -> Vec<Option<String>> {
+    let list_receivers = |port: &&String| {
+        let kri = Kri::parse(port)?;
+        let service = view.destination(&kri)?;
+        let all =
+            instances(view, service, service.port(&kri.section)?).into_values().map(|it| Receiver::new(view, &it));
+        Some(Vec::from_iter(BTreeMap::from_iter(all.map(|it| (it.class(), it))).into_values()))
+    };
+    let mut by_port = BTreeMap::new();
+    let refusals = calls.iter().map(|call| {
+        let tls = call.tls.as_ref();
+        let caller =
+            CallerIdentity { spiffe_id: tls.map(|it| &*it.spiffe_id), server_name: tls.map(|it| &*it.server_name) };
+        by_port.entry(&call.port).or_insert_with_key(list_receivers).iter().flatten().find_map(|receiver| {
+            let denial =
+                || receiver.access.as_ref().filter(|it| !it.allows(caller)).map(|it| it.decide(caller).to_string());
+            receiver.check_handshake(tls.map(|it| (it, &*it.spiffe_id))).or_else(denial)
+        })
+    });
+    refusals.collect()
 }
 
 /// What a caller sends and accepts in the TLS handshake.

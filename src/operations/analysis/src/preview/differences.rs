@@ -150,9 +150,9 @@ impl<'a> Differences<'a> {
     }
 }
 
-/// The priority and weights of each endpoint, by its address and port.
+/// The priority and weights of each endpoint, by its address and port. For a MeshMultiZoneService, also the plan by zone.
 fn by_address(assignment: &Value) -> Value {
-    let mut all = Map::new();
+    let mut all = by_zone(assignment);
     for group in list(&assignment["endpoints"]) {
         for endpoint in list(&group["lbEndpoints"]) {
             let socket = &endpoint["endpoint"]["address"]["socketAddress"];
@@ -167,4 +167,29 @@ fn by_address(assignment: &Value) -> Value {
         }
     }
     Value::Object(all)
+}
+
+/// The share of each zone in the locality plan. Empty unless it is that of a MeshMultiZoneService.
+fn by_zone(assignment: &Value) -> Map<String, Value> {
+    let groups = list(&assignment["endpoints"]).iter().filter_map(|group| {
+        let of_endpoints =
+            || list(&group["lbEndpoints"]).iter().filter_map(|it| it["loadBalancingWeight"].as_u64()).sum();
+        let weight = group["loadBalancingWeight"].as_u64().unwrap_or_else(of_endpoints);
+        Some((group["priority"].as_u64().unwrap_or(0), group["locality"]["zone"].as_str()?, weight))
+    });
+    let mut levels = BTreeMap::<_, BTreeMap<_, u64>>::new();
+    groups.for_each(|(priority, zone, weight)| *levels.entry(priority).or_default().entry(zone).or_default() += weight);
+    let mut zones = Map::new();
+    if !assignment["clusterName"].as_str().is_some_and(|name| name.starts_with("kri_mzsvc_")) {
+        return zones;
+    }
+    for (rank, level) in levels.values().enumerate() {
+        let total = level.values().sum::<u64>().max(1) as f64;
+        for (zone, weight) in level {
+            let calls = if rank == 0 { "the calls".to_owned() } else { format!("failover {rank}") };
+            let text = format!("{:.0}% of {calls}", 100.0 * *weight as f64 / total);
+            zones.entry(format!("{}{zone}", wording::ZONE_PREFIX)).or_insert(json!(text));
+        }
+    }
+    zones
 }

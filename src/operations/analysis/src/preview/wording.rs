@@ -4,6 +4,9 @@ use api_types::FieldChange;
 use model::Kri;
 use xds::{ResourceType, names};
 
+/// Begins the entries of the locality plan among those of endpoints.
+pub(super) const ZONE_PREFIX: &str = "zone ";
+
 /// Settings whose values say nothing to a reader, by a part of their path.
 const WITHOUT_VALUES: &[(&str, &str)] = &[
     ("rbac", "permissions"),
@@ -59,7 +62,7 @@ const SETTINGS: &[(&str, &str)] = &[
 pub(super) fn setting(ty: ResourceType, mut change: FieldChange) -> (String, FieldChange) {
     let path = &change.field;
     if ty == ResourceType::Endpoint {
-        return (format!("endpoint {path}"), change);
+        return (if path.starts_with(ZONE_PREFIX) { path.clone() } else { format!("endpoint {path}") }, change);
     }
     // Without positions, the same change in several routes is one difference.
     let is_position = |part: &&str| part.starts_with(|c: char| c.is_ascii_digit());

@@ -5,6 +5,7 @@
 //! | faults of resources, and the state of replicas, zones, proxies and settings | `check` and `faults` in the crate `status` |
 //! | failing and slow calls | `traffic/check.rs` |
 //! | callers that strict mTLS would refuse | `traffic/plaintext.rs` |
+//! | standbys that are unreachable or would refuse a caller | `failover/standbys.rs` |
 //! | the clocks of proxies | `proxy_clocks.rs` |
 //! | the receivers of notifications | `monitoring.rs` |
 //! | the providers for single sign-on | the crate `oidc` |
@@ -62,15 +63,19 @@ impl Inspector {
     /// All checks except those of calls and receivers.
     pub(crate) async fn check_status(&self, request: &CheckRequest<'_>) -> Result<CheckReport<CheckItem>, StatusError> {
         let CheckRequest { state, ref meshes, settings, oidc, items_max, timeout, .. } = *request;
-        let (report, plaintext_callers, clock_faults, provider_errors) = futures::join!(
+        let (report, plaintext_callers, standbys, clock_faults, provider_errors) = futures::join!(
             with_timeout(timeout, self.status.check(state, meshes, settings, items_max)),
             Box::pin(with_timeout(timeout, self.check_plaintext_callers(state, &request.meshes_with_calls))),
+            Box::pin(with_timeout(timeout, self.check_standbys(state, &request.meshes_with_calls))),
             self.check_proxy_clocks(),
             oidc.check(timeout),
         );
         let mut report = report?;
         for item in plaintext_callers.into_iter().take(items_max.unwrap_or(usize::MAX)) {
             report.add(FaultReason::PlaintextCallers.into(), item);
+        }
+        for (code, item) in standbys.into_iter().take(items_max.unwrap_or(usize::MAX)) {
+            report.add(code, item);
         }
         for fault in clock_faults.iter().filter(|fault| meshes.contains(&fault.key.mesh)) {
             report.add(fault.reason.into(), UnappliedStatus::from(fault).into());

@@ -95,8 +95,7 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
                 let mut status = status.clone();
                 status.end(RolloutPhase::Completed, "a user promoted it after it was taken back", Timestamp::now());
                 let keys = status.policies.iter().filter_map(|policy| policy.key(&rollout.key.mesh));
-                let txn = keys.fold(Txn::new(), |txn, key| txn.require_as_in(self.home.state, key));
-                self.store.commit(self.add_status(txn, rollout, status)?).await?;
+                self.release_policies(rollout, keys.collect(), status).await?;
             }
         }
         Ok(())
@@ -240,8 +239,7 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
         progress.complete();
         let keys = changes.iter().map(|change| change.key.clone());
         if progress.is_automatic {
-            let txn = keys.fold(Txn::new(), |txn, key| txn.require_as_in(self.home.state, key));
-            return Ok(self.store.commit(self.add_status(txn, rollout, progress.status)?).await.map(drop)?);
+            return self.release_policies(rollout, keys.collect(), progress.status).await;
         }
         let address = self.find_write(rollout, &progress.status).and_then(|write| write.address?.parse().ok());
         let author = progress.status.author.clone().unwrap_or_else(|| "unknown".to_owned());
@@ -259,6 +257,18 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
             }
             Err(RecordedCommitError::Commit(error)) => Err(error.into()),
         }
+    }
+
+    /// Writes the status that gives all proxies the stored versions of these policies, unless one of them has changed meanwhile.
+    async fn release_policies(
+        &self,
+        rollout: &Resource,
+        keys: Vec<Key>,
+        status: RolloutStatus,
+    ) -> Result<(), RoundError> {
+        let txn = keys.into_iter().fold(Txn::new(), |txn, key| txn.require_as_in(self.home.state, key));
+        self.store.commit(self.add_status(txn, rollout, status)?).await?;
+        Ok(())
     }
 
     fn add_status(&self, txn: Txn, rollout: &Resource, status: RolloutStatus) -> Result<Txn, serde_json::Error> {

@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng};
 use xds::Touched;
 use xds::view::PolicyReach;
 
-use crate::{StageFacts, StageObservation, StageRequest};
+use crate::{DrainStage, StageFacts, StageObservation, StageRequest};
 
 const START: u32 = 1_800_000_000;
 const NOW: u32 = START + 30;
@@ -44,6 +44,10 @@ fn record_at(table: &TrafficTable, before: u32, service: &str, tallies: [CallTal
 }
 
 fn observe(table: &TrafficTable, is_connected: bool) -> StageObservation {
+    observe_stage(table, is_connected, None)
+}
+
+fn observe_stage(table: &TrafficTable, is_connected: bool, drain: Option<DrainStage>) -> StageObservation {
     let proxies = [("web-1".into(), "web".into())].into();
     let query =
         StageQuery { mesh: "m".to_owned(), proxies, stage_age_s: 30, rollout_age_s: 30, ..StageQuery::default() };
@@ -62,6 +66,7 @@ fn observe(table: &TrafficTable, is_connected: bool) -> StageObservation {
         others: 1,
         is_online: &|_| false,
         thresholds: TrafficThresholds::default(),
+        drain,
     };
     facts.observe()
 }
@@ -113,6 +118,16 @@ fn calls_must_be_worse_than_before_and_than_elsewhere() {
         its first second: doubt
         no calls: 0 calls speak for it
     "#]].assert_eq(&lines.concat());
+}
+
+#[test]
+fn a_drain_may_add_the_distance_to_another_region_but_no_failures() {
+    for (staged, is_reverted) in [(calls(100, 0, 250), false), (calls(100, 0, 3000), true), (calls(100, 50, 5), true)] {
+        let table = TrafficTable::new(0, 99);
+        record(&table, "orders", [calls(100, 0, 5), staged, CallTally::default()]);
+        let problems = observe_stage(&table, true, Some(DrainStage::LeavesZone("west".to_owned()))).problems;
+        assert_eq!(!problems.is_empty(), is_reverted, "{problems:?}");
+    }
 }
 
 #[test]

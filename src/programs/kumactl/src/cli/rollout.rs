@@ -117,21 +117,21 @@ pub(crate) struct CanaryFlags {
 }
 
 impl CanaryFlags {
-    /// A stage for each weight, in which all callers take part.
     pub(crate) fn to_strategy(&self) -> anyhow::Result<RolloutStrategy> {
-        anyhow::ensure!(self.weights.is_sorted(), "--weights must rise");
-        let stages = self
-            .weights
-            .iter()
-            .map(|weight| RolloutStage { weight: Some(*weight), ..RolloutStage::new(StageSize::All) });
-        let backend = Some(self.to.clone());
-        complete_strategy(RolloutStrategy {
-            stages: stages.collect(),
-            pause: self.pause,
-            backend,
-            ..RolloutStrategy::default()
-        })
+        build_weighted_strategy(&self.weights, self.pause, Some(self.to.clone()))
     }
+}
+
+/// A stage for each weight, in which all callers take part.
+pub(super) fn build_weighted_strategy(
+    weights: &[u8],
+    pause: GoDuration,
+    backend: Option<String>,
+) -> anyhow::Result<RolloutStrategy> {
+    anyhow::ensure!(weights.is_sorted(), "--weights must rise");
+    let stages =
+        weights.iter().map(|weight| RolloutStage { weight: Some(*weight), ..RolloutStage::new(StageSize::All) });
+    complete_strategy(RolloutStrategy { stages: stages.collect(), pause, backend, ..RolloutStrategy::default() })
 }
 
 #[derive(Debug, Subcommand)]

@@ -6,7 +6,7 @@ use anyhow::Result;
 use api_types::checks::CheckSeverity;
 use api_types::{
     ANY_GATEWAY, Caveat, DataplaneExplanation, EffectiveValue, EndpointGroup, ExplainedProxy, ObservedCalls,
-    PolicyField, RequestExplanation, RequestVerdict, ValueSource,
+    PolicyField, RequestExplanation, RequestVerdict, ValueSource, ZoneShare,
 };
 use model::defaults::NO_LIMIT;
 use model::printable;
@@ -88,6 +88,7 @@ fn format_request(answer: &RequestExplanation) -> String {
                 lines.push("  MeshCircuitBreaker: defaults, with no limit of connections or requests".to_owned());
             }
             lines.extend(value_lines(&values, "  "));
+            lines.extend(plan_lines(&backend.zones));
             lines.extend(backend.endpoints.iter().flat_map(endpoint_lines));
         }
     }
@@ -110,6 +111,15 @@ fn format_observed(ObservedCalls { window_seconds, traffic, notes, .. }: &Observ
 /// A line break in a name or value must not look like a line of the explanation.
 fn join(lines: &[String]) -> String {
     lines.iter().map(|line| printable(line) + "\n").collect()
+}
+
+fn plan_lines(zones: &[ZoneShare]) -> Vec<String> {
+    let width = zones.iter().map(|it| it.zone.len()).max().unwrap_or_default();
+    let rows = zones.iter().map(|ZoneShare { zone, percent, priority, message }| {
+        let priority = priority.map_or("not used  ".to_owned(), |priority| format!("priority {priority}"));
+        format!("    {zone:width$}   {percent:3.0}%   {priority}   {message}")
+    });
+    zones.first().map(|_| "  Plan".to_owned()).into_iter().chain(rows).collect()
 }
 
 fn endpoint_lines(group: &EndpointGroup) -> Vec<String> {
@@ -235,6 +245,7 @@ mod tests {
             percent: 100.0 / 3.0,
             values: limit(NO_LIMIT),
             endpoints: vec![group],
+            zones: Vec::new(),
         };
         let message = "default route".to_owned();
         let answer = RequestExplanation {

@@ -5,7 +5,7 @@ mod federation;
 use anyhow::{Context, Result, bail};
 use api_types::{ControlPlaneIndex, ResourceTypes, ServedResourceType};
 use model::kinds::secret::{ENVOY_ADMIN_CA, INTER_CP_CA};
-use model::registry::by_name;
+use model::registry::{MESH_ROLLOUT, MESH_SUSPENSION, by_name};
 use model::{Form, Kind, Scope};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -58,8 +58,7 @@ impl Profile {
         match self {
             Self::All => true,
             Self::NoDataplanes => !matches!(ty.name.as_str(), "Dataplane" | "DataplaneInsight"),
-            Self::FederationWithPolicies | Self::FromGlobal => ty.include_in_federation,
-            Self::Federation => ty.include_in_federation && ty.policy.is_none(),
+            Self::Federation | Self::FederationWithPolicies | Self::FromGlobal => ty.include_in_federation,
         }
     }
 }
@@ -83,8 +82,8 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
         bail!("invalid --format {:?}: use universal or kubernetes", flags.format);
     }
     let mut types: ResourceTypes = client.fetch("/_resources").await?;
-    // An import would run them again, also those that were reverted.
-    types.resources.retain(|ty| ty.name != model::registry::MESH_ROLLOUT.name);
+    // An import would start them again, also the rollouts that were reverted.
+    types.resources.retain(|ty| ![MESH_ROLLOUT.name, MESH_SUSPENSION.name].contains(&&*ty.name));
     for omission in omissions(profile, flags.include_admin, &types.resources) {
         eprintln!("WARNING: {omission}");
     }
@@ -95,6 +94,9 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
     }
     // No control plane accepts these, and each generates its own.
     resources.retain(|(_, document)| document["labels"][model::labels::MANAGED_BY].is_null());
+    if profile == Profile::Federation {
+        resources.retain(|(kind, document)| !kind.is_policy || federation::has_default_name(*kind, document));
+    }
     if profile == Profile::FromGlobal {
         federation::keep_from_global(&mut resources)?;
     } else if profile.is_federation() {
@@ -127,7 +129,7 @@ fn omissions(profile: Profile, include_admin: bool, types: &[ServedResourceType]
     let mut omissions = Vec::new();
     if profile == Profile::Federation {
         omissions
-            .push("Policies are not exported: use --profile federation-with-policies or --profile all.".to_owned());
+            .push("Policies are not exported, except the defaults of each mesh: use --profile federation-with-policies or --profile all.".to_owned());
     }
     let writable = types.iter().filter_map(|ty| Some((ty, by_name(&ty.name).filter(|kind| !kind.read_only)?)));
     let (names, flag): (Vec<_>, _) = if profile.is_federation() {
@@ -282,7 +284,7 @@ mod tests {
                 ServedResourceType { name: name.to_owned(), include_in_federation: is_federated, ..Default::default() }
             });
         let warnings = |profile, include_admin| omissions(profile, include_admin, &types).concat();
-        assert!(warnings(Profile::Federation, false).starts_with("Policies are not exported: use --profile"));
+        assert!(warnings(Profile::Federation, false).starts_with("Policies are not exported, except"));
         assert_eq!(
             warnings(Profile::FederationWithPolicies, false),
             "These types are not exported without --profile all: Dataplane."

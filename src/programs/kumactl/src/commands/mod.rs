@@ -4,6 +4,7 @@ pub(crate) mod backup;
 pub(crate) mod check;
 pub(crate) mod config;
 pub(crate) mod convert;
+pub(crate) mod drain;
 pub(crate) mod explain;
 pub(crate) mod export;
 pub(crate) mod generate;

@@ -167,6 +167,8 @@ async fn requests_and_responses_conform_to_the_document() -> Result<()> {
         ("/_permissions", "/_permissions?group=a&verb=READ&type=Mesh"),
         ("/_schema", "/_schema?type=MeshTimeout"),
         ("/_explain/request", "/_explain/request?to=backend"),
+        ("/_drain-assessment", "/_drain-assessment?label=kuma.io/workload%3Dbackend"),
+        ("/_drain-progress", "/_drain-progress?label=kuma.io/workload%3Dbackend"),
         ("/_search", "/_search?q=backend+UH"),
         ("/_traffic", "/_traffic?window=1"),
         ("?window=1/{service}", "/backend?window=1"),

@@ -84,6 +84,7 @@ fn entries(
         address: of_family.filter(|_| without_sidecar).unwrap_or(&pod.status.pod_ip).to_owned(),
         ports,
         state: state(&endpoint.conditions),
+        terminating: endpoint.conditions.terminating == Some(true),
         without_sidecar,
         host_network: pod.spec.host_network,
         node: endpoint.node_name.clone(),

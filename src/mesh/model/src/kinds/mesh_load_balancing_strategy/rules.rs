@@ -1,7 +1,7 @@
 //! Validation of MeshLoadBalancingStrategy.
 
 use super::{
-    CrossZone, Failover, HashPolicy, HashPolicyType, LoadBalancer, LoadBalancingConf, LocalZone,
+    CrossZone, Failover, HashPolicy, HashPolicyType, LoadBalancer, LoadBalancerType, LoadBalancingConf, LocalZone,
     MeshLoadBalancingStrategy, ToZoneType,
 };
 use crate::kinds::policy_parts::{self, To};
@@ -25,7 +25,7 @@ impl SpecType for MeshLoadBalancingStrategy {
 
 fn to_violations(to: &To<LoadBalancingConf>) -> Violations {
     let mut violations = Violations::new();
-    let LoadBalancingConf { locality_awareness, load_balancer, hash_policies } = &to.default;
+    let LoadBalancingConf { locality_awareness, load_balancer, hash_policies, warm_up } = &to.default;
     if to.target_ref.kind == RefKind::MeshHttpRoute {
         const NOT_FOR_ROUTES: &str =
             "field is not allowed when targetRef.kind is MeshHTTPRoute, only hashPolicies is supported";
@@ -35,6 +35,15 @@ fn to_violations(to: &To<LoadBalancingConf>) -> Violations {
         if locality_awareness.is_some() {
             violations.add("localityAwareness", NOT_FOR_ROUTES);
         }
+        if warm_up.is_some() {
+            violations.add("warmUp", NOT_FOR_ROUTES);
+        }
+    }
+    rules::positive(&mut violations, "warmUp", *warm_up);
+    let can_warm_up =
+        |it: &LoadBalancer| matches!(it.kind, LoadBalancerType::RoundRobin | LoadBalancerType::LeastRequest);
+    if warm_up.is_some() && !load_balancer.as_ref().is_none_or(can_warm_up) {
+        violations.add("warmUp", "needs the loadBalancer RoundRobin or LeastRequest");
     }
     if let Some(locality) = locality_awareness {
         if let Some(local) = &locality.local_zone {

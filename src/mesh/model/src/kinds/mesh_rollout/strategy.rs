@@ -56,7 +56,8 @@ text_enum! {
 pub struct RolloutStage {
     /// Which of the affected proxies get the change: a number, a share such as `10%`, one more `zone`, `zone=NAME`, or `all`.
     pub proxies: StageSize,
-    /// The percentage of the calls, from 1 to 100, that the `backend` of the strategy gets in this stage.
+    /// The percentage of the calls, from 1 to 100, that the `backend` of the strategy gets in this stage. Without a
+    /// backend, the percentage by which the MeshDrains of the rollout have changed.
     pub weight: Option<u8>,
     /// Replaces the pause of the strategy for this stage.
     pub pause: Option<GoDuration>,
@@ -139,8 +140,8 @@ impl RolloutStrategy {
             violations.add("stages", "must be at least two, of which only the last is `all` without a weight");
         }
         let weights = Vec::from_iter(self.stages.iter().filter_map(|stage| stage.weight));
-        if weights.is_empty() != self.backend.is_none() {
-            violations.add("backend", "must be set if and only if a stage has a weight");
+        if weights.is_empty() && self.backend.is_some() {
+            violations.add("backend", "has no effect unless a stage has a weight");
         } else if !weights.is_sorted() || weights.iter().any(|weight| !(1..=100).contains(weight)) {
             violations.add("stages", "must have rising weights from 1 to 100");
         }

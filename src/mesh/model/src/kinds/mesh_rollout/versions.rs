@@ -39,9 +39,9 @@ pub struct StagedPolicy {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PolicyBaseline {
-    /// All its labels.
+    /// All labels of the policy, including the computed ones.
     pub labels: Labels,
-    /// Its spec.
+    /// The spec of the policy.
     pub spec: Value,
     /// When the policy was created, in RFC 3339.
     #[schemars(with = "String")]
@@ -66,7 +66,7 @@ impl StagedPolicy {
         }
     }
 
-    /// Its key in the store; `None` unless its kind can be staged.
+    /// The key of the policy in the store; `None` unless its kind can be staged.
     pub fn key(&self, mesh: &str) -> Option<Key> {
         let kind = registry::by_name(&self.kind).filter(|kind| explain_unstageable(*kind).is_none())?;
         Some(Key::new(kind, mesh, &self.name))
@@ -91,9 +91,9 @@ impl StagedPolicy {
 /// Identifies a version of a policy in all replicas and zones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PolicyVersion {
-    /// A hash of its spec.
+    /// A hash of the spec.
     pub spec: String,
-    /// A hash of its labels. Its copies in zones can have others.
+    /// A hash of the labels. Copies of the policy in zones can have other labels.
     pub labels: String,
 }
 

@@ -1,11 +1,13 @@
-//! Canaries of applications: the stages of a rollout can give one backend of its routes a growing share of the calls.
+//! Stages with weights. They give one backend of a route a growing share of the calls, or change a MeshDrain in steps.
 
 use std::borrow::Cow;
 
 use serde_json::Value;
 
-use super::{MeshRollout, RolloutStatus};
+use super::{MeshRollout, RolloutPolicy, RolloutStatus, StagedPolicy};
+use crate::kinds::mesh_drain::{DrainConf, MeshDrain};
 use crate::labels::DISPLAY_NAME;
+use crate::registry::MESH_DRAIN;
 use crate::violation::Violations;
 
 impl MeshRollout {
@@ -16,12 +18,23 @@ impl MeshRollout {
 
     /// The rollout with the policies that the proxies of the current stage run.
     pub fn for_current_stage(&self, status: &RolloutStatus) -> Cow<'_, Self> {
-        let Some((backend, weight)) = self.strategy.backend.as_ref().zip(self.find_weight(status)) else {
-            return Cow::Borrowed(self);
-        };
+        let Some(weight) = self.find_weight(status) else { return Cow::Borrowed(self) };
         let mut rollout = self.clone();
-        rollout.set_weight(backend, weight);
+        match &self.strategy.backend {
+            Some(backend) => drop(rollout.set_weight(backend, weight)),
+            None => {
+                rollout.policies.iter_mut().zip(&status.policies).for_each(|(it, staged)| it.step_drain(staged, weight))
+            }
+        }
         Cow::Owned(rollout)
+    }
+
+    /// The zone that the rollout moves calls away from.
+    pub fn find_drained_zone(&self, status: &RolloutStatus) -> Option<String> {
+        self.policies.iter().zip(&status.policies).find_map(|(policy, staged)| {
+            let [before, after] = policy.read_drains(staged).map(|drain| drain.map(|it| it.default));
+            DrainConf::find_drained_zone(before.as_ref(), after.as_ref()).map(str::to_owned)
+        })
     }
 
     /// Returns the number of rules that divide their calls between this backend and others.
@@ -40,7 +53,37 @@ impl MeshRollout {
                 format!("list it by the label {DISPLAY_NAME} in the backendRefs of a rule, beside another backend");
             violations.add("spec.strategy.backend", format!("no route divides its calls with {backend:?}: {remedy}"));
         }
+        let has_weights = self.strategy.stages.iter().any(|stage| stage.weight.is_some());
+        let has_only_drains = self.policies.iter().all(|policy| policy.kind == MESH_DRAIN.name);
+        if has_weights && self.strategy.backend.is_none() && !has_only_drains {
+            violations.add(
+                "spec.strategy.backend",
+                "must be set if a stage has a weight, unless all policies are MeshDrains",
+            );
+        }
         violations
+    }
+}
+
+impl RolloutPolicy {
+    /// The previous and the new version, if the policy is a MeshDrain.
+    fn read_drains(&self, staged: &StagedPolicy) -> [Option<MeshDrain>; 2] {
+        let versions = [staged.baseline.as_ref().map(|baseline| &baseline.spec), self.spec.as_ref()];
+        versions.map(|spec| serde_json::from_value(spec.filter(|_| self.kind == MESH_DRAIN.name)?.clone()).ok())
+    }
+
+    /// Replaces a MeshDrain, or its deletion, by the version that has gone `weight` percent of the way from the baseline.
+    fn step_drain(&mut self, staged: &StagedPolicy, weight: u8) {
+        let [before, after] = self.read_drains(staged);
+        let [from, to] = [&before, &after].map(|drain| drain.as_ref().map_or(0, |it| it.default.moved_percent()));
+        let weight = u32::from(weight.min(100));
+        let percent = (from * (100 - weight) + to * weight).div_ceil(100);
+        if let Some(mut drain) = after.or(before).filter(|_| percent != to) {
+            drain.default.percent = Some(percent);
+            drain.default.lost = false;
+            self.spec = serde_json::to_value(drain).ok();
+            self.delete = false;
+        }
     }
 }
 
@@ -73,6 +116,28 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_drain_changes_in_steps_from_its_previous_percentage() {
+        let drain = |percent: Option<u32>| percent.map(|it| json!({"default": {"zone": "west", "percent": it}}));
+        for (before, after, weight, expected, drained_zone) in [
+            (None, Some(100), 10, Some(10), Some("west")),
+            (Some(50), Some(100), 50, Some(75), Some("west")),
+            (Some(100), None, 10, Some(90), None),
+            (Some(100), None, 100, None, None),
+        ] {
+            let policy = json!({"type": "MeshDrain", "name": "a", "spec": drain(after), "delete": after.is_none()});
+            let stages = json!([{"proxies": "all", "weight": weight}, {"proxies": "all"}]);
+            let rollout: MeshRollout =
+                serde_json::from_value(json!({"policies": [policy], "strategy": {"stages": stages}})).unwrap();
+            let staged = json!({"baseline": drain(before).map(|spec| json!({"spec": spec}))});
+            let mut status: RolloutStatus = serde_json::from_value(json!({"policies": [staged]})).unwrap();
+            status.stages.push(Default::default());
+            let current = &rollout.for_current_stage(&status).policies[0];
+            assert_eq!((&current.spec, current.delete), (&drain(expected), expected.is_none()), "{before:?} {after:?}");
+            assert_eq!(rollout.find_drained_zone(&status).as_deref(), drained_zone);
+        }
+    }
 
     #[test]
     fn the_other_backends_share_the_rest() {

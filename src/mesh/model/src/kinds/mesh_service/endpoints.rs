@@ -37,6 +37,9 @@ pub struct PodEndpoint {
     pub ports: BTreeMap<String, u16>,
     /// Whether it gets calls.
     pub state: EndpointState,
+    /// Whether the Pod is being deleted, so that nobody expects it to become ready again.
+    #[serde(skip_serializing_if = "is_default")]
+    pub terminating: bool,
     /// Whether the Pod is known to have no sidecar on these ports. A missing Dataplane does not mean that.
     #[serde(skip_serializing_if = "is_default")]
     pub without_sidecar: bool,

@@ -10,12 +10,10 @@ use prost::Message;
 
 use crate::envoy::cluster::{Cluster, cluster::LbPolicy};
 use crate::envoy::core::Metadata;
-use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::envoy::{Struct, string_struct};
 
 /// The metadata namespaces in which Kuma sends labels.
 const NAMESPACES: [&str; 2] = ["envoy.lb", "envoy.transport_socket_match"];
-const LOAD_BALANCING: usize = 0;
 const TRANSPORT_SOCKET: usize = 1;
 
 /// Texts that show code which may read any label: expressions, and modules in files.
@@ -82,10 +80,6 @@ impl EndpointLabels {
         }
     }
 
-    pub(crate) fn add_for_load_balancing<'a>(&mut self, keys: impl Iterator<Item = &'a str>) {
-        self.0[LOAD_BALANCING].named.extend(keys.map(str::to_owned));
-    }
-
     pub(crate) fn add_for_transport_socket(&mut self, key: &str) {
         self.0[TRANSPORT_SOCKET].named.insert(key.to_owned());
     }
@@ -101,21 +95,6 @@ impl EndpointLabels {
             }
         }
         (!metadata.filter_metadata.is_empty()).then_some(metadata)
-    }
-
-    /// Removes all other labels from endpoints.
-    pub(crate) fn remove_others(&self, endpoints: &mut ClusterLoadAssignment) {
-        for endpoint in endpoints.endpoints.iter_mut().flat_map(|group| &mut group.lb_endpoints) {
-            endpoint.metadata.take_if(|metadata| {
-                for (namespace, keys) in NAMESPACES.into_iter().zip(&self.0) {
-                    if let Some(labels) = metadata.filter_metadata.get_mut(namespace) {
-                        labels.fields.retain(|key, _| keys.contains(key));
-                    }
-                }
-                metadata.filter_metadata.retain(|_, labels| !labels.fields.is_empty());
-                metadata.filter_metadata.is_empty()
-            });
-        }
     }
 }
 

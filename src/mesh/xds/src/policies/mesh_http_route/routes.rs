@@ -14,7 +14,7 @@ use crate::envoy::route::{DirectResponseAction, Route, RouteAction, RouteMatch a
 use crate::envoy::{BoolValue, UInt32Value, seconds};
 use crate::generators::envoy_builders::prefix_match;
 use crate::generators::outbound::Split;
-use crate::policies::destinations::{Backend, Clusters, Destinations};
+use crate::policies::destinations::{Backend, Clusters, Destinations, keep_failover};
 use crate::protocol::Protocol;
 
 /// Name of the default route: the hash of its matches in Kuma's JSON. Policies and metrics refer to it.
@@ -54,7 +54,7 @@ pub(super) fn routes(
         let mut resolve = |reference: &BackendRef, _: Option<&BackendTls>| {
             Backend::resolve(destinations, &source.namespace, &own.name, reference).filter(|it| serves(it, own))
         };
-        entries.extend(list_entries(rule, source, Some(own), &mut resolve, clusters));
+        entries.extend(list_entries(rule, source, Some((own, destinations)), &mut resolve, clusters));
     }
     let has_gateway_route = rules.sources.iter().any(|source| source.written_as == RuleApi::HttpRoute);
     let order = if has_gateway_route { compare_with_catch_all_last } else { compare };
@@ -78,24 +78,29 @@ pub(super) fn routes(
     entries.iter().flat_map(Entry::routes).chain(unmatched).collect()
 }
 
-/// An entry for each match of a rule. `own` gets the requests if it names no backends. `resolve` finds those that can be used.
+/// An entry for each match of a rule. The `called` service gets the requests if the rule names no backends; a gateway has none.
+/// `resolve` finds those that can be used.
 pub(super) fn list_entries<'a>(
     rule: &'a HttpRouteRule,
     source: &'a RuleSource,
-    own: Option<&Backend>,
+    called: Option<(&Backend, &dyn Destinations)>,
     resolve: &mut impl FnMut(&BackendRef, Option<&BackendTls>) -> Option<Backend>,
     clusters: &mut Clusters<'_>,
 ) -> Vec<Entry<'a>> {
     let (conf, mut unresolved) = (&rule.default, 0_u32);
     let refs = conf.backend_refs.as_deref().unwrap_or_default();
-    let mut splits =
-        Vec::from_iter(own.filter(|_| refs.is_empty()).map(|own| (clusters.split(own), ClusterWeight::default())));
+    let mut backends =
+        Vec::from_iter(called.filter(|_| refs.is_empty()).map(|(own, _)| (own.clone(), ClusterWeight::default())));
     for reference in refs.iter().filter(|reference| reference.backend.weight > 0) {
         match resolve(&reference.backend, reference.tls.as_ref()) {
-            Some(backend) => splits.push((clusters.split(&backend), backend_headers(reference))),
+            Some(backend) => backends.push((backend, backend_headers(reference))),
             None => unresolved = unresolved.saturating_add(reference.backend.weight),
         }
     }
+    if let Some((own, destinations)) = called {
+        keep_failover(destinations, own, backends.iter_mut().map(|(backend, _)| backend));
+    }
+    let splits = Vec::from_iter(backends.into_iter().map(|(backend, headers)| (clusters.split(&backend), headers)));
     let filters = Vec::from_iter(conf.filters.iter().flatten().filter_map(|filter| {
         RouteFilter::resolve(filter, |mirror| {
             Some(clusters.cluster(&resolve(&mirror.backend_ref, None).filter(|it| it.weight > 0)?))

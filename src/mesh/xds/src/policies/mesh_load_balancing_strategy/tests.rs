@@ -1,12 +1,10 @@
 //! Tests of load balancing.
 
-use std::sync::Arc;
-
 use serde_json::{Value, json};
 
 use super::POLICY;
 use crate::envoy::route::{WeightedCluster, route::Action, route_action::ClusterSpecifier};
-use crate::policies::fixtures::{World, cluster, kri_of, listener, load_assignment};
+use crate::policies::fixtures::{World, cluster, kri_of, listener};
 use crate::resource_set::ResourceSet;
 
 fn for_api(default: Value) -> ResourceSet {
@@ -15,72 +13,20 @@ fn for_api(default: Value) -> ResourceSet {
     World::new().policy(POLICY.kind, spec).edited_by(POLICY).0
 }
 
-/// Zone, sub-zone, priority, weight and number of endpoints of each group.
-fn groups(set: &ResourceSet, name: &str) -> Vec<(String, String, u64, u64, usize)> {
-    let assignment = load_assignment(set, &kri_of(name));
-    let groups = assignment["endpoints"].as_array().cloned().unwrap_or_default();
-    groups
-        .iter()
-        .map(|group| {
-            let text = |field: &str| group["locality"][field].as_str().unwrap_or_default().to_owned();
-            let number = |field: &str| group[field].as_u64().unwrap_or_default();
-            let count = group["lbEndpoints"].as_array().map_or(0, Vec::len);
-            (text("zone"), text("subZone"), number("priority"), number("loadBalancingWeight"), count)
-        })
-        .collect()
-}
-
-fn group(zone: &str, sub_zone: &str, priority: u64, weight: u64, count: usize) -> (String, String, u64, u64, usize) {
-    (zone.to_owned(), sub_zone.to_owned(), priority, weight, count)
-}
-
 #[test]
-fn without_policy_the_own_zone_comes_first() {
-    let world = World::new();
-    let (set, _) = world.edited_by(POLICY);
-    assert_eq!(
-        groups(&set, "api"),
-        [group("east", "", 0, 0, 2), group("north", "", 1, 0, 1), group("west", "", 1, 0, 1)]
-    );
-}
-
-#[test]
-fn endpoints_that_are_right_already_stay_shared() {
-    let (set, _) = World::new().edited_by(POLICY);
-    let mut next = World::new();
-    next.set = set;
-    let before = Arc::clone(&next.set.endpoints[&kri_of("api")].endpoints);
-    let (after, _) = next.edited_by(POLICY);
-    assert!(Arc::ptr_eq(&before, &after.endpoints[&kri_of("api")].endpoints));
-}
-
-#[test]
-fn disabled_awareness_treats_all_zones_alike() {
-    let set =
-        for_api(json!({"localityAwareness": {"disabled": true, "localZone": {"affinityTags": [{"key": "node"}]}}}));
-    assert!(groups(&set, "api").iter().all(|group| group.2 == 0));
-    assert_eq!(groups(&set, "store")[1].2, 1);
-}
-
-#[test]
-fn affinity_and_failover_group_endpoints() {
-    let set = for_api(json!({"localityAwareness": {
-        "localZone": {"affinityTags": [{"key": "app"}, {"key": "node"}]},
-        "crossZone": {"failover": [
-            {"from": {"zones": ["south"]}, "to": {"type": "Any"}},
-            {"to": {"type": "None"}},
-            {"from": {"zones": ["east"]}, "to": {"type": "AnyExcept", "zones": ["north"]}}],
-            "failoverThreshold": {"percentage": 33}}}}));
-    assert_eq!(groups(&set, "api"), [group("east", "", 0, 1, 2), group("west", "", 3, 0, 1)]);
-    let assignment = load_assignment(&set, &kri_of("api"));
-    assert_eq!(assignment["policy"], json!({"overprovisioningFactor": 300}));
+fn affinity_makes_the_cluster_choose_a_locality_first() {
+    let set = for_api(json!({"localityAwareness": {"localZone": {"affinityTags": [{"key": "node"}]}}}));
     assert_eq!(cluster(&set, &kri_of("api"))["commonLbConfig"], json!({"localityWeightedLbConfig": {}}));
 }
 
 #[test]
-fn tags_weigh_ten_times_the_next_one() {
-    let weights: Vec<_> = (0..3).map(|i| super::locality::default_weight(3, i)).collect();
-    assert_eq!(weights, [900, 90, 9]);
+fn new_instances_are_warmed_up() {
+    for (balancer, field) in
+        [(json!(null), "roundRobinLbConfig"), (json!({"type": "LeastRequest"}), "leastRequestLbConfig")]
+    {
+        let cluster = cluster(&for_api(json!({"warmUp": "1m", "loadBalancer": balancer})), &kri_of("api"));
+        assert_eq!(cluster[field], json!({"slowStartConfig": {"slowStartWindow": "60s"}}));
+    }
 }
 
 #[test]

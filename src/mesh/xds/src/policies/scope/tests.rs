@@ -56,8 +56,7 @@ fn world(policy: &PolicyPlugin, conf: Option<Value>) -> World {
 fn documents(set: &ResourceSet) -> Vec<Value> {
     let listeners = set.listeners.keys().map(|name| fixtures::listener(set, name));
     let clusters = set.clusters.keys().map(|name| fixtures::cluster(set, name));
-    let endpoints = set.endpoints.keys().map(|name| fixtures::load_assignment(set, name));
-    listeners.chain(clusters).chain(endpoints).collect()
+    listeners.chain(clusters).collect()
 }
 
 /// The resources of a part.
@@ -65,14 +64,13 @@ fn part_of(set: &ResourceSet, part: Part) -> ResourceSet {
     let mut set = set.clone();
     set.listeners.retain(|_, listener| part.has(listener.origin));
     set.clusters.retain(|_, cluster| part.has(cluster.origin));
-    set.endpoints.retain(|_, _| part == Part::Endpoints);
     set
 }
 
 #[test]
 fn no_policy_edits_or_reads_what_it_does_not_declare() {
     for (policy, conf) in POLICIES.iter().zip(confs()) {
-        for part in [Part::Inbounds, Part::Passthrough, Part::Documents, Part::Base, Part::Outbound, Part::Endpoints] {
+        for part in [Part::Inbounds, Part::Passthrough, Part::Documents, Part::Base, Part::Outbound] {
             let world = world(policy, Some(conf.clone()));
             let before = part_of(&world.set, part);
             let (free, scoped) = world.edited_freely_and_in_scope(policy, part, &before);

@@ -13,13 +13,14 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use model::address::is_ipv6;
-use model::registry::MESH_LOAD_BALANCING_STRATEGY;
+use model::registry::{MESH_DRAIN, MESH_LOAD_BALANCING_STRATEGY};
 use model::{Fault, FaultReason, Kri};
 use policy::Rules;
 
 use super::{EndpointSource, Selection};
 use crate::envoy::canonical_ip;
-use crate::generators::outbound::{Endpoint, OTHER_ZONE_PRIORITY, OutboundListener};
+use crate::generators::outbound::{Endpoint, OutboundListener};
+use crate::locality::list_drains;
 use crate::policies::mesh_load_balancing_strategy::replaces_hints;
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_config::digest::{InputsHash, digest};
@@ -60,6 +61,7 @@ pub(super) struct UsableEndpoints<'a> {
     location: CallerLocation<'a>,
     /// Its MeshLoadBalancingStrategies.
     balancing: Option<&'a Rules>,
+    drains: Option<&'a Rules>,
 }
 
 impl ProxyContext<'_> {
@@ -122,6 +124,7 @@ impl ProxyContext<'_> {
             scope: self.outbound_scope(),
             location,
             balancing: self.rules.get(&MESH_LOAD_BALANCING_STRATEGY),
+            drains: self.rules.get(&MESH_DRAIN),
         }
     }
 }
@@ -133,8 +136,11 @@ impl EndpointSource for UsableEndpoints<'_> {
     fn select(&self, port: &Kri) -> Option<Selection<'_>> {
         const WHY: &str = "callers connect to no link-local address, to none in ipam.*.cidr, and to loopback only if they are on \
             loopback themselves: give its Dataplanes, or the MeshZoneAddress of its zone, other addresses";
-        let follows_hints =
-            || self.balancing.and_then(|rules| rules.to.for_destination(port)).is_none_or(|rule| !replaces_hints(rule));
+        let follows_hints = || {
+            // The hints of Kubernetes would keep the callers in a drained availability zone on its instances.
+            self.balancing.and_then(|rules| rules.to.for_destination(port)).is_none_or(|rule| !replaces_hints(rule))
+                && list_drains(self.view, self.drains, port).iter().all(|drain| drain.labels.is_empty())
+        };
         let all = self.view.port(port)?.for_caller(self.location, follows_hints);
         if self.listeners.is_empty() && self.has_identity && all.are_remote && (self.takes_ipv6 || !all.has_ipv6) {
             return Some(Selection { all, unusable: Vec::new(), problem: None });
@@ -152,7 +158,7 @@ impl UsableEndpoints<'_> {
     fn is_usable(&self, endpoint: &Endpoint, is_remote: bool) -> bool {
         let has_usable_family = self.takes_ipv6 || !is_ipv6(&endpoint.address);
         let may_connect =
-            (self.has_identity || !is_in_other_zone(endpoint)) && (is_remote || self.is_in_scope(endpoint));
+            (self.has_identity || endpoint.remote_zone().is_none()) && (is_remote || self.is_in_scope(endpoint));
         may_connect && has_usable_family && !self.is_loop(endpoint)
     }
 
@@ -172,10 +178,6 @@ impl UsableEndpoints<'_> {
         let listens_at = |address| addresses.binary_search(&address).is_ok();
         listens_at(address) || address.is_loopback() && listens_at(any)
     }
-}
-
-fn is_in_other_zone(endpoint: &Endpoint) -> bool {
-    endpoint.locality.as_ref().is_some_and(|locality| locality.priority == OTHER_ZONE_PRIORITY)
 }
 
 fn is_unspecified(address: &str) -> bool {

@@ -52,6 +52,7 @@ fn for_all(kind: Kind) -> Value {
     match kind.name {
         "MeshAccessLog" => json!({"backends": [{"type": "File", "file": {"path": "/tmp/log"}}]}),
         "MeshCircuitBreaker" => json!({"connectionLimits": {"maxConnections": 7}}),
+        "MeshDrain" => json!({"labels": {"kuma.io/workload": "backend"}}),
         "MeshExternalAuthorization" => json!({"protocol": "HTTP", "backendRef": reference("db")}),
         "MeshFaultInjection" => json!({"http": [{"abort": {"httpStatus": 500, "percentage": 7}}]}),
         "MeshMetric" => {
@@ -97,6 +98,10 @@ pub(super) fn specs(kind: Kind) -> Vec<Value> {
 #[test]
 fn every_policy_changes_what_proxies_run() {
     let mut world = mesh();
+    // A drain needs an instance that can take the calls.
+    let mut spare = dataplane("spare", "10.0.1.2");
+    spare["labels"]["app"] = json!("backend");
+    world.put(&spare);
     let before = world.config("web").unwrap();
     let mut without_effect = BTreeSet::new();
     for kind in registry::KINDS.iter().copied().filter(|kind| kind.is_policy) {

@@ -13,3 +13,4 @@ mod resources;
 mod scopes;
 mod services;
 mod subjects;
+mod zones;

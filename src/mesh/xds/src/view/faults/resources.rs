@@ -14,7 +14,7 @@ use policy::backend::Unresolved;
 use policy::warnings::label_hint;
 
 use super::subjects::Subjects;
-use super::{gateways, passthrough, plaintext, policies, redirection, scopes, services};
+use super::{gateways, passthrough, plaintext, policies, redirection, scopes, services, zones};
 use crate::view::{BackendSelector, DataplaneEntry, MeshView, reachable_backends};
 
 impl MeshView {
@@ -70,6 +70,7 @@ impl MeshView {
             found.extend(redirection::check(entry));
         }
         policies::check(self, &policies, &mut found);
+        zones::check(self, &policies, &mut found);
         gateways::check(self, &dataplanes, &mut found);
         if subjects.contains_kind(registry::MESH_PASSTHROUGH) {
             passthrough::check(self, &mut found);

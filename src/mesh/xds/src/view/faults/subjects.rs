@@ -7,12 +7,15 @@ use std::sync::Arc;
 
 use model::kinds::mesh_service::MeshService;
 use model::labels::WORKLOAD;
-use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_REQUEST_AUTHENTICATION, MESH_SCOPE};
+use model::registry::{
+    DATAPLANE, MESH_DRAIN, MESH_EXTERNAL_SERVICE, MESH_LOAD_BALANCING_STRATEGY, MESH_REQUEST_AUTHENTICATION, MESH_SCOPE,
+};
 use model::{Key, Kind, Labels, Resource};
 use policy::backend::list_in_policy;
 use policy::outbound::targets::targets_of;
 use policy::selection::matches_labels;
 use policy::selection::protection::is_protecting;
+use policy::warnings::depends_on_zones;
 use policy::{Policy, PolicyTargets, Shadow};
 
 use super::policies::read_workloads;
@@ -60,6 +63,12 @@ impl Subjects {
                     || view.resource(key).is_some_and(|it| !other.policies.destinations().has_equivalent(it))
             });
             add_referring(view, &Vec::from_iter(targets.filter_map(|key| view.resource(key))), &mut keys);
+        }
+        // The checks of these policies read the zones of all services, and the other load balancing policies.
+        if changed.iter().any(|key| key.kind == MESH_LOAD_BALANCING_STRATEGY || key.kind.is_destination) {
+            let policies =
+                [MESH_DRAIN, MESH_LOAD_BALANCING_STRATEGY].into_iter().flat_map(|kind| views[1].list_kind(kind));
+            keys.extend(policies.filter(|it| depends_on_zones(it)).map(|policy| policy.key.clone()));
         }
         // A new workload can turn any SPIFFE ID into a likely typo.
         if may_change_workloads && read_workloads(views[0]) != read_workloads(views[1]) {

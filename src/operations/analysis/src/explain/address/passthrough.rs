@@ -161,7 +161,13 @@ impl Call<'_> {
             self.arrival(owner, &ArrivingCall { port: String::new(), tls, request: Some(self.sample.to_arriving()) })?;
         caveats.extend(side.caveats);
         let service = self.service.clone();
-        route.backends.push(ExplainedBackend { service, percent: 100.0, values: Vec::new(), endpoints: side.groups });
+        route.backends.push(ExplainedBackend {
+            zones: Vec::new(),
+            service,
+            percent: 100.0,
+            values: Vec::new(),
+            endpoints: side.groups,
+        });
         Ok(route)
     }
 

@@ -3,10 +3,13 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
+use model::defaults::mesh_policies;
 use model::kinds::mesh_trust::rollout::{TRUSTED_ZONE, is_rollout_label};
 use model::kinds::references::identity_of_authority_secret;
 use model::kinds::secret::ADMIN_USER_TOKEN;
-use model::labels::{COMPUTED, HTTP_ROUTE_OWNER, MESH, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, POLICY_ROLE, ZONE};
+use model::labels::{
+    COMPUTED, DISPLAY_NAME, HTTP_ROUTE_OWNER, MESH, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, POLICY_ROLE, ZONE,
+};
 use model::{KdsFlags, Key, Kind, registry};
 use serde_json::{Map, Value};
 
@@ -62,6 +65,13 @@ pub(super) fn keep_from_global(resources: &mut Vec<(Kind, Value)>) -> Result<()>
     });
     ensure!(!resources.is_empty(), "this control plane has no resources from a global one: run the export in a zone");
     Ok(())
+}
+
+/// Whether a policy is one of the defaults of its mesh, edited or not. Zones that join later would lack it otherwise.
+pub(super) fn has_default_name(kind: Kind, document: &Value) -> bool {
+    let name = document["labels"][DISPLAY_NAME].as_str().unwrap_or(resource_name(document));
+    let defaults = mesh_policies(document["mesh"].as_str().unwrap_or_default(), &[]);
+    defaults.iter().any(|(default_kind, default_name, _)| *default_kind == kind && default_name == name)
 }
 
 /// Removes the labels that this control plane has computed. The global one would refuse or ignore them.

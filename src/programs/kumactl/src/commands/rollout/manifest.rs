@@ -40,13 +40,13 @@ pub(crate) fn print_for_files(
 
 /// The form of a printed resource.
 #[derive(Clone, Copy)]
-pub(super) enum Form<'a> {
+pub(crate) enum Form<'a> {
     Universal,
     /// With its namespace, unless that is left to kubectl.
     Kubernetes(Option<&'a str>),
 }
 
-pub(super) fn print_rollout(rollout: &MeshRollout, mesh: &str, form: Form<'_>) {
+pub(crate) fn print_rollout(rollout: &MeshRollout, mesh: &str, form: Form<'_>) {
     let kind = model::registry::MESH_ROLLOUT.name;
     let name = name_rollout(rollout, jiff::Timestamp::now());
     let document = match form {

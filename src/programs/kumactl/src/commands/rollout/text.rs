@@ -94,9 +94,11 @@ pub(super) fn format_progress(Rollout { spec, status, .. }: &Rollout) -> String 
     let number = status.stages.len();
     let count = spec.strategy.stages.len();
     let members = name_members(status);
-    let weight = spec.find_weight(status).zip(spec.strategy.backend.as_ref());
-    let place =
-        weight.map_or(format!("on {members}"), |(weight, backend)| format!("with {weight}% of the calls at {backend}"));
+    let place = match (spec.find_weight(status), &spec.strategy.backend) {
+        (Some(weight), Some(backend)) => format!("with {weight}% of the calls at {backend}"),
+        (Some(weight), None) => format!("with {weight}% of the calls moved"),
+        (None, _) => format!("on {members}"),
+    };
     clean(&format!("Stage {number} of {count} {place}: {}{}", status.message, calls.unwrap_or_default()))
 }
 

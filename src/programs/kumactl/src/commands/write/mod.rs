@@ -3,9 +3,9 @@
 pub(crate) mod apply;
 pub(crate) mod delete;
 pub(crate) mod diff;
-pub(crate) mod drain;
 pub(crate) mod history;
 pub(crate) mod mtls;
 pub(super) mod preview_text;
 pub(crate) mod rollback;
 pub(super) mod send;
+pub(crate) mod suspend;

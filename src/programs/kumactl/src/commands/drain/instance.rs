@@ -9,7 +9,7 @@ use model::registry::DATAPLANE;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use crate::cli::{DrainCommand, InstanceFlags, UndrainCommand};
+use crate::cli::InstanceFlags;
 use crate::client::{Client, escaped};
 use crate::commands::unfinished::NotEverywhere;
 use crate::commands::wait;
@@ -26,11 +26,10 @@ const FAILED_COUNTS_MAX: usize = 3;
 ///
 /// # Errors
 /// If the drain is refused, or if the instance may still have connections. The error then says that it is drained.
-pub(crate) async fn drain(command: DrainCommand, client: &Client) -> Result<()> {
-    let DrainCommand::Instance { instance, reason, force } = command;
+pub(super) async fn drain(instance: InstanceFlags, request: DrainRequest, client: &Client) -> Result<()> {
     let name = &instance.name;
     let deadline = Instant::now() + instance.timeout;
-    let outcome = send(&instance, "_drain", &DrainRequest { reason, force }, client).await?;
+    let outcome = send(&instance, "_drain", &request, client).await?;
     println!("{name} is drained");
     let delivered = wait_for_callers(&instance, &outcome, client).await;
     delivered.with_context(|| format!("{name} is drained, but some callers may still send it calls"))?;
@@ -49,8 +48,7 @@ pub(crate) async fn drain(command: DrainCommand, client: &Client) -> Result<()> 
 ///
 /// # Errors
 /// If the control plane refuses, or the change does not reach the callers.
-pub(crate) async fn undrain(command: UndrainCommand, client: &Client) -> Result<()> {
-    let UndrainCommand::Instance(instance) = command;
+pub(super) async fn undrain(instance: InstanceFlags, client: &Client) -> Result<()> {
     let name = &instance.name;
     let outcome = send(&instance, "_undrain", &serde_json::Map::new(), client).await?;
     println!("{name} {}", if outcome.revision.is_some() { "is no longer drained" } else { "was not drained" });

@@ -1,0 +1,103 @@
+//! The plan of a caller by zone, for people.
+
+use std::collections::BTreeMap;
+
+use model::Kri;
+use model::kinds::mesh_service::ServiceCapacity;
+use model::registry::{MESH_DRAIN, MESH_LOAD_BALANCING_STRATEGY};
+use policy::Shadow;
+
+use super::plan::{LocalityPlan, PlannedEndpoint};
+use super::rules::{LocalityRules, list_drains, list_route_zones};
+use crate::names::port_of_cluster;
+use crate::view::{DataplaneEntry, MeshView};
+
+/// Why a zone has its share of the calls of one caller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ZoneRole {
+    /// No available zone comes before it.
+    Preferred,
+    /// It gets the calls that the zones before it do not take.
+    Spillover,
+    /// It gets calls only if the zones before it fail.
+    Standby,
+    /// It is believed to have no ready instance, so it comes after all others.
+    Unavailable,
+    /// This percentage of its calls is moved to other zones.
+    Drained(u32),
+    /// It is drained, but its calls have nowhere else to go.
+    Irreplaceable,
+    /// A policy or a route keeps calls away from it.
+    Excluded,
+}
+
+/// One zone in the plan of a caller.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PlannedZone {
+    pub name: String,
+    pub role: ZoneRole,
+    /// Its share of the calls while no endpoint fails, from 0 to 1.
+    pub share: f64,
+    /// The part of `share` that goes to drained instances.
+    pub drained_share: f64,
+    /// Its best priority in Envoy; `None` if the caller has none of its endpoints.
+    pub priority: Option<u32>,
+    /// `None` if the zone does not publish it, or the service is no MeshMultiZoneService.
+    pub capacity: Option<ServiceCapacity>,
+}
+
+impl LocalityPlan<'_> {
+    /// The zones in the order of their priorities.
+    pub(crate) fn list_zones(&self) -> Vec<PlannedZone> {
+        let mut by_zone = BTreeMap::<_, Vec<_>>::new();
+        self.endpoints.iter().for_each(|planned| by_zone.entry(planned.zone).or_default().push(planned));
+        let mut zones = Vec::from_iter(by_zone.into_iter().map(|(name, members)| PlannedZone {
+            name: name.to_owned(),
+            role: self.find_role(&members),
+            share: members.iter().fold(0.0, |sum, it| sum + it.share),
+            drained_share: members.iter().filter(|it| it.drained_percent > 0).fold(0.0, |sum, it| sum + it.share),
+            priority: members.iter().filter_map(|it| it.priority).min(),
+            capacity: self.capacities.get(name).copied(),
+        }));
+        zones.sort_by_key(|zone| (zone.priority.is_none(), zone.priority, zone.role != ZoneRole::Preferred));
+        zones
+    }
+
+    fn find_role(&self, members: &[&PlannedEndpoint<'_>]) -> ZoneRole {
+        let Some(tier) = members.iter().find_map(|it| it.tier) else { return ZoneRole::Excluded };
+        let has_calls = members.iter().any(|it| it.share > 0.0);
+        let is_replaced = self.endpoints.iter().any(|it| it.share > 0.0 && it.drained_percent == 0);
+        let mut available = self.endpoints.iter().filter(|it| !it.endpoint.is_last_resort);
+        match members.iter().map(|it| it.drained_percent).min().unwrap_or_default() {
+            1.. if has_calls && !is_replaced => ZoneRole::Irreplaceable,
+            percent @ 1.. => ZoneRole::Drained(percent),
+            0 if members.iter().all(|it| it.endpoint.is_last_resort) => ZoneRole::Unavailable,
+            0 if !has_calls => ZoneRole::Standby,
+            0 if available.any(|it| it.tier.is_some_and(|other| other < tier)) => ZoneRole::Spillover,
+            0 => ZoneRole::Preferred,
+        }
+    }
+}
+
+impl MeshView {
+    /// How a caller divides the calls of one of its clusters among zones. Empty if the port has no endpoints.
+    pub fn plan_zones(&self, caller: &DataplaneEntry, cluster: &str) -> Vec<PlannedZone> {
+        let Some(port) = Kri::parse(port_of_cluster(cluster)).and_then(|kri| self.port(&kri)) else {
+            return Vec::new();
+        };
+        let [balancing, drains] = [MESH_LOAD_BALANCING_STRATEGY, MESH_DRAIN]
+            .map(|kind| Some(self.policies().rules_for(kind)?.rules(&caller.subject, Shadow::Excluded)));
+        let destination = &port.port.kri;
+        let rules = LocalityRules {
+            zone: &self.settings().zone,
+            labels: &caller.resource.meta.labels,
+            destination,
+            conf: balancing.and_then(|rules| rules.to.for_destination(destination)?.conf.typed().ok()),
+            drains: list_drains(self, drains.as_ref(), destination),
+            route_zones: list_route_zones(cluster),
+        };
+        let has_identity = self.gets_certificate(caller);
+        let usable = port.endpoints.endpoints.iter().filter(|it| has_identity || it.remote_zone().is_none());
+        LocalityPlan::compute(&rules, usable, &port.endpoints.capacities).list_zones()
+    }
+}
