@@ -1,13 +1,12 @@
 //! Rolls out a permission with a typo, and shows how the rollout stops it.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use sandbox::{ControlPlaneProcess, Proxy, Sandbox};
 use serde_json::Value;
-use tokio::process::Command;
 use tokio::task::JoinSet;
 
 use crate::demo::{CHANGE_LIMIT, Steps};
-use crate::explore::{configure_kumactl, send_requests};
+use crate::explore::{run_kumactl, send_requests};
 
 /// The exit code of a rollout that has not written its policies.
 const REVERTED: i32 = 2;
@@ -28,16 +27,8 @@ pub(crate) async fn show(
         tasks.spawn(send_requests(sandbox::http_client().build()?, client.outbound_port(0).context("no outbound")?));
     }
     steps.say("applying the permission again with a typo, \"clinet\": kumactl apply -f permission.json --stages");
-    let flag = configure_kumactl(sandbox, &control_plane.api()).await?;
-    let mut kumactl = Command::new(sandbox.bin("kumactl"));
-    let output = kumactl
-        .args([&flag, "apply", "--stages", "--timeout=1m", "-f"])
-        .arg(file)
-        .output()
-        .await
-        .context("could not run kumactl")?;
-    let [report, errors] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
-    ensure!(output.status.code() == Some(REVERTED), "the rollout was not reverted:\n{report}{errors}");
+    let arguments = ["apply", "--stages", "--timeout=1m", "-f", &file.to_string_lossy()];
+    let report = run_kumactl(sandbox, &control_plane.api(), arguments, REVERTED).await?;
     steps.say(format!("the rollout stops it:\n\n{report}"));
     client.call_until(CHANGE_LIMIT, |status, _| status == 200).await.context("calls still fail")?;
     let passes = |report: &Value| report["findings"][0]["severity"] != "error";

@@ -43,13 +43,28 @@ pub(crate) async fn run(sandbox: &Sandbox, mesh: RunningMesh<'_>) -> Result<()> 
 }
 
 /// Returns the flag with which kumactl uses this mesh. The configuration of the user is not changed.
-pub(crate) async fn configure_kumactl(sandbox: &Sandbox, api: &str) -> Result<String> {
+async fn configure_kumactl(sandbox: &Sandbox, api: &str) -> Result<String> {
     let program = sandbox.bin("kumactl");
     let flag = format!("--config-file={}", sandbox.dir().join("kumactl.yaml").display());
     let add = [&flag, "config", "control-planes", "add", "--name=quickstart", "--overwrite", "--address", api];
     let output = Command::new(&program).args(add).output().await.context("could not run kumactl")?;
     ensure!(output.status.success(), "could not configure kumactl: {}", String::from_utf8_lossy(&output.stderr));
     Ok(flag)
+}
+
+/// Runs kumactl against a control plane, and returns its standard output. Fails unless it exits with `code`.
+pub(crate) async fn run_kumactl(
+    sandbox: &Sandbox,
+    api: &str,
+    arguments: impl IntoIterator<Item = &str>,
+    code: i32,
+) -> Result<String> {
+    let mut kumactl = Command::new(sandbox.bin("kumactl"));
+    kumactl.arg(configure_kumactl(sandbox, api).await?).args(arguments).kill_on_drop(true);
+    let output = kumactl.output().await.context("could not run kumactl")?;
+    let [report, errors] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    ensure!(output.status.code() == Some(code), "kumactl did not exit with {code}:\n{report}{errors}");
+    Ok(report.into_owned())
 }
 
 pub(crate) async fn send_requests(http: reqwest::Client, port: u16) {

@@ -7,11 +7,10 @@ use axum::http::StatusCode;
 use sandbox::{ControlPlaneProcess, Proxy, ProxySettings, Sandbox};
 use serde_json::Value;
 use tokio::net::TcpListener;
-use tokio::process::Command;
 use tokio::task::JoinSet;
 
 use crate::demo::{CHANGE_LIMIT, Steps};
-use crate::explore::{configure_kumactl, send_requests};
+use crate::explore::{run_kumactl, send_requests};
 use crate::resources::MESH;
 
 const NAME: &str = "backend-2";
@@ -38,10 +37,8 @@ pub(crate) async fn show(
 
     let is_named = |report: &Value| report["findings"][0].to_string().contains(&format!("only at instance {NAME}"));
     control_plane.until("/check", CHANGE_LIMIT, is_named).await.context("check did not find the instance")?;
-    let flag = configure_kumactl(sandbox, &control_plane.api()).await?;
-    let output =
-        Command::new(sandbox.bin("kumactl")).args([&flag, "check"]).output().await.context("could not run kumactl")?;
-    steps.say(format!("kumactl check finds it:\n\n{}", String::from_utf8_lossy(&output.stdout)));
+    steps
+        .say(format!("kumactl check finds it:\n\n{}", run_kumactl(sandbox, &control_plane.api(), ["check"], 1).await?));
 
     broken.process().stop().await?;
     // The control plane may have removed it already.

@@ -5,12 +5,13 @@
 //! - `demo` runs a demonstration, and cleans up after it.
 //! - `one_zone` is the first demonstration. Its further steps are `gateway`, `incident` (a failing instance) and `bad_change`
 //!   (a rollout that is stopped in its first stage).
-//! - `two_zones` and `two_zones_steps` are the second demonstration.
+//! - `two_zones` and `two_zones_steps` are the second demonstration, and `evacuation` is its drain of a zone.
 //! - `resources` has the resources that both use.
 //! - `explore` keeps requests flowing afterwards, and prints where to look at them.
 
 mod bad_change;
 mod demo;
+mod evacuation;
 mod explore;
 mod gateway;
 mod incident;

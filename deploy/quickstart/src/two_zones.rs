@@ -5,7 +5,7 @@ use sandbox::{ControlPlaneProcess, RunningWorkload, Sandbox, TwoZones, global_se
 
 use crate::demo::{Demo, Steps};
 use crate::explore::RunningMesh;
-use crate::two_zones_steps;
+use crate::{evacuation, two_zones_steps};
 
 /// The running control planes and proxies.
 pub(crate) struct Federation {
@@ -28,6 +28,7 @@ impl Demo for Federation {
         two_zones_steps::policy_reaches_both(self, steps).await?;
         two_zones_steps::request_crosses(self, steps).await?;
         two_zones_steps::service_fails_over(self, sandbox, steps).await?;
+        evacuation::show(sandbox, &self.global, &self.zones, steps).await?;
         two_zones_steps::ingress_restarts_from_its_replica(self, sandbox, steps).await?;
         two_zones_steps::zones_live_without_global(self, sandbox, steps).await?;
         two_zones_steps::global_returns(self, steps).await

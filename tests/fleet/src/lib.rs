@@ -22,5 +22,5 @@ mod wait;
 
 pub use machine::{CommandOutput, FleetMachine};
 pub use network::Fleet;
-pub use traffic::{CallKind, CallResults, CallTraffic};
+pub use traffic::{CallKind, CallResults, CallTraffic, STREAM_PATH, stream_name};
 pub use wait::{seconds, until, within};

@@ -116,6 +116,15 @@ impl FleetMachine {
         output.stdout
     }
 
+    /// Runs kumactl. Checks its exit code, and that its output has all texts, which have ` + ` between them.
+    #[track_caller]
+    pub fn expect_kumactl(&self, arguments: &str, code: i32, texts: &str) {
+        let output = self.run(&format!("kumactl {arguments}"));
+        println!("$ kumactl {arguments}\n{}", output.text);
+        let has_texts = texts.split(" + ").all(|text| output.text.contains(text));
+        assert!(output.code == code && has_texts, "exit code {}; expected {code} and {texts}", output.code);
+    }
+
     /// Starts `[VARIABLE=value...] program [argument...]` in the background. Its output is appended to `<daemon>.log`.
     #[track_caller]
     pub fn start(&self, daemon: &str, command: &str) {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::process::Command;
 use std::rc::Rc;
+use std::time::Duration;
 
 use sandbox::Sandbox;
 use tokio::net::UdpSocket;
@@ -13,6 +14,7 @@ use tokio::sync::watch;
 use crate::dns;
 use crate::machine::FleetMachine;
 use crate::namespace::Namespace;
+use crate::wait::until;
 
 /// The gateway and DNS server of all machines.
 pub(crate) const ROUTER: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
@@ -73,6 +75,23 @@ impl Fleet {
     pub fn dns(&self, name: &str, machines: &[&str]) {
         let ips = machines.iter().map(|machine| self.machine(machine).ip()).collect();
         self.names.send_modify(|names| drop(names.insert(format!("{name}.example."), ips)));
+    }
+
+    /// Delays the packets between regions. The region of a machine is its name up to the first `-`, as in `east-1`. Call this once,
+    /// when all machines exist.
+    pub fn separate_regions(&self, round_trip: Duration) {
+        self.router.write("delay.py", include_str!("../applications/delay.py"));
+        self.router.start("delay", &format!("python3 delay.py {}", round_trip.as_millis() / 2));
+        until("the device exists", || self.router.run("ip link set delay up txqueuelen 10000").code == 0);
+        let machines = self.machines.borrow();
+        let pairs = machines.values().flat_map(|one| machines.values().map(move |other| (one, other)));
+        let neighbors = pairs.filter(|(one, other)| one.name().split('-').next() == other.name().split('-').next());
+        let direct = neighbors.map(|(one, other)| format!("from {} to {}", one.ip(), other.ip()));
+        let direct = direct.chain(["iif lo", "iif delay"].map(str::to_owned));
+        let mut rules = String::from_iter(direct.map(|packets| format!("rule add priority 1 {packets} table main\n")));
+        rules += "route add default dev delay table 2\nrule add priority 2 table 2\n";
+        self.router.write("rules", &rules);
+        self.router.sh("for file in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 >$file; done; ip -batch rules");
     }
 
     /// Drops all packets between two machines.

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
+use futures::{StreamExt, stream};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
@@ -20,6 +22,10 @@ const CALL_TIMEOUT: Duration = seconds(20);
 const PROBE_TIMEOUT: Duration = seconds(3);
 const INSTANCE_HEADER: &str = "x-instance";
 const GRPC: &str = "application/grpc";
+/// Servers answer this path with [`stream_name`].
+pub const STREAM_PATH: &str = "/stream";
+const STREAM_PARTS: usize = 10;
+const STREAM_INTERVAL: Duration = Duration::from_millis(300);
 
 /// What a client sends. Each call has its own connection, so a call to a `tcp` port tests a new TCP connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +36,8 @@ pub enum CallKind {
     Post,
     /// A gRPC call with an empty message.
     Grpc,
+    /// A POST whose response is streamed for three seconds.
+    Stream,
 }
 
 /// Five calls a second, however long each takes, until it is dropped.
@@ -64,8 +72,11 @@ impl FleetMachine {
         let name = self.name().to_owned();
         let respond = async move |request: Request| {
             let is_grpc = request.headers().get(CONTENT_TYPE).is_some_and(|value| value == GRPC);
+            let is_stream = request.uri().path() == STREAM_PATH;
             axum::body::to_bytes(request.into_body(), usize::MAX).await.ok();
-            if is_grpc {
+            if is_stream {
+                stream_name(name).into_response()
+            } else if is_grpc {
                 [("content-type", GRPC), ("grpc-status", "0"), (INSTANCE_HEADER, &name)].into_response()
             } else {
                 ([(INSTANCE_HEADER, name.clone())], name).into_response()
@@ -89,7 +100,8 @@ impl FleetMachine {
     /// Waits until a call to the outbound succeeds, and then starts calling it.
     #[track_caller]
     pub fn traffic(&self, kind: CallKind, port: u16) -> CallTraffic {
-        until("the first call succeeds", || self.namespace.enter(call(kind, port, PROBE_TIMEOUT)).is_ok());
+        let first = if kind == CallKind::Stream { CallKind::Post } else { kind };
+        until("the first call succeeds", || self.namespace.enter(call(first, port, PROBE_TIMEOUT)).is_ok());
         let (sender, calls) = watch::channel(Vec::new());
         let task = self.namespace.spawn(async move {
             let mut ticks = tokio::time::interval(CALL_INTERVAL);
@@ -150,6 +162,15 @@ impl Drop for CallTraffic {
     }
 }
 
+/// A body that takes three seconds, and ends with the name of a server.
+pub fn stream_name(name: String) -> Body {
+    let parts = stream::repeat(String::from(" ")).take(STREAM_PARTS - 1).chain(stream::iter([name]));
+    Body::from_stream(parts.then(async |part| {
+        tokio::time::sleep(STREAM_INTERVAL).await;
+        Ok::<_, std::convert::Infallible>(part)
+    }))
+}
+
 /// A client without TLS roots, which take long to load.
 pub(crate) fn http_client(timeout: Duration) -> reqwest::ClientBuilder {
     sandbox::http_client().timeout(timeout)
@@ -163,6 +184,7 @@ async fn call(kind: CallKind, port: u16, timeout: Duration) -> Result<String, St
     let request = match kind {
         CallKind::Get => client.get(url),
         CallKind::Post => client.post(url).body("order"),
+        CallKind::Stream => client.post(format!("http://127.0.0.1:{port}{STREAM_PATH}")).body("order"),
         CallKind::Grpc => client.post(url).header(CONTENT_TYPE, GRPC).header("te", "trailers").body(vec![0; 5]),
     };
     let response = request.send().await.map_err(|error| if error.is_timeout() { "timeout" } else { "no response" })?;
@@ -170,9 +192,9 @@ async fn call(kind: CallKind, port: u16, timeout: Duration) -> Result<String, St
     match (header(INSTANCE_HEADER), header("grpc-message")) {
         (Some(instance), _) => Ok(instance),
         (None, Some(message)) => Err(message),
-        // The servers in Pods name themselves in the body.
+        // Streams and the servers in Pods have the name in the body.
         (None, None) if kind != CallKind::Grpc && response.status().is_success() => {
-            response.text().await.map_err(|_| "no body".to_owned())
+            response.text().await.map(|body| body.trim().to_owned()).map_err(|_| "incomplete body".to_owned())
         }
         (None, None) => Err(format!("{} {}", response.status().as_u16(), response.text().await.unwrap_or_default())),
     }

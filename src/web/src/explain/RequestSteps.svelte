@@ -100,6 +100,12 @@
     {#each route.backends as backend}
       <dt>Backend</dt>
       <dd>{share(backend.percent)}{backend.service.name}{@render settings("Connections", backend.values)}</dd>
+      {#if backend.zones?.length}
+        <dt>Plan</dt>
+        <dd>
+          {#each backend.zones as { zone, percent, message }}<p>{Math.round(percent)}% to {zone}: {message}</p>{/each}
+        </dd>
+      {/if}
       {#each backend.endpoints as group}
         {const { tone, label } = $derived(VERDICTS[group.verdict])}
         <dt>{group.standby ? "Standby" : "Endpoints"}</dt>

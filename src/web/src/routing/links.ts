@@ -29,6 +29,7 @@ export const links = {
   identity: inMesh("identity"),
   zones: () => address(["zones"]),
   zone: (name: string) => address(["zones", name]),
+  evacuation: (zone: string) => address(["zones", zone, "evacuation"], { mesh: session.mesh }),
   controlPlane: () => address(["control-plane"]),
   /** An address that looks up the identifier, and then shows the page of its resource. */
   kri: (kri: string) => address(["kri", kri]),

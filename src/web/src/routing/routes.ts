@@ -20,6 +20,7 @@ const ROUTES = {
   identity: "identity/IdentityPage",
   zones: "zones/ZonesPage",
   "zones/:name": "zones/ZonePage",
+  "zones/:name/evacuation": "zones/EvacuationPage",
   "control-plane": "control-plane/ControlPlanePage",
 };
 

@@ -76,6 +76,8 @@ async fn the_quickstart_shows_two_zones_to_its_end() -> Result<()> {
     for step in [
         "holds in both",
         "orders in west saw",
+        "No: zone west cannot be lost",
+        "east was drained and undrained",
         "starts from its replica",
         "none failed",
         "zone west: online",

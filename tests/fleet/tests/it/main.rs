@@ -16,6 +16,7 @@ mod manual;
 mod mesh_ca;
 mod new_replicas;
 mod own_ca;
+mod regions;
 mod replicas;
 mod restore;
 mod rollouts;

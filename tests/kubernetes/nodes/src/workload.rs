@@ -148,6 +148,7 @@ async fn respond(State(counted): State<Arc<AtomicU64>>, request: Request) -> Res
         "/redirect" => (StatusCode::FOUND, [("location", query)]).into_response(),
         "/header" => headers.get(query.as_str()).copied().unwrap_or_default().to_owned().into_response(),
         "/version" => format!("{:?}", request.version()).into_response(),
+        fleet::STREAM_PATH => fleet::stream_name(name).into_response(),
         "/echo" => request.into_body().into_response(),
         "/count" => counted.load(Ordering::Relaxed).to_string().into_response(),
         "/counted" => {

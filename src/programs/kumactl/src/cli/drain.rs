@@ -111,7 +111,7 @@ pub(crate) struct MoveFlags {
     pause: GoDuration,
     /// move all calls at once, and do not observe them
     #[arg(long, conflicts_with_all = ["weights", "pause"])]
-    pub(crate) now: bool,
+    pub(crate) skip_stages: bool,
     /// go on although the instances that would get the calls are unreachable, deny them, or cannot be checked
     #[arg(long)]
     pub(crate) force: bool,

@@ -17,7 +17,9 @@
   question="Is this zone up to date?"
   crumbs={[{ label: "Zones", href: links.zones() }]}
   command={global ? "kumactl inspect zones" : "kumactl status"}
-/>
+>
+  <a class="button" href={links.evacuation(name)}>Can it be lost?</a>
+</PageHeader>
 {#if global}
   <ZoneDetails {name} />
 {:else if name === config.zone}

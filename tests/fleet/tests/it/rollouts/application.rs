@@ -47,23 +47,11 @@ pub(super) fn lua_patch(code: &str) -> Value {
     resource("MeshProxyPatch", "lua", json!({"default": {"appendModifications": [patch]}}))
 }
 
-/// Checks the exit code of kumactl, and that its output has all texts, which have ` + ` between them.
-#[track_caller]
-pub(super) fn expect(machine: &FleetMachine, arguments: &str, code: i32, texts: &str) {
-    let output = machine.run(&format!("kumactl {arguments}"));
-    println!("$ kumactl {arguments}\n{}", output.text);
-    assert!(
-        output.code == code && texts.split(" + ").all(|text| output.text.contains(text)),
-        "{}: {texts}",
-        output.code
-    );
-}
-
-/// The same for applying a policy in stages.
+/// Applies a policy in stages, and checks the result like [`FleetMachine::expect_kumactl`].
 #[track_caller]
 pub(super) fn roll_out(machine: &FleetMachine, policy: &Value, flags: &str, code: i32, texts: &str) {
     machine.write("policy.json", &policy.to_string());
-    expect(machine, &format!("apply -f policy.json --timeout 100s --stages {flags}"), code, texts);
+    machine.expect_kumactl(&format!("apply -f policy.json --timeout 100s --stages {flags}"), code, texts);
 }
 
 /// Starts a proxy of another workload than `client`, with an outbound to `orders` at port 20001.

@@ -6,7 +6,7 @@ use fleet::resources::{allow_all, identity, orders_in};
 use fleet::{Fleet, FleetMachine, seconds, until};
 use serde_json::json;
 
-use super::application::{FAIL_ALL, await_reports, expect, lua_patch, read_status, start_server, timeout};
+use super::application::{FAIL_ALL, await_reports, lua_patch, read_status, start_server, timeout};
 
 /// Each line is the status of a request, and the number of connections that it has opened.
 const KEEP_ALIVE: &str =
@@ -40,8 +40,7 @@ fn a_bad_policy_that_is_applied_again_and_again_reaches_one_proxy_once() {
 
     let started = Instant::now();
     cp.write("bad.json", &lua_patch(FAIL_ALL).to_string());
-    expect(
-        cp,
+    cp.expect_kumactl(
         "apply -f bad.json --wait",
         2,
         "stage 1 failed + Author: mesh-system:admin + holds the stored policies back",
@@ -52,7 +51,7 @@ fn a_bad_policy_that_is_applied_again_and_again_reaches_one_proxy_once() {
     let first = failures();
     assert_eq!(first.iter().filter(|count| **count > 0).count(), 1, "{first:?}");
     for _ in 0..3 {
-        expect(cp, "apply -f bad.json", 0, "Unchanged + proxies run without this policy + was reverted");
+        cp.expect_kumactl("apply -f bad.json", 0, "Unchanged + proxies run without this policy + was reverted");
         cp.stop("cp");
         cp.start_again("cp");
         cp.wait_for_control_plane();
@@ -61,27 +60,26 @@ fn a_bad_policy_that_is_applied_again_and_again_reaches_one_proxy_once() {
     await_successes(20);
     assert_eq!(failures(), first);
     assert_eq!(cp.api("/meshrollouts")["total"], 1);
-    expect(cp, "get meshproxypatch lua -o yaml", 0, "oops");
-    expect(cp, "check", 1, "HeldBack + MeshProxyPatch");
-    expect(cp, "wait -f bad.json", 2, "was reverted");
+    cp.expect_kumactl("get meshproxypatch lua -o yaml", 0, "oops");
+    cp.expect_kumactl("check", 1, "HeldBack + MeshProxyPatch");
+    cp.expect_kumactl("wait -f bad.json", 2, "was reverted");
 
     cp.write("good.json", &lua_patch("r:headers():add('x-good', '1')").to_string());
-    expect(cp, "apply -f good.json --wait", 0, "is completed + has reached");
+    cp.expect_kumactl("apply -f good.json --wait", 0, "is completed + has reached");
     let has = |text: &str| clients.iter().all(|client| client.admin("/config_dump").contains(text));
     assert!(has("x-good") && !cp.api("/check").to_string().contains("HeldBack"));
-    expect(
-        cp,
+    cp.expect_kumactl(
         "delete meshtrafficpermission allow --wait",
         2,
         "no proxy has got it + accept.rollout.kuma.io/client: orders",
     );
     cp.apply(&[allow_all()]);
     cp.write("urgent.json", &timeout("77s").to_string());
-    expect(cp, "apply -f urgent.json --skip-stages --wait", 0, "has reached");
+    cp.expect_kumactl("apply -f urgent.json --skip-stages --wait", 0, "has reached");
     assert!(has("77s") && read_status(cp)["message"] == "its author skipped the stages");
     assert_eq!(failures(), first);
 
-    expect(cp, "delete meshtrafficpermission allow --wait", 2, "promote --full");
-    expect(cp, "rollout promote --full", 0, "is promoted");
+    cp.expect_kumactl("delete meshtrafficpermission allow --wait", 2, "promote --full");
+    cp.expect_kumactl("rollout promote --full", 0, "is promoted");
     until("the deletion is in effect", || count_responses(&clients[0], "403") > 0);
 }

@@ -7,7 +7,7 @@ use fleet::resources::{allow_all, identity, orders_in, resource};
 use fleet::{CallKind, Fleet, seconds, until};
 use serde_json::json;
 
-use super::application::{await_reports, expect, start_server};
+use super::application::{await_reports, start_server};
 
 fn start_version(fleet: &Fleet, name: &'static str, status: StatusCode, latency_ms: u64) {
     let respond = move || async move {
@@ -40,27 +40,26 @@ fn only_a_good_version_gets_all_calls() {
     await_reports(cp);
     load[0].tally(Instant::now(), seconds(20));
 
-    expect(cp, "rollout canary orders --to godo", 1, r#"there is no service "godo""#);
+    cp.expect_kumactl("rollout canary orders --to godo", 1, r#"there is no service "godo""#);
     for (version, problem) in [("empty", "get a client error"), ("slow", "are slow")] {
         let texts = format!("stage 1 failed + to the backend {version}:8080 {problem} + other backends");
-        expect(cp, &format!("rollout canary orders --to {version} --weights 10,50"), 2, &texts);
+        cp.expect_kumactl(&format!("rollout canary orders --to {version} --weights 10,50"), 2, &texts);
     }
-    expect(
-        cp,
+    cp.expect_kumactl(
         "rollout canary orders --to good --weights 10,50 --pause 5s",
         0,
         "with 50% of the calls at good + is completed + MeshCircuitBreaker limit applies to orders, and not to good",
     );
     let answered = load[0].tally(Instant::now(), seconds(2)).answered;
     assert_eq!(Vec::from_iter(answered.keys()), ["good"]);
-    expect(cp, "rollout canary orders --to good", 1, "good already gets the calls to orders");
+    cp.expect_kumactl("rollout canary orders --to good", 1, "good already gets the calls to orders");
     assert_eq!(client.get(20001, "/v1/42").as_deref(), Some("good"));
     previous.stop("dp");
     until("the instance is gone", || !cp.api("/meshes/default/dataplanes").to_string().contains("orders-1"));
     assert!(!cp.api("/check").to_string().contains("ServiceEmpty"));
-    expect(cp, "rollout undo", 1, "the calls from client to orders would fail + --force");
+    cp.expect_kumactl("rollout undo", 1, "the calls from client to orders would fail + --force");
     previous.start_again("dp");
     until("it is ready again", || previous.is_ready());
-    expect(cp, "rollout undo", 0, "is completed");
+    cp.expect_kumactl("rollout undo", 0, "is completed");
     until("the previous version gets the calls", || client.call(20001).is_ok_and(|name| name != "good"));
 }

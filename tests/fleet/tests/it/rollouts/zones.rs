@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use super::application::{
-    BACKGROUND_ERROR, FAIL_ALL, expect, lua_patch, read_status, roll_out, start_caller, start_server, timeout,
+    BACKGROUND_ERROR, FAIL_ALL, lua_patch, read_status, roll_out, start_caller, start_server, timeout,
 };
 
 const GLOBALS: [&str; 3] = ["global", "global2", "global3"];
@@ -98,7 +98,7 @@ fn stop_bad_changes(kills_leader: bool) {
             assert_ne!(read_status(&follower)["phase"], "Reverted");
             (operator, killed) = (follower, Some(leader));
         }
-        expect(&operator, "rollout status --timeout 50s", 2, &format!("is reverted: stage 1 failed + {cause}"));
+        operator.expect_kumactl("rollout status --timeout 50s", 2, &format!("is reverted: stage 1 failed + {cause}"));
         println!("reverted after {:?}", started.elapsed());
         assert_eq!(read_status(&operator)["stages"][0]["proxies"], 1);
         assert!(read_status(&operator)["stages"][0]["calls"]["staged"]["failed"].as_u64() > Some(4));
@@ -147,12 +147,12 @@ fn a_zone_takes_a_stage_back_without_its_global_control_plane() {
     until("the zone reverts the stage", || read_status(&fleet.machine("east"))["phase"] == "Reverted");
     assert_eq!(count_affected(&load, Instant::now() + seconds(2), Instant::now() + seconds(4)), 0);
     fleet.heal();
-    expect(&global, "rollout status --timeout 60s", 2, "In zone east + refused by a proxy");
+    global.expect_kumactl("rollout status --timeout 60s", 2, "In zone east + refused by a proxy");
 
     await_stage(&timeout("77s"), ":manual");
     let has_change = || fleet.machine("client-1").admin("/config_dump").contains("77s");
     until("a proxy of the zone has the change", has_change);
-    expect(&fleet.machine("east"), "rollout abort", 0, "is aborted");
+    fleet.machine("east").expect_kumactl("rollout abort", 0, "is aborted");
     until("it has the previous version", || !has_change());
     fleet.heal();
     until("the global control plane learns of it", || read_status(&global)["phase"] == "Reverted");
@@ -178,10 +178,10 @@ fn twenty_harmless_changes_finish_despite_errors_rare_callers_and_a_deployment()
                 until("the first stage has begun", || read_status(&global)["stages"][0].is_object());
                 replace_servers(&fleet);
             }
-            expect(&global, "rollout status --timeout 200s", 0, "is completed + Not exercised: + nightly");
+            global.expect_kumactl("rollout status --timeout 200s", 0, "is completed + Not exercised: + nightly");
             let status = read_status(&global);
             assert_eq!((&status["notes"], status["stages"].as_array().map(Vec::len)), (&json!([]), Some(4)));
-            expect(&global, "diff -f policy.json", 0, "is unchanged");
+            global.expect_kumactl("diff -f policy.json", 0, "is unchanged");
         }
     }
     assert_eq!(count_affected(&load, started, Instant::now()), 0);

@@ -44,6 +44,7 @@ pub(crate) const CASES: &[Case] = &[
     Case::new("manual", OwnCluster(|cluster| Box::pin(super::manual::get_started(cluster)))),
     Case::new("upgrade", OwnCluster(|cluster| Box::pin(super::lifecycle::releases::upgrade_and_roll_back(cluster)))),
     Case::new("zones", OwnCluster(|cluster| Box::pin(super::zones::cluster_and_machines(cluster)))),
+    Case::new("zones-evacuation", OwnCluster(|cluster| Box::pin(super::zones::evacuation::drain_each_kind(cluster)))),
     // Last, because the deletion of its namespaces slows the cluster down.
     Case::new("large-sidecar", Meshed(|ns| Box::pin(super::probes::sidecar::large(ns)))),
 ];

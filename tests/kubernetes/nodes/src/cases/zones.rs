@@ -1,5 +1,8 @@
 //! A cluster and a zone of machines in one mesh, set up with the commands of the manual.
 
+pub(super) mod evacuation;
+mod setup;
+
 use anyhow::{Context, Result, ensure};
 use fleet::resources::{identity, resource};
 use fleet::{CallKind, Fleet, seconds, until};
@@ -7,7 +10,8 @@ use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
 use super::gateway_api::conformance::install_crds;
-use crate::harness::{Cluster, NODE_ADDRESS, Namespace, deployment, pod, run, service, with};
+use crate::harness::{Cluster, Namespace, deployment, pod, run, service, with};
+use setup::{connect_networks, install_zone};
 
 /// The service on the machines, as Pods call it.
 const LEDGER: &str = "http://ledger.svc.vms.mesh.local:8080/";
@@ -32,22 +36,6 @@ pub(super) async fn cluster_and_machines(cluster: &Cluster) -> Result<()> {
     .await?
 }
 
-/// Machines reach the node, but no address of a Pod or a Service.
-fn connect_networks(fleet: &Fleet, runtime: &Handle) -> Result<()> {
-    fleet.router().sh(&format!(
-        "ip link add cluster up type veth peer name machines netns {}; ip route add {NODE_ADDRESS} dev cluster",
-        std::process::id()
-    ));
-    for line in [
-        "ip link set machines up".to_owned(),
-        format!("ip route add 10.77.0.0/16 via {} dev machines onlink", fleet.router().ip()),
-        format!("iptables -t nat -A POSTROUTING -o machines -j SNAT --to-source {NODE_ADDRESS}"),
-    ] {
-        runtime.block_on(run(&line))?;
-    }
-    Ok(())
-}
-
 fn join_machines(fleet: &Fleet, namespace: &str) {
     let (global, zone) = (fleet.machine("global"), fleet.machine("vms"));
     zone.start("cp", &global.sh("kumactl generate join-token --zone vms"));
@@ -64,18 +52,7 @@ fn join_machines(fleet: &Fleet, namespace: &str) {
 }
 
 async fn join_cluster(cluster: &Cluster, token: &str) -> Result<Namespace> {
-    run("kubectl create namespace kuma-system").await?;
-    let secret =
-        ["--namespace=kuma-system", "create", "secret", "generic", "join-token", "--from-file=token=/dev/stdin"];
-    cluster.kubectl(&secret, token).await?;
-    let flags = [
-        "--zone=k8s",
-        "--set=controlPlane.joinToken.secretName=join-token",
-        "--set=meshes[0].name=default,meshes[0].ingress.enabled=true",
-        "--set=meshZoneProxyDefaults.ingress.service.type=NodePort",
-    ];
-    cluster.install(&flags).await?;
-    run("kubectl --namespace=kuma-system rollout status deployment/kuma-default-ingress --timeout=180s").await?;
+    install_zone(cluster, token).await?;
     let shop = Namespace::create(cluster, "shop", true).await?;
     // Other zones send mTLS, so they must never be sent to this Pod.
     let labels = json!({"app": "web", "kuma.io/sidecar-injection": "disabled"});

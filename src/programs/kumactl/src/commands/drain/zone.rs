@@ -65,7 +65,7 @@ pub(super) async fn drain(selection: DrainConf, flags: &DrainFlags, client: &Cli
         ..RolloutPolicy::default()
     };
     let writes = assessments.keys().map(|mesh| DrainWrite { mesh: mesh.clone(), policy: policy.clone() });
-    let strategy = (!moving.now && !drain.lost).then(|| moving.to_strategy()).transpose()?;
+    let strategy = (!moving.skip_stages && !drain.lost).then(|| moving.to_strategy()).transpose()?;
     if !move_calls(&Vec::from_iter(writes), strategy, moving, &settings, client).await? {
         return Ok(());
     }
@@ -125,7 +125,7 @@ pub(super) async fn undrain(selection: DrainConf, flags: &MoveFlags, client: &Cl
         return assessment::report(&assessments, true, flags.output);
     }
     assessment::check_standbys(&assessments, flags)?;
-    let strategy = (!flags.now).then(|| flags.to_strategy()).transpose()?;
+    let strategy = (!flags.skip_stages).then(|| flags.to_strategy()).transpose()?;
     if move_calls(&writes, strategy, flags, &settings, client).await? {
         println!("\nThe drain of {drain} has ended.");
         others.iter().for_each(|other| println!("Note: {other}."));
