@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use model::labels::{DISPLAY_NAME, ENABLED, KDS_SYNC, NAMESPACE, ORIGIN, POLICY_ROLE, ZONE};
 use model::names::synced_name;
+use model::registry::features::FeatureSet;
 use model::{Change, KdsFlags, Key, Kind, Labels, Meta, Resource, Spec, Timestamp, registry};
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -110,7 +111,9 @@ fn services_of_a_zone_reach_the_other_zones() {
     let service = resource(registry::MESH_SERVICE, "api", &east, json!({}));
     assert!(!sent(&service, "east") && sent(&service, "west"));
     let disabled = ZonePeer { disabled: ["east".into()].into(), ..ZonePeer::new("west") };
-    assert_eq!(to_zone(&service, &disabled), None);
+    let address = resource(registry::MESH_ZONE_ADDRESS, "in", &east, json!({"address": "10.0.0.1", "port": 1}));
+    assert!(to_zone(&service, &disabled).is_some() && to_zone(&address, &disabled).is_none());
+    assert_eq!(to_zone(&service, &ZonePeer { features: FeatureSet::default(), ..disabled }), None);
     assert!(!sent(&resource(registry::MESH_TRUST, "t", &east, json!({})), "west"), "trusts of a zone stop at global");
     assert!(!sent(&resource(registry::MESH_TRUST, "t", &[(KDS_SYNC, "disabled")], json!({})), "west"));
 }
@@ -352,7 +355,8 @@ fn any_resource() -> impl Strategy<Value = Resource> {
     let names = proptest::sample::select(vec!["a", "kuma-cluster-id", "envoy-admin-ca", "user-token-signing-key-1"]);
     (proptest::sample::select(registry::KINDS), names, labels).prop_map(|(kind, name, (a, b, c, d))| {
         let labels: Vec<_> = [a, b, c, d].into_iter().flatten().collect();
-        resource(kind, name, &labels, json!({}))
+        let suspension = json!({"policy": {"type": "MeshTLS", "name": "a"}, "duration": "1h", "reason": "a"});
+        resource(kind, name, &labels, if kind == registry::MESH_SUSPENSION { suspension } else { json!({}) })
     })
 }
 

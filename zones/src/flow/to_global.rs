@@ -55,6 +55,8 @@ pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCop
         }
         None => resource.spec.clone(),
     };
+    // A Service of Kubernetes passes its labels on, so its owner could choose this one.
+    labels.remove(CAPACITY);
     let status =
         match resource.status::<MeshServiceStatus>().filter(|it| it.endpoints.is_some() || it.capacity.is_some()) {
             // Endpoints are left out: they change often, and other zones call the zone ingress instead.

@@ -8,7 +8,7 @@ use envoy_types::pb::google::protobuf::Any;
 use model::labels::{ENABLED, KDS_SYNC, ORIGIN, ZONE as ZONE_LABEL};
 use model::registry::{
     CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH, MESH_EXTERNAL_SERVICE, MESH_SERVICE, MESH_TIMEOUT,
-    SECRET, ZONE,
+    MESH_ZONE_ADDRESS, SECRET, ZONE,
 };
 use model::{Form, Key, Kind, Labels, registry};
 use prost::Message;
@@ -369,16 +369,16 @@ async fn only_the_newest_stream_of_a_zone_is_stored() {
 }
 
 #[tokio::test]
-async fn a_disabled_zone_is_hidden_from_the_others() {
+async fn a_disabled_zone_has_no_address_in_the_others() {
     let world = World::new().await;
     write(&world.global, ZONE, "", "west", &[], json!({})).await;
     let of_west = [(ORIGIN, "zone"), (ZONE_LABEL, "west")];
-    write(&world.global, MESH_SERVICE, "default", "api", &of_west, json!({})).await;
+    write(&world.global, MESH_ZONE_ADDRESS, "default", "in", &of_west, json!({"address": "10.0.0.1", "port": 1})).await;
     let mut stream = world.to_zone().await;
     write(&world.global, ZONE, "", "west", &[], json!({"enabled": false})).await;
-    assert_eq!(stream.run().await, [response(MESH_SERVICE, 0, 1)]);
+    assert_eq!(stream.run().await, [response(MESH_ZONE_ADDRESS, 0, 1)]);
     write(&world.global, ZONE, "", "west", &[], json!({"enabled": true})).await;
-    assert_eq!(stream.run().await, [response(MESH_SERVICE, 1, 0)]);
+    assert_eq!(stream.run().await, [response(MESH_ZONE_ADDRESS, 1, 0)]);
 }
 
 #[tokio::test]

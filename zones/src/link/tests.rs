@@ -5,7 +5,9 @@ mod repair;
 use std::sync::Arc;
 
 use model::labels::{ENABLED, KDS_SYNC, ORIGIN, ZONE as ZONE_LABEL};
-use model::registry::{CONFIG, DATAPLANE, MESH, MESH_EXTERNAL_SERVICE, MESH_SERVICE, MESH_TIMEOUT, SECRET, ZONE};
+use model::registry::{
+    CONFIG, DATAPLANE, MESH, MESH_EXTERNAL_SERVICE, MESH_SERVICE, MESH_TIMEOUT, MESH_ZONE_ADDRESS, SECRET, ZONE,
+};
 use model::{Key, Kind, Labels, Meta, Resource, Spec, Timestamp};
 use serde_json::{Value, json};
 use store::{MemoryStore, Store, Txn};
@@ -254,19 +256,16 @@ fn a_zone_that_waits_does_not_replace_what_another_has_stored_meanwhile() {
 }
 
 #[tokio::test]
-async fn a_disabled_zone_is_hidden_from_the_others() {
+async fn a_disabled_zone_keeps_its_services_in_the_others_but_no_address() {
     let world = World::new().await;
-    write(&world.global, ZONE, "", "west", &[], json!({})).await;
     let of_west = [(ORIGIN, "zone"), (ZONE_LABEL, "west")];
     write(&world.global, MESH_SERVICE, "default", "api", &of_west, json!({})).await;
-    world.to_zone().await;
-    assert_eq!(names(&world.zone, MESH_SERVICE).len(), 1);
-    write(&world.global, ZONE, "", "west", &[], json!({"enabled": false})).await;
-    world.to_zone().await;
-    assert!(names(&world.zone, MESH_SERVICE).is_empty());
-    write(&world.global, ZONE, "", "west", &[], json!({"enabled": true})).await;
-    world.to_zone().await;
-    assert_eq!(names(&world.zone, MESH_SERVICE).len(), 1);
+    write(&world.global, MESH_ZONE_ADDRESS, "default", "in", &of_west, json!({"address": "10.0.0.1", "port": 1})).await;
+    for (enabled, counts) in [(true, [1, 1]), (false, [1, 0]), (true, [1, 1])] {
+        write(&world.global, ZONE, "", "west", &[], json!({"enabled": enabled})).await;
+        world.to_zone().await;
+        assert_eq!([MESH_SERVICE, MESH_ZONE_ADDRESS].map(|kind| names(&world.zone, kind).len()), counts);
+    }
 }
 
 fn two_services() -> store::Quota {

@@ -4,14 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::labels::{DISPLAY_NAME, ZONE};
-use model::registry::{MESH, MESH_EXTERNAL_SERVICE, MESH_SERVICE, MESH_TIMEOUT, SECRET};
+use model::registry::{MESH, MESH_EXTERNAL_SERVICE, MESH_SERVICE, MESH_TIMEOUT, MESH_ZONE_ADDRESS, SECRET};
 use model::{Kind, Resource};
 use store::State;
 
-/// The kinds that users write in the simulation. Meshes are written only on the global control plane. MeshServices are written
-/// in one zone and sent to the other zones. MeshTimeouts and MeshExternalServices are written on both sides. A Secret is sent to
+/// The kinds that users write in the simulation. Meshes are written only on the global control plane. MeshServices and
+/// MeshZoneAddresses are written in one zone and sent to the other zones, the addresses only while that zone is enabled.
+/// MeshTimeouts and MeshExternalServices are written on both sides. A Secret is sent to
 /// the zones when a MeshExternalService refers to it.
-pub(super) const KINDS: [Kind; 5] = [MESH, MESH_SERVICE, MESH_TIMEOUT, MESH_EXTERNAL_SERVICE, SECRET];
+pub(super) const KINDS: [Kind; 6] =
+    [MESH, MESH_SERVICE, MESH_ZONE_ADDRESS, MESH_TIMEOUT, MESH_EXTERNAL_SERVICE, SECRET];
 
 /// A resource as a user sees it: the zone in which it was written (`None` for the global control plane), its kind and its name.
 pub(super) type Written = (Option<usize>, Kind, String);
@@ -52,7 +54,7 @@ impl Model {
         let is_there = |(author, kind, name): &Written| match author {
             None => *kind != SECRET || self.refers(name),
             Some(author) if *author == zone => true,
-            Some(author) => *kind == MESH_SERVICE && !self.disabled.contains(author),
+            Some(author) => *kind == MESH_SERVICE || *kind == MESH_ZONE_ADDRESS && !self.disabled.contains(author),
         };
         self.written.iter().filter(|(written, _)| is_there(written)).map(|(w, s)| (w.clone(), s.clone())).collect()
     }

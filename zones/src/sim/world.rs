@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::kinds::zone::Zone;
 use model::labels::{DISPLAY_NAME, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, ZONE as ZONE_LABEL};
-use model::registry::{MESH, MESH_EXTERNAL_SERVICE, MESH_SERVICE, MESH_TIMEOUT, SECRET, ZONE};
+use model::registry::{MESH, MESH_EXTERNAL_SERVICE, MESH_SERVICE, MESH_TIMEOUT, MESH_ZONE_ADDRESS, SECRET, ZONE};
 use model::{Key, Kind, Labels, Spec};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -151,7 +151,7 @@ impl World {
     /// Simulates a user who creates, changes or deletes a random resource.
     async fn edit(&mut self, author: Option<usize>) {
         let kinds: &[Kind] = match author {
-            Some(_) => &[MESH_SERVICE, MESH_TIMEOUT, MESH_EXTERNAL_SERVICE],
+            Some(_) => &[MESH_SERVICE, MESH_ZONE_ADDRESS, MESH_TIMEOUT, MESH_EXTERNAL_SERVICE],
             None => &[MESH, MESH_TIMEOUT, MESH_EXTERNAL_SERVICE, SECRET],
         };
         let kind = *kinds.choose(&mut self.random).expect("there are kinds");
@@ -173,6 +173,8 @@ impl World {
             json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": format!("{seconds}s")}}]})
         } else if kind == MESH_SERVICE {
             json!({"selector": {"dataplaneLabels": {"matchLabels": {"v": seconds.to_string()}}}})
+        } else if kind == MESH_ZONE_ADDRESS {
+            json!({"address": "192.0.2.1", "port": seconds})
         } else if kind == SECRET {
             json!({"data": format!("{seconds:04}")})
         } else if kind == MESH_EXTERNAL_SERVICE {

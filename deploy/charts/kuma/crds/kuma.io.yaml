@@ -964,6 +964,9 @@ spec:
                               description: The maximum percentage of endpoints that are ejected at the same time.
                               format: int32
                               type: integer
+                            slowResponseThreshold:
+                              description: For the detectors, an HTTP response counts as an error if its headers take longer than this. The caller still gets the response. Only in `to`. Not in Kuma.
+                              type: string
                             splitExternalAndLocalErrors:
                               description: Counts connection errors and timeouts separately from error responses.
                               type: boolean
@@ -1119,6 +1122,9 @@ spec:
                               description: The maximum percentage of endpoints that are ejected at the same time.
                               format: int32
                               type: integer
+                            slowResponseThreshold:
+                              description: For the detectors, an HTTP response counts as an error if its headers take longer than this. The caller still gets the response. Only in `to`. Not in Kuma.
+                              type: string
                             splitExternalAndLocalErrors:
                               description: Counts connection errors and timeouts separately from error responses.
                               type: boolean
@@ -1155,6 +1161,112 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            default:
+              observedGeneration: -1
+            description: The condition Ready says whether the policy is in effect.
+            properties:
+              observedGeneration:
+                format: int64
+                type: integer
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+        x-kubernetes-preserve-unknown-fields: true
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: meshdrains.kuma.io
+spec:
+  group: kuma.io
+  names:
+    categories:
+    - kuma
+    kind: MeshDrain
+    listKind: MeshDrainList
+    plural: meshdrains
+    shortNames:
+    - mdrain
+    singular: meshdrain
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.targetRef.kind
+      name: TargetRef Kind
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: Moves calls away from a zone, or from instances with certain labels. Calls that have nowhere else to go stay. All MeshDrains that select a caller apply. Not in Kuma.
+            properties:
+              default:
+                description: The instances to drain.
+                properties:
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Labels of the instances, such as `topology.kubernetes.io/zone`.
+                    type: object
+                  lost:
+                    description: Declares that the zone is down. Its calls then also move to zones that are believed to be unavailable.
+                    type: boolean
+                  percent:
+                    description: 'The percentage of their calls that is moved. Default: `100`.'
+                    format: int32
+                    maximum: 100
+                    minimum: 1
+                    type: integer
+                  service:
+                    description: 'Drains only this service, given as `NAME` or `NAME.NAMESPACE`. Default: all services.'
+                    type: string
+                  zone:
+                    description: The zone of the instances. Set this or `labels`.
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              targetRef:
+                description: The callers whose calls are moved; all by default.
+                properties:
+                  kind:
+                    description: The kind of the target.
+                    enum:
+                    - Mesh
+                    - Dataplane
+                    - MeshGateway
+                    type: string
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
+                    type: object
+                  sectionName:
+                    description: The name of one inbound, listener or port of the target.
+                    type: string
+                required:
+                - kind
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -4392,7 +4504,7 @@ spec:
                                       anyOf:
                                       - type: integer
                                       - type: string
-                                      description: 'Calls fail over if less than this percentage of endpoints is healthy. Default: `50`.'
+                                      description: 'Calls fail over if less than this percentage of the instances of a zone is ready. Default: `50`.'
                                       x-kubernetes-int-or-string: true
                                   required:
                                   - percentage
@@ -4404,7 +4516,7 @@ spec:
                               description: Spreads calls over all zones instead of preferring the local one.
                               type: boolean
                             localZone:
-                              description: Preferences among the endpoints in the zone of the caller.
+                              description: Preferences among the endpoints in the zone of the caller. With it, calls fail over only as `crossZone` allows.
                               properties:
                                 affinityTags:
                                   description: Tags that endpoints should share with the caller, most important first.
@@ -4427,6 +4539,9 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                        warmUp:
+                          description: The time during which the share of a new instance grows from a tenth to its full size. Needs `RoundRobin` or `LeastRequest`. Not in Kuma.
+                          type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     targetRef:
@@ -6446,7 +6561,7 @@ spec:
                           description: 'Which of the affected proxies get the change: a number, a share such as `10%`, one more `zone`, `zone=NAME`, or `all`.'
                           x-kubernetes-int-or-string: true
                         weight:
-                          description: The percentage of the calls, from 1 to 100, that the `backend` of the strategy gets in this stage.
+                          description: The percentage of the calls, from 1 to 100, that the `backend` of the strategy gets in this stage. Without a backend, the percentage by which the MeshDrains of the rollout have changed.
                           maximum: 255
                           type: integer
                       required:
@@ -6720,6 +6835,67 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+        x-kubernetes-preserve-unknown-fields: true
+    served: true
+    storage: true
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: meshsuspensions.kuma.io
+spec:
+  group: kuma.io
+  names:
+    categories:
+    - kuma
+    kind: MeshSuspension
+    listKind: MeshSuspensionList
+    plural: meshsuspensions
+    shortNames:
+    - msusp
+    singular: meshsuspension
+  scope: Namespaced
+  versions:
+  - name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: Makes the proxies of a zone ignore a policy of the global control plane for a limited time. Write it in that zone. Not in Kuma.
+            properties:
+              duration:
+                description: How long after its creation the suspension is deleted; at most `168h`.
+                type: string
+              policy:
+                description: The policy to ignore.
+                properties:
+                  name:
+                    description: Its name on the global control plane, or the name of its copy in the zone.
+                    type: string
+                  type:
+                    description: The kind of the policy, such as `MeshTrafficPermission`.
+                    type: string
+                required:
+                - type
+                - name
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              reason:
+                description: Why the policy is suspended. `kumactl check` shows this to other operators.
+                type: string
+            required:
+            - policy
+            - duration
+            - reason
+            type: object
             x-kubernetes-preserve-unknown-fields: true
         type: object
         x-kubernetes-preserve-unknown-fields: true

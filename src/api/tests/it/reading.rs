@@ -117,7 +117,7 @@ async fn the_api_tells_what_it_serves() {
     assert_eq!(of("Secret")["includeInFederation"], true);
     assert_eq!(of("GlobalSecret")["scope"], "Global");
     let policies = server.local("GET /policies", None).await.json();
-    assert_eq!(policies["policies"].as_array().unwrap().len(), 19);
+    assert_eq!(policies["policies"].as_array().unwrap().len(), 20);
 }
 
 #[tokio::test]

@@ -6,7 +6,9 @@ use kubernetes_client::Watched;
 use model::crd::{GROUP, KEPT_AS_ANNOTATIONS, REGISTRATION, concerns_zone};
 use model::kinds::mesh_rollout::MeshRollout;
 use model::labels::Namespace;
-use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH_ROLLOUT, MESH_SERVICE, SECRET};
+use model::registry::{
+    CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH_ROLLOUT, MESH_SERVICE, MESH_SUSPENSION, SECRET,
+};
 use model::{DecodeError, Form, Key, Kind, Labels, Meta, Resource, Scope, Timestamp, labels, registry};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -90,8 +92,10 @@ impl StoredObject {
             kind if kind == CONFIG => self.data.len() == 1 && self.data.contains_key("config"),
             kind if kind == SECRET => self.secret_type == SECRET_TYPE,
             kind if kind == GLOBAL_SECRET => self.secret_type == GLOBAL_SECRET_TYPE,
-            // A finalizer must not keep addresses that Kubernetes gives to others.
-            kind if kind == DATAPLANE || kind == MESH_SERVICE => self.metadata.deletion_timestamp.is_none(),
+            // A finalizer must not keep addresses that Kubernetes gives to others, or a suspension that has ended.
+            kind if [DATAPLANE, MESH_SERVICE, MESH_SUSPENSION].contains(&kind) => {
+                self.metadata.deletion_timestamp.is_none()
+            }
             _ => true,
         }
     }

@@ -206,7 +206,7 @@ mod tests {
     fn every_kind_has_one_definition_with_a_structural_schema() {
         let definitions = definitions();
         let names: BTreeSet<_> = definitions.iter().map(|d| d["metadata"]["name"].as_str().unwrap()).collect();
-        assert_eq!((definitions.len(), names.len()), (39, 39));
+        assert_eq!((definitions.len(), names.len()), (41, 41));
         assert!(names.contains("meshtlses.kuma.io") && names.contains("dataplaneinsights.kuma.io"));
         for definition in &definitions {
             let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];

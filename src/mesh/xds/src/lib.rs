@@ -15,11 +15,11 @@
 //! | `health` | health discovery (HDS): the checks that Envoy runs on its workload, and the effect of their results |
 //! | `inspect` | the configuration of a proxy as JSON, also with shadow policies |
 //! | `json` | converts Envoy's messages to JSON and back |
-//! | `locality` | how a caller divides its calls among zones and instances: failover, spillover, affinity and drains |
 //! | `nack_cause` | finds the stored resource that made Envoy reject its configuration |
 //! | `policies` | one file for each policy, and their list in `registry.rs` |
 //! | `policies/failover` | defaults that move traffic away from unresponsive endpoints: pings, keepalives, retries, outlier detection |
 //! | `policies/instance_addresses` | calls to the addresses of Pods and machines: the table of their identities, and the mTLS tunnel |
+//! | `policies/locality` | how a caller divides its calls among zones and instances: failover, spillover, affinity and drains |
 //! | `proxy_builder` | from the view of a mesh to the configuration of one proxy, in parts that proxies share |
 //! | `proxy_config` | the encoded configuration of one proxy |
 //! | `redact` | hides the values of Secrets in the configurations and errors that people see |
@@ -58,7 +58,6 @@ pub mod generators;
 pub mod health;
 pub mod inspect;
 pub mod json;
-pub mod locality;
 pub mod nack_cause;
 pub mod names;
 pub mod policies;

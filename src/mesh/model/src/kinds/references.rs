@@ -201,6 +201,12 @@ pub fn explain_foreign_origin(stored: &Resource, site: &Site) -> Option<String> 
     if is_copy && stored.key.kind.admin_only && is_revocation_list(&stored.key.name) {
         return Some("this list of revoked tokens comes from the global control plane: change it there".to_owned());
     }
+    if is_copy && stored.key.kind.is_policy {
+        let suspend = format!("kumactl suspend {} {}", stored.key.kind.kumactl_arg, crate::kri::display_name(stored));
+        return Some(format!(
+            "this policy comes from the global control plane: change it there, or let this zone ignore it for a while with `{suspend}`"
+        ));
+    }
     let violations = labels::check_writable_origin(stored.key.kind, &stored.meta.labels, site);
     violations.0.into_iter().next().map(|violation| violation.message)
 }

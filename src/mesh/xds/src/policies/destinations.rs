@@ -13,8 +13,8 @@ use serde_json::Value;
 
 use crate::generators::outbound::{self, DestinationPort, OutboundListener, OutboundTraits, Split};
 use crate::generators::tls::TlsIdentity;
-use crate::locality::name_route_variant;
 use crate::names::{Kri, part_of};
+use crate::policies::locality::name_route_variant;
 use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
 use crate::view::{DataplaneEntry, Details, MeshView};
 

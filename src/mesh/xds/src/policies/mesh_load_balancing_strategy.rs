@@ -1,7 +1,7 @@
 //! MeshLoadBalancingStrategy: load balancing between endpoints.
 //! Resource: Kuma `MeshLoadBalancingStrategy`. Touches: Cluster.lb_policy, RouteAction.hash_policy.
 //!
-//! Its preferences for zones and near instances are part of the plan in [`crate::locality`].
+//! Its preferences for zones and near instances are part of the plan in [`crate::policies::locality`].
 
 pub(crate) mod client_affinity;
 mod sessions;
@@ -26,7 +26,7 @@ use crate::envoy::route::route_action::{ClusterSpecifier, HashPolicy as EnvoyHas
 use crate::envoy::route::weighted_cluster::RandomValueSpecifier;
 use crate::envoy::route::{Route, route::Action};
 use crate::envoy::{BoolValue, UInt32Value};
-use crate::locality::weighs_localities;
+use crate::policies::locality::weighs_localities;
 use crate::resource_set::{Origin, routes_mut};
 use envoy_types::pb::google::protobuf::UInt64Value;
 

@@ -12,6 +12,7 @@ mod fixtures;
 pub(crate) mod guards;
 pub(crate) mod inbound_passthrough;
 pub(crate) mod instance_addresses;
+pub mod locality;
 pub mod mesh_access_log;
 pub mod mesh_circuit_breaker;
 mod mesh_external_authorization;

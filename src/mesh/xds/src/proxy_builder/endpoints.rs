@@ -16,7 +16,7 @@ use super::mesh_cache::{InputsHash, digest};
 use super::policy_inputs::hash_proxy_conf;
 use crate::encode::encode;
 use crate::generators::outbound::EndpointLabels;
-use crate::locality::{LocalityPlan, LocalityRules, list_drains, list_route_zones};
+use crate::policies::locality::{LocalityPlan, LocalityRules, list_drains, list_route_zones};
 use crate::proxy_config::{EncodedResource, Layer, ResourceType, VersionedResource};
 use crate::resource_set::Origin;
 use crate::view::{CallerLocation, EndpointSet, EndpointsVersion, MeshView, TopologyLevel, ZoneCapacities};

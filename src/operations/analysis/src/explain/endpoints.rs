@@ -21,10 +21,10 @@ use xds::view::{DataplaneEntry, Destination, Details, Port};
 
 use super::generated::{Configured, format_address};
 use super::names::{ExplainError, describe_port};
+use super::plan::describe_plan;
 use super::server::{ArrivingCall, ClientTls, Instance, ServerSide, empty_group, instances, trusted_domains};
 use super::{probes, values};
 use crate::envoy_config::has_discovery;
-use crate::failover::describe_plan;
 use crate::permissions::{ArrivingRequest, identity_of};
 
 /// Explains backends, and collects what concerns the whole answer.

@@ -12,6 +12,7 @@ mod matching;
 mod names;
 mod outbound;
 pub(crate) mod outcome;
+mod plan;
 mod probes;
 mod request;
 pub(crate) mod server;

@@ -6,12 +6,10 @@
 
 mod assessment;
 mod paths;
-mod plan_text;
 mod remaining;
 #[cfg(test)]
 mod tests;
 
 pub use assessment::{BrokenPath, DrainFacts, PathFault, UnmatchedDrain};
 pub use paths::{CallPath, DrainChange, SeenCalls, ZonePaths, list_drain_paths, list_standby_paths};
-pub(crate) use plan_text::describe_plan;
 pub use remaining::sum_remaining_calls;

@@ -9,7 +9,7 @@ use model::registry::{MESH_DRAIN, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
 use model::{Change, Key, Kri, Meta, Resource, Spec, Timestamp};
 use serde::{Deserialize, Serialize};
 use xds::MeshView;
-use xds::locality::{PlannedZone, ZoneRole};
+use xds::policies::locality::{PlannedZone, ZoneRole};
 use xds::view::{DataplaneEntry, Details, PortEndpoints};
 
 use crate::callers::{is_zone_proxy, workload};
@@ -24,8 +24,10 @@ const CHANGE_MIN: f64 = 1e-6;
 pub struct SeenCalls(BTreeMap<String, BTreeMap<Kri, f64>>);
 
 impl SeenCalls {
-    /// Adds the pairs with successful calls in some sums. With the length of their window, they also give the rates.
+    /// Adds the pairs with successful calls in some sums. With the length of their window, they also give the rates. Of several
+    /// windows, the highest rate counts.
     pub fn add(&mut self, ports: &[PortSnapshot], window_s: Option<UnixSeconds>) {
+        let mut rates = BTreeMap::<_, f64>::new();
         for snapshot in ports {
             let Some(port) = Kri::parse(&snapshot.port.service).map(|it| it.with_section(&snapshot.port.section))
             else {
@@ -35,10 +37,14 @@ impl SeenCalls {
                 let SeriesSubject::Caller(caller, _) = subject else { continue };
                 let tally = timeline.sum_since(0);
                 if tally.calls() + tally.open_connections as f64 > tally.failed(|cause| cause.is_denial()) {
-                    let rate = self.0.entry(caller.name.clone()).or_default().entry(port.clone()).or_default();
+                    let rate = rates.entry((&caller.name, port.clone())).or_default();
                     *rate += window_s.map_or(0.0, |seconds| tally.calls() / f64::from(seconds.max(1)));
                 }
             }
+        }
+        for ((caller, port), rate) in rates {
+            let highest = self.0.entry(caller.clone()).or_default().entry(port).or_default();
+            *highest = highest.max(rate);
         }
     }
 

@@ -41,6 +41,7 @@ fn build_view(more: &[Value]) -> MeshView {
         copy("ledger", 3),
         with(any, "status", json!({"vips": [{"ip": "242.0.0.1"}], "meshServices": members})),
         with(address, "labels", json!({"kuma.io/zone": "west", "kuma.io/origin": "global"})),
+        named("Mesh", "m", json!({})),
         identity(json!({})),
         trust("m.east.mesh.local"),
     ];

@@ -7,6 +7,8 @@ use api_types::checks::codes;
 use api_types::{EndpointRole, ProblemDetail, ProblemScope, RecentChange, TrafficProblem, TrafficService};
 use call_stats::FailureCause::{AuthorizationSkipped, Blocked, ClientError, Denied};
 use call_stats::{FailureSample, PASSTHROUGH, PENDING_INTERVAL_S, SeriesSubject, StatusClass, Symptom, UnixSeconds};
+use model::Kri;
+use model::registry::MESH_MULTI_ZONE_SERVICE;
 
 use super::changes::CitedChange;
 use super::directory::{CalledEndpoint, MeshDirectory};
@@ -143,7 +145,7 @@ impl TrafficFacts<'_> {
     }
 
     /// A zone ingress or egress is named only if no server behind it has the symptom.
-    fn describe_place(&self, CallProblem { endpoints, episode, .. }: &CallProblem<'_>) -> Option<String> {
+    fn describe_place(&self, CallProblem { port, endpoints, episode, .. }: &CallProblem<'_>) -> Option<String> {
         let is_server = |it: &CalledEndpoint| matches!(it.role, EndpointRole::Instance | EndpointRole::Address);
         let at_servers = endpoints.iter().any(|(endpoint, has_symptom)| *has_symptom && is_server(endpoint));
         let select = |wanted: bool| {
@@ -157,7 +159,9 @@ impl TrafficFacts<'_> {
         let zone = &bad.first()?.zone;
         let is_whole_zone =
             !zone.is_empty() && bad.iter().all(|it| it.zone == *zone) && good.iter().all(|it| it.zone != *zone);
+        let is_multi_zone = Kri::parse(&port.service).is_some_and(|service| service.kind == MESH_MULTI_ZONE_SERVICE);
         Some(match good.len() {
+            0 if is_whole_zone && is_multi_zone => format!("in zone {zone}, which gets all calls, at {names}"),
             0 if bad.len() > 1 => format!("everywhere, at {names}"),
             0 => format!("at {names}"),
             _ if is_whole_zone => format!("only in zone {zone}, at {names}"),

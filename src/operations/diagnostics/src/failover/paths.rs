@@ -18,8 +18,8 @@ use store::State;
 use super::probes::{FailedProbes, probe_zones};
 use crate::inspector::Inspector;
 
-/// Rates are averaged over this time.
-const RATE_WINDOW_S: u32 = 60;
+/// Rates are averaged over these times. The short one shows a load that has just risen.
+const RATE_WINDOWS_S: [u32; 2] = [60, 10];
 
 /// Asks a zone for the paths that its callers would need, and probes these.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -116,8 +116,8 @@ impl Inspector {
         };
         let mut seen = SeenCalls::default();
         seen.add(&read_sums(RETENTION_S).await, None);
-        if change.is_some() {
-            seen.add(&read_sums(RATE_WINDOW_S).await, Some(now - window_start(now, RATE_WINDOW_S)));
+        for window_s in RATE_WINDOWS_S.into_iter().filter(|_| change.is_some()) {
+            seen.add(&read_sums(window_s).await, Some(now - window_start(now, window_s)));
         }
         let shared = Arc::clone(&view);
         let paths = run_blocking(move || match &change {

@@ -7,7 +7,7 @@ use fleet::resources::{orders_in, resource};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
 use serde_json::{Value, json};
 
-use super::mesh::{ORDERS, SickInstance, await_instances, start_client, start_zones, to_orders};
+use super::mesh::{ORDERS, SickInstance, await_finding, await_instances, start_client, start_zones, to_orders};
 
 const SOON: Duration = seconds(30);
 
@@ -16,13 +16,6 @@ fn deny(callers: &str, zone: &str) -> Value {
     let denied = json!({"spiffeID": {"type": "Prefix", "value": format!("spiffe://default.{callers}.mesh.local")}});
     let target = json!({"kind": "Dataplane", "labels": {"kuma.io/zone": zone, "kuma.io/workload": "orders"}});
     resource("MeshTrafficPermission", "deny", json!({"targetRef": target, "rules": [{"default": {"deny": [denied]}}]}))
-}
-
-#[track_caller]
-fn await_finding(machine: &FleetMachine, code: &str, is_expected: bool) {
-    until(&format!("{code} is reported: {is_expected}"), || {
-        machine.api("/check").to_string().contains(code) == is_expected
-    });
 }
 
 #[test]

@@ -9,7 +9,7 @@ use nix::sys::signal::Signal;
 use sandbox::manual::code_blocks;
 use serde_json::json;
 
-use super::mesh::{ORDERS, SickInstance, await_instances, start_client, start_zones, to_orders};
+use super::mesh::{ORDERS, SickInstance, await_finding, await_instances, start_client, start_zones, to_orders};
 
 const PAGE: &str = include_str!("../../../../../docs/tasks/regions/failover.md");
 const SOON: Duration = seconds(40);
@@ -35,7 +35,7 @@ fn start_probed(fleet: &Fleet, name: &str) -> tokio::task::AbortHandle {
 #[test]
 fn crashes_send_calls_to_another_zone_but_a_deployment_does_not() {
     let Some(fleet) = Fleet::new() else { return };
-    start_zones(&fleet, &["east", "west"]);
+    let global = start_zones(&fleet, &["east", "west"]);
     fleet.server("west", "west-1");
     start_probed(&fleet, "east-old");
     let traffic = start_client(&fleet, "east", 2).traffic(CallKind::Post, ORDERS);
@@ -58,6 +58,12 @@ fn crashes_send_calls_to_another_zone_but_a_deployment_does_not() {
     await_instances(&traffic, SOON, &["east-1", "west-1"]);
     let plan = "explain request --from east-client --to orders@any";
     fleet.machine("east").expect_kumactl(plan, 0, "1 of 3 + 67% + 33%");
+
+    let near = json!({"default": {"localityAwareness": {"localZone": {"affinityTags": [{"key": "rack"}]}}}});
+    global.apply(&[to_orders("MeshLoadBalancingStrategy", &near)]);
+    await_finding(&global, "FailoverOff", true);
+    await_instances(&traffic, SOON, &["east-1"]);
+    global.sh("kumactl delete meshloadbalancingstrategy orders");
     drop(["east-2", "east-3"].map(|name| fleet.machine(name).serve("127.0.0.1:9000")));
     await_instances(&traffic, SOON, &["east-1", "east-2", "east-3"]);
 }
@@ -71,6 +77,14 @@ fn the_share_of_a_weighted_route_fails_over() {
     global.apply(&[to_orders("MeshHTTPRoute", &json!({"rules": [rule]}))]);
     let traffic = start_client(&fleet, "east", 2).traffic(CallKind::Post, ORDERS);
     await_instances(&traffic, SOON, &["east-1", "west-1"]);
+
+    let set_enabled = |enabled: bool| global.apply(&[json!({"type": "Zone", "name": "west", "enabled": enabled})]);
+    set_enabled(false);
+    await_instances(&traffic, SOON, &["east-1"]);
+    await_finding(&global, "ZoneDisabled", true);
+    set_enabled(true);
+    await_instances(&traffic, SOON, &["east-1", "west-1"]);
+
     fleet.power_off(&["west", "west-in", "west-1"]);
     await_instances(&traffic, seconds(60), &["east-1"]);
 }

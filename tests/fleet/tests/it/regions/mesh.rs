@@ -49,6 +49,14 @@ pub(super) fn await_instances(traffic: &CallTraffic, timeout: Duration, instance
     println!("{instances:?} answer after {took:?}");
 }
 
+/// Waits until the report of `kumactl check` has a text, or no longer has it.
+#[track_caller]
+pub(super) fn await_finding(machine: &FleetMachine, text: &str, is_expected: bool) {
+    until(&format!("{text} is reported: {is_expected}"), || {
+        machine.api("/check").to_string().contains(text) == is_expected
+    });
+}
+
 /// An instance of `orders` whose responses a test can change. It stays ready.
 pub(super) struct SickInstance(Arc<Mutex<(StatusCode, Duration)>>);
 

@@ -28,7 +28,8 @@ fn endpoints(text: &str) -> Vec<PodEndpoint> {
     let endpoint = |word: &str| {
         let parts: Vec<_> = word.split(':').collect();
         json!({"name": format!("{}.shop", parts[0]), "address": format!("10.0.0.{}", parts[0]),
-            "ports": {"80": parts[1].parse::<u16>().unwrap()}, "state": parts[2], "withoutSidecar": parts.len() > 3})
+            "ports": {"80": parts[1].parse::<u16>().unwrap()}, "state": parts[2], "withoutSidecar": parts.contains(&"plain"),
+            "terminating": parts.contains(&"leaving")})
     };
     read(&text.split_whitespace().map(endpoint).collect()).unwrap()
 }
@@ -48,8 +49,8 @@ fn slices_give_the_state_and_the_port_of_each_pod() {
     for (slices, expected, foreign) in [
         (vec![with(json!({"ready": false}))], "1:8080:NotReady", 0),
         (vec![with(json!({"ready": true, "serving": false}))], "1:8080:Ready", 0),
-        (vec![with(json!({"ready": false, "serving": true, "terminating": true}))], "1:8080:Terminating", 0),
-        (vec![with(json!({"ready": false, "serving": false, "terminating": true}))], "1:8080:NotReady", 0),
+        (vec![with(json!({"ready": false, "serving": true, "terminating": true}))], "1:8080:Terminating:leaving", 0),
+        (vec![with(json!({"ready": false, "serving": false, "terminating": true}))], "1:8080:NotReady:leaving", 0),
         (vec![with(json!({"ready": false})), at("fd00::1"), at("10.0.0.1")], "1:8080:Ready", 0),
         (vec![slice(9090, "10.0.0.2", json!({})), at("10.0.0.1")], "1:8080:Ready 2:9090:Ready", 0),
         (vec![at("10.0.0.3"), at("10.0.0.4")], "3:8080:Ready:plain 4:8080:Ready:plain", 0),

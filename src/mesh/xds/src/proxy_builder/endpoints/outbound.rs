@@ -20,7 +20,7 @@ use policy::Rules;
 use super::{EndpointSource, Selection};
 use crate::envoy::canonical_ip;
 use crate::generators::outbound::{Endpoint, OutboundListener};
-use crate::locality::list_drains;
+use crate::policies::locality::list_drains;
 use crate::policies::mesh_load_balancing_strategy::replaces_hints;
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_config::digest::{InputsHash, digest};

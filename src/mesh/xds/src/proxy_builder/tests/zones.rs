@@ -54,9 +54,9 @@ fn a_zone_without_a_serving_instance_is_the_last_resort_of_a_caller() {
     let (here, there) = ("10.0.1.1", "10.9.0.1");
     for (presence, state_there, stays_in_zone, expected) in [
         (&json!("Serving"), "Available", false, vec![here, there]),
-        (&json!("Serving"), "Unavailable", false, vec![here]),
-        (&json!("Pending"), "Available", false, vec![there]),
-        (&offline, "Available", false, vec![there]),
+        (&json!("Serving"), "Unavailable", false, vec![here, there]),
+        (&json!("Pending"), "Available", false, vec![there, here]),
+        (&offline, "Available", false, vec![there, here]),
         (&offline, "Available", true, vec![here]),
         (&offline, "Unavailable", false, vec![here, there]),
     ] {
@@ -77,8 +77,12 @@ fn a_zone_without_a_serving_instance_is_the_last_resort_of_a_caller() {
         instance["status"] = json!({"presence": presence});
         world.put(&instance);
         let config = crate::inspect::to_json(&world.config("web").unwrap()).unwrap();
-        let sent = config[ResourceType::Endpoint.type_url()]["kri_mzsvc_m___all_http"].to_string();
-        let sent: Vec<_> = [here, there].into_iter().filter(|address| sent.contains(address)).collect();
+        let sent = config[ResourceType::Endpoint.type_url()]["kri_mzsvc_m___all_http"]["endpoints"].clone();
+        let mut groups = sent.as_array().unwrap().clone();
+        groups.sort_by_key(|group| group["priority"].as_u64());
+        let sent = Vec::from_iter(
+            groups.iter().map(|it| &it["lbEndpoints"][0]["endpoint"]["address"]["socketAddress"]["address"]).cloned(),
+        );
         assert_eq!(sent, expected, "{presence} {state_there} {stays_in_zone}");
     }
 }

@@ -7,8 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use model::kinds::mesh_service::ServiceCapacity;
-
 use super::rules::LocalityRules;
 use crate::generators::outbound::Endpoint;
 use crate::view::ZoneCapacities;
@@ -77,12 +75,16 @@ impl<'a> LocalityPlan<'a> {
 
     /// Of endpoints with the same address Envoy keeps the first, whatever its priority. Zones choose their addresses, so one could
     /// name the instances of another. Each address therefore stays only in its best tier, and there in the caller's own zone.
+    /// A drained zone must not take an address with it.
     fn remove_duplicates(&mut self) {
         if self.endpoints.iter().all(|it| it.zone == self.rules.zone) {
             return;
         }
         let own = self.rules.zone;
-        self.endpoints.sort_by_key(|it| (it.tier.is_none(), it.endpoint.is_last_resort, it.tier, it.zone != own));
+        self.endpoints.sort_by_key(|it| {
+            let is_remote = it.zone != own;
+            (it.tier.is_none(), is_remote && it.drained_percent > 0, it.endpoint.is_last_resort, it.tier, is_remote)
+        });
         let mut seen = BTreeSet::new();
         // For Envoy, an IPv4 address that is written as IPv6 is another one, and it cannot connect to that.
         self.endpoints.retain(|it| {
@@ -183,12 +185,18 @@ impl<'a> LocalityPlan<'a> {
         total > 0.0
     }
 
-    /// The part of the offered calls that a tier can take, above 0 and up to 1.
+    /// The part of the offered calls that a tier can take, above 0 and up to 1. Each zone counts by its ready instances, so the
+    /// missing instances of one zone keep no calls from the others.
     fn compute_health(&self, members: &[usize]) -> f64 {
         let zones = BTreeSet::from_iter(members.iter().map(|&index| self.endpoints[index].zone));
-        let capacities: Option<Vec<_>> = zones.into_iter().map(|zone| self.capacities.get(zone).copied()).collect();
-        let sum = capacities.into_iter().flatten().fold(ServiceCapacity::default(), ServiceCapacity::plus);
-        (f64::from(sum.ready.max(1)) / f64::from(sum.expected.max(1)) / self.rules.threshold()).min(1.0)
+        let (mut healthy, mut total) = (0.0, 0.0);
+        for zone in zones {
+            let Some(capacity) = self.capacities.get(zone) else { return 1.0 };
+            let ready = f64::from(capacity.ready.max(1));
+            healthy += ready * (ready / f64::from(capacity.expected.max(1)) / self.rules.threshold()).min(1.0);
+            total += ready;
+        }
+        healthy / total
     }
 
     /// All endpoints with a share get the best priority among them. The others keep the order of their tiers.

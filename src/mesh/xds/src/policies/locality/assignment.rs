@@ -81,9 +81,10 @@ impl LocalityPlan<'_> {
             let written = level.values().map(|members| members.iter().find_map(|it| it.affinity.as_ref()));
             return written.map(|affinity| Some(affinity.map_or(1, |(_, weight)| *weight))).collect();
         }
-        let has_choice = level.len() > 1 && self.rules.weighs_localities();
+        // Envoy's hashing load balancers use no endpoint of a locality without a weight, even if it is the only one.
+        let needs_weights = self.rules.weighs_localities() && (level.len() > 1 || self.rules.uses_hashes());
         let shares = level.values().map(|members| members.iter().map(|it| it.share_in_priority()).sum());
-        to_weights(shares.collect()).into_iter().map(|weight| has_choice.then_some(weight)).collect()
+        to_weights(shares.collect()).into_iter().map(|weight| needs_weights.then_some(weight)).collect()
     }
 }
 

@@ -1,10 +1,10 @@
 //! The locality plan of a caller in words.
 
 use api_types::ZoneShare;
-use xds::locality::{PlannedZone, ZoneRole};
+use xds::policies::locality::{PlannedZone, ZoneRole};
 
 /// Empty for the usual plan, in which one zone gets all calls and there is no other.
-pub(crate) fn describe_plan(zones: &[PlannedZone]) -> Vec<ZoneShare> {
+pub(super) fn describe_plan(zones: &[PlannedZone]) -> Vec<ZoneShare> {
     if matches!(zones, [only] if matches!(only.role, ZoneRole::Preferred | ZoneRole::Unavailable)) {
         return Vec::new();
     }

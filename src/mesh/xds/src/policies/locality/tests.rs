@@ -18,6 +18,7 @@ struct Case {
     endpoints: Vec<Endpoint>,
     capacities: ZoneCapacities,
     awareness: Value,
+    balancer: Value,
     drains: Vec<DrainConf>,
     cluster: &'static str,
 }
@@ -57,7 +58,9 @@ impl Case {
             zone: "east",
             labels: &Labels::from([("rack".to_owned(), "a".to_owned())]),
             destination: &destination,
-            conf: Some(Arc::new(from_value(json!({"localityAwareness": self.awareness})).unwrap())),
+            conf: Some(Arc::new(
+                from_value(json!({"localityAwareness": self.awareness, "loadBalancer": self.balancer})).unwrap(),
+            )),
             drains: self.drains.iter().collect(),
             route_zones: list_route_zones(self.cluster),
         };
@@ -110,6 +113,11 @@ fn zones_get_calls_by_their_health_and_size() {
             "east 0 48 Preferred, north 0 13 Spillover, west 0 39 Spillover",
         ),
         ("west:1/4 north:1/1", failover(json!([only_west, any]), 50), "west 1 50 Preferred, north 1 50 Spillover"),
+        (
+            "east:1/4 west:1/4000000000 north:3/3",
+            json!(null),
+            "east 0 57 Preferred, north 0 32 Spillover, west 0 11 Spillover",
+        ),
         ("east:1/4 west:1/4", json!(null), "east 0 67 Preferred, west 0 33 Spillover"),
         ("east:1/4 west:3/3", failover(json!([stay, any]), 50), "east 0 100 Preferred, west - 0 Excluded"),
         ("east:1/1 west:3/3", failover(json!([elsewhere, any]), 50), "east 0 100 Preferred, west 2 0 Standby"),
@@ -182,6 +190,24 @@ fn a_zone_takes_no_address_out_of_a_better_priority() {
         case.endpoints[0].address = claimed.to_owned();
         assert_eq!(case.describe_assignment(), if is_kept { "east 0 - [1], west 1 - [1]" } else { "east 0 - [1]" });
     }
+}
+
+#[test]
+fn a_drained_zone_takes_no_address_of_another_with_it() {
+    let mut case = Case::new("north:1/1 west:1/1").with(json!(null), json!([{"zone": "north"}]));
+    case.endpoints.insert(0, Endpoint { address: "10.0.1.0".to_owned(), ..case.endpoints[0].clone() });
+    assert_eq!(case.describe(), "west 1 100 Preferred, north - 0 Drained(100)");
+}
+
+#[test]
+fn with_hashing_every_locality_has_a_weight() {
+    let rack =
+        json!({"localZone": {"affinityTags": [{"key": "rack"}]}, "crossZone": {"failover": [{"to": {"type": "Any"}}]}});
+    let case = Case {
+        balancer: json!({"type": "Maglev"}),
+        ..Case::new("east:1/1 west:1/1").with(rack, json!([{"zone": "east"}]))
+    };
+    assert_eq!(case.describe_assignment(), "west 1 1 [1]");
 }
 
 proptest! {

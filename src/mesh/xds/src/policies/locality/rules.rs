@@ -82,6 +82,11 @@ impl LocalityRules<'_> {
             && self.conf.as_ref().is_some_and(|conf| weighs_localities(conf, self.destination))
     }
 
+    pub(super) fn uses_hashes(&self) -> bool {
+        let balancer = self.conf.as_ref().and_then(|conf| conf.load_balancer.as_ref());
+        balancer.is_some_and(|it| matches!(it.kind, LoadBalancerType::RingHash | LoadBalancerType::Maglev))
+    }
+
     /// The position of a zone in the order of failover, from 0; `None` if a policy or route excludes the zone.
     pub(super) fn find_tier(&self, zone: &str) -> Option<u32> {
         match self.route_zones.split_first() {
