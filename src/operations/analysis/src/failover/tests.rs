@@ -83,7 +83,7 @@ fn an_assessment_names_the_calls_that_cannot_leave() {
         (vec![], json!({"labels": {"rack": "a"}}), "orders@any needs west"),
         (vec![proxy("orders", 2)], json!({"labels": {"rack": "a"}}), ""),
         (vec![stay], json!({"zone": "east", "service": "orders"}), r#"NoFailover orders@any ["web@east"]"#),
-        (vec![], json!({"zone": "wset"}), r#"the mesh has no instance in zone wset; did you mean "west"?"#),
+        (vec![], json!({"zone": "wset"}), r#"the mesh has no instance in zone wset (did you mean "west"?)"#),
     ] {
         assert_eq!(assess(&build_view(&more), drain.clone()), expected, "{drain}");
     }
