@@ -202,7 +202,11 @@ pub fn explain_foreign_origin(stored: &Resource, site: &Site) -> Option<String> 
         return Some("this list of revoked tokens comes from the global control plane: change it there".to_owned());
     }
     if is_copy && stored.key.kind.is_policy {
-        let suspend = format!("kumactl suspend {} {}", stored.key.kind.kumactl_arg, crate::kri::display_name(stored));
+        let suspend = format!(
+            "kumactl suspend {} {} --reason TEXT",
+            stored.key.kind.kumactl_arg,
+            crate::kri::display_name(stored)
+        );
         return Some(format!(
             "this policy comes from the global control plane: change it there, or let this zone ignore it for a while with `{suspend}`"
         ));

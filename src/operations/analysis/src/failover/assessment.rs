@@ -7,10 +7,11 @@ use api_types::DrainObstacleReason::{
     self, Gateway, NamedByCallers, NoFailover, NotChecked, OnlyThere, StandbyDenies, StandbyUnreachable,
 };
 use api_types::{DrainAssessment, DrainObstacle, Excerpt, SurvivorLoad};
+use model::kinds::mesh_drain::DrainConf;
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneService;
 use model::kinds::mesh_service::{MeshService, ServiceState};
 use model::labels::{GATEWAY, IS_HEADLESS_SERVICE, ZONE};
-use model::registry::{DATAPLANE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
+use model::registry::{DATAPLANE, MESH_DRAIN, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
 use model::{Kri, Resource, input};
 
 use super::paths::{CallPath, DrainChange, ZonePaths};
@@ -40,7 +41,7 @@ pub struct BrokenPath {
 
 /// A drain that applies to nothing, probably because of a typo.
 #[derive(Debug, thiserror::Error)]
-#[error("the mesh has no instance in {subject}{hint}")]
+#[error("nothing in the mesh matches {subject}{hint}")]
 pub struct UnmatchedDrain {
     subject: String,
     hint: String,
@@ -49,7 +50,7 @@ pub struct UnmatchedDrain {
 /// What the zones have answered about a change.
 pub struct DrainFacts<'a> {
     pub change: &'a DrainChange,
-    /// The MeshServices, MeshMultiZoneServices and Dataplanes of the mesh that the asking control plane has.
+    /// The MeshServices, MeshMultiZoneServices, Dataplanes and MeshDrains of the mesh that the asking control plane has.
     pub resources: Vec<&'a Arc<Resource>>,
     pub answers: BTreeMap<String, ZonePaths>,
     pub broken: Vec<BrokenPath>,
@@ -89,8 +90,24 @@ impl DrainFacts<'_> {
             services: drained.len(),
             obstacles: obstacles.collect(),
             loads: self.list_loads(),
-            notes: Vec::new(),
+            notes: Vec::from_iter(
+                self.silent
+                    .iter()
+                    .filter(|(zone, _)| self.may_be_off(zone))
+                    .map(|(zone, why)| format!("The callers in zone {zone} are not included: {why}.")),
+            ),
         })
+    }
+
+    /// Whether a zone is drained after the change, so that no calls move there.
+    fn may_be_off(&self, zone: &str) -> bool {
+        let DrainChange { drain, is_undrain } = self.change;
+        if drain.zone.as_deref() == Some(zone) {
+            return !is_undrain;
+        }
+        let mut stored =
+            self.list_kind(MESH_DRAIN).filter(|it| it.label(ZONE).is_none()).filter_map(DrainConf::from_policy);
+        stored.any(|it| it.whole_zone() == Some(zone) && it.service.is_none() && it.moved_percent() == 100)
     }
 
     fn list_kind(&self, kind: model::Kind) -> impl Iterator<Item = &Resource> {
@@ -165,8 +182,7 @@ impl DrainFacts<'_> {
             };
             obstacles.entry(obstacle).or_default().insert(format!("{caller}@{from}"));
         }
-        let drained = self.change.drain.zone.as_ref().filter(|_| !self.change.is_undrain);
-        for (zone, why) in self.silent.iter().filter(|(zone, _)| Some(*zone) != drained) {
+        for (zone, why) in self.silent.iter().filter(|(zone, _)| !self.may_be_off(zone)) {
             let message = format!("Its callers and permissions are unknown, because it did not answer: {why}.");
             obstacles.entry((NotChecked, zone.clone(), message)).or_default();
         }

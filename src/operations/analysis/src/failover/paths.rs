@@ -137,8 +137,10 @@ pub fn list_drain_paths(view: &MeshView, seen: &SeenCalls, change: &DrainChange)
                 if *share > previous + CHANGE_MIN {
                     paths.needed.insert(CallPath::new(view, caller, port, name));
                 }
-                if *drained_share > CHANGE_MIN && change.drain.zone.as_ref().is_none_or(|zone| zone == name) {
-                    paths.stranded.insert((CallPath::new(view, caller, port, name), is_excluding));
+                // The calls of a lost zone can only move to another drained one.
+                let drained_zone = change.drain.zone.as_ref().unwrap_or(name);
+                if *drained_share > CHANGE_MIN && (drained_zone == name || *share > previous + CHANGE_MIN) {
+                    paths.stranded.insert((CallPath::new(view, caller, port, drained_zone), is_excluding));
                 }
                 let rates = paths.rates.entry(name_member(view, &port.port.kri, name)).or_default();
                 let sums = rates.entry(name.clone()).or_default();
@@ -151,22 +153,20 @@ pub fn list_drain_paths(view: &MeshView, seen: &SeenCalls, change: &DrainChange)
 }
 
 impl DrainChange {
+    /// A drain replaces the stored ones of the same instances, so a smaller percentage returns calls.
     fn list_writes(&self, view: &MeshView) -> Vec<Change> {
-        if self.is_undrain {
-            let is_same =
-                |it: &&Arc<Resource>| DrainConf::from_policy(it).is_some_and(|it| it.has_same_instances(&self.drain));
-            let stored = view.list_kind(MESH_DRAIN).filter(is_same);
-            return stored
-                .map(|it| Change { key: it.key.clone(), before: Some(Arc::clone(it)), after: None })
-                .collect();
-        }
+        let is_same =
+            |it: &&Arc<Resource>| DrainConf::from_policy(it).is_some_and(|it| it.has_same_instances(&self.drain));
+        let stored = view.list_kind(MESH_DRAIN).filter(is_same);
+        let deletions = stored.map(|it| Change { key: it.key.clone(), before: Some(Arc::clone(it)), after: None });
         // No stored policy has this name.
         let key = Key::new(MESH_DRAIN, view.mesh(), "_assessed");
         let spec = Spec::from_typed(MeshDrain { target_ref: None, default: self.drain.clone() }).ok();
-        let after = spec.map(|spec| {
-            Arc::new(Resource { key: key.clone(), meta: Meta::new(Timestamp::UNIX_EPOCH), spec, status: None })
+        let creation = spec.filter(|_| !self.is_undrain).map(|spec| {
+            let after = Resource { key: key.clone(), meta: Meta::new(Timestamp::UNIX_EPOCH), spec, status: None };
+            Change { key, before: None, after: Some(Arc::new(after)) }
         });
-        vec![Change { key, before: None, after }]
+        deletions.chain(creation).collect()
     }
 }
 

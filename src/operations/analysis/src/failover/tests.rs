@@ -45,7 +45,11 @@ fn build_view(more: &[Value]) -> MeshView {
         identity(json!({})),
         trust("m.east.mesh.local"),
     ];
-    let resources = Vec::from_iter(documents.iter().chain(more).map(resource));
+    let stored = documents.iter().chain(more).map(resource).map(|mut it| {
+        Arc::make_mut(&mut it).meta.modification_time = model::Timestamp::constant(1, 0);
+        it
+    });
+    let resources = Vec::from_iter(stored);
     MeshView::build("m", &resources, &Arc::new(ViewSettings { zone: "east".into(), ..ViewSettings::default() }))
 }
 
@@ -76,14 +80,23 @@ fn an_assessment_names_the_calls_that_cannot_leave() {
         "stay",
         json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": awareness}]}),
     );
+    let drained = |zone: &str| named("MeshDrain", zone, json!({"default": {"zone": zone}}));
+    let last_zone = r#"NoFailover orders@any ["web@east"]"#;
     for (more, drain, expected) in [
+        (vec![drained("west")], json!({"zone": "east", "service": "orders"}), last_zone),
+        (
+            vec![drained("west")],
+            json!({"zone": "east", "service": "orders", "lost": true}),
+            &format!("orders@any needs west; {last_zone}"),
+        ),
+        (vec![drained("east")], json!({"zone": "east", "percent": 30}), "orders@any needs east"),
         (vec![], json!({"zone": "west"}), r#"OnlyThere ledger@west []; NamedByCallers orders@west ["web@east"]"#),
         (vec![], json!({"zone": "west", "service": "ledger"}), "OnlyThere ledger@west []"),
         (vec![], json!({"zone": "east"}), "orders@any needs west"),
         (vec![], json!({"labels": {"rack": "a"}}), "orders@any needs west"),
         (vec![proxy("orders", 2)], json!({"labels": {"rack": "a"}}), ""),
         (vec![stay], json!({"zone": "east", "service": "orders"}), r#"NoFailover orders@any ["web@east"]"#),
-        (vec![], json!({"zone": "wset"}), r#"the mesh has no instance in zone wset (did you mean "west"?)"#),
+        (vec![], json!({"zone": "wset"}), r#"nothing in the mesh matches zone wset (did you mean "west"?)"#),
     ] {
         assert_eq!(assess(&build_view(&more), drain.clone()), expected, "{drain}");
     }

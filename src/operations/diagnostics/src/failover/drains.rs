@@ -6,7 +6,7 @@ use analysis::failover::{DrainChange, DrainFacts, UnmatchedDrain, sum_remaining_
 use api_types::{DrainAssessment, RemainingCalls};
 use call_stats::{PENDING_INTERVAL_S, SeriesFilter, TrafficQuery, window_start};
 use model::kinds::mesh_drain::DrainConf;
-use model::registry::{DATAPLANE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
+use model::registry::{DATAPLANE, MESH_DRAIN, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
 use serde::{Deserialize, Serialize};
 use status::{Question, read_traffic_clock};
 use store::State;
@@ -43,8 +43,9 @@ impl Inspector {
     ) -> Result<DrainAssessment, UnmatchedDrain> {
         let question = PathsQuestion { mesh: mesh.to_owned(), change: Some(change.clone()) };
         let ExaminedPaths { answers, broken, silent, .. } = self.examine_paths(state, question).await;
-        let resources =
-            [MESH_SERVICE, MESH_MULTI_ZONE_SERVICE, DATAPLANE].into_iter().flat_map(|kind| state.in_mesh(kind, mesh));
+        let resources = [MESH_SERVICE, MESH_MULTI_ZONE_SERVICE, DATAPLANE, MESH_DRAIN]
+            .into_iter()
+            .flat_map(|kind| state.in_mesh(kind, mesh));
         let facts = DrainFacts { change: &change, resources: resources.collect(), answers, broken, silent };
         let mut assessment = facts.assess()?;
         if let Some(zone) =
@@ -54,11 +55,6 @@ impl Inspector {
                 "This covers only the callers of zone {zone}, and no permissions of other zones: {ONLY_GLOBAL}."
             ));
         }
-        let drained =
-            change.drain.zone.as_ref().filter(|_| !change.is_undrain).and_then(|zone| facts.silent.get_key_value(zone));
-        assessment
-            .notes
-            .extend(drained.map(|(zone, why)| format!("The callers in zone {zone} are not included: {why}.")));
         Ok(assessment)
     }
 

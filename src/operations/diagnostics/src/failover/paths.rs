@@ -62,7 +62,10 @@ pub(super) struct ExaminedPaths {
 impl Inspector {
     /// Examines the paths of all zones of a global control plane. A zone examines its own, and cannot ask other zones about them.
     pub(super) async fn examine_paths(&self, state: &State, question: PathsQuestion) -> ExaminedPaths {
-        let mut gathered = self.status.ask_zones(self.status.zone_names(state), &question).await;
+        // Waiting for a lost zone would delay its drain.
+        let lost = question.change.as_ref().filter(|it| it.drain.lost).and_then(|it| it.drain.whole_zone());
+        let zones = self.status.zone_names(state).into_iter().filter(|zone| Some(zone.as_str()) != lost);
+        let mut gathered = self.status.ask_zones(zones.collect(), &question).await;
         if let Some(zone) = self.status.site.zone() {
             gathered.answers.insert(zone.to_owned(), self.list_own_paths(question.clone()).await);
         }

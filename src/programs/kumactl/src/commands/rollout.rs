@@ -126,6 +126,14 @@ async fn find(RolloutName { name, mesh }: &RolloutName, client: &Client) -> Resu
     }
 }
 
+/// The name of an open rollout in the mesh of a policy that does not change that policy. A new rollout would wait for it.
+pub(super) async fn find_unrelated(policy: &Key, client: &Client) -> Result<Option<String>> {
+    let (_, all) = require_list(Some(&policy.mesh), client).await?;
+    let open = Vec::from_iter(all.into_iter().filter(|it| !it.status.phase.has_ended()));
+    let is_running = open.iter().any(|it| it.status.phase.is_active() && it.changes(policy));
+    Ok(open.into_iter().rfind(|it| !is_running && !it.changes(policy)).map(|it| it.name))
+}
+
 /// Follows the rollouts among these resources, and those that are changing one of them. Then it fails unless the policies among
 /// `expected` are stored with these specs.
 pub(super) async fn follow_changes_of(

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
 use fleet::resources::{orders_in, resource};
-use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
+use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use serde_json::{Value, json};
 
 use super::mesh::{ORDERS, SickInstance, await_finding, await_instances, start_client, start_zones, to_orders};
@@ -51,6 +51,7 @@ fn a_distant_zone_is_drained_switched_off_and_undrained_without_a_failed_call() 
     fleet.power_off(&machines);
     from_east[0].assert_lossless("while west is off", Instant::now(), seconds(10));
     global.expect_kumactl("undrain zone west", 2, "nothing was changed + west");
+    global.expect_kumactl("drain zone north --dry-run", 0, "can be lost + The callers in zone west are not included");
     fleet.heal();
     machines.iter().for_each(|name| fleet.machine(name).start_again(if *name == "west" { "cp" } else { "dp" }));
     until("west can take its calls", || global.run("kumactl undrain zone west --dry-run").code == 0);
@@ -83,6 +84,12 @@ fn a_drain_to_a_broken_standby_is_refused_or_taken_back() {
     await_finding(&global, "Standby", false);
     traffic.assert_lossless("refused drains", started, started.elapsed());
 
+    global.write("retry.json", &to_orders("MeshRetry", &json!({"default": {"http": {"numRetries": 2}}})).to_string());
+    global.sh("kumactl apply -f retry.json --stages 1:manual --detach");
+    global.expect_kumactl("drain zone east", 2, "would have to wait for rollout");
+    global.expect_kumactl("rollout abort", 0, "is aborted");
+    until("the rollout has ended", || global.api("/meshrollouts")["items"][0]["status"]["phase"] == "Aborted");
+
     // No probe sees this.
     standby.respond_with(StatusCode::INTERNAL_SERVER_ERROR, Duration::ZERO);
     global.expect_kumactl("drain zone east --weights 50", 2, "is reverted: stage 1 failed");
@@ -109,7 +116,10 @@ fn a_zone_drains_another_and_suspends_a_policy_without_the_global_control_plane(
 
     let north = fleet.machine("north");
     north.expect_kumactl("suspend meshtrafficpermission denny --reason typo", 1, "deny");
-    north.expect_kumactl("suspend meshtrafficpermission deny --for 70s --reason 'it locks east out'", 0, "for 1m10s");
+    north.expect_kumactl("suspend meshtrafficpermission deny --for 15s --reason test", 0, "for 15s");
+    await_instances(&traffic, SOON, &["north-1", "west-1"]);
+    within(SOON, "the suspension ends", || !traffic.tally(Instant::now(), seconds(2)).failed.is_empty());
+    north.expect_kumactl("suspend meshtrafficpermission deny --reason 'it locks east out'", 0, "for 1h");
     await_instances(&traffic, SOON, &["north-1", "west-1"]);
     let started = Instant::now();
     east.expect_kumactl("drain zone west --pause 3s", 0, "The callers of zone east have left zone west");
@@ -121,6 +131,6 @@ fn a_zone_drains_another_and_suspends_a_policy_without_the_global_control_plane(
     [&global, &north].iter().for_each(|machine| await_finding(machine, "it locks east out", true));
     [&global, &east].iter().for_each(|machine| await_finding(machine, "CallsDrained", true));
     global.expect_kumactl("undrain zone west", 1, "zone east has drained it for its own callers");
-    until("the suspension ends", || !traffic.tally(Instant::now(), seconds(2)).failed.is_empty());
+    north.sh("kumactl resume meshtrafficpermission deny");
     await_finding(&global, "PolicySuspended", false);
 }

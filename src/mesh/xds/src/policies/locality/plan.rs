@@ -13,6 +13,8 @@ use crate::view::ZoneCapacities;
 
 /// Envoy's lowest priority.
 const PRIORITY_MAX: u32 = 128;
+/// The position after all drains.
+const NOT_DRAINED: usize = usize::MAX;
 /// A smaller share of the calls is a rounding error.
 const SHARE_MIN: f64 = 1e-9;
 
@@ -125,16 +127,18 @@ impl<'a> LocalityPlan<'a> {
         }
     }
 
-    /// Removes the endpoints that are drained completely, unless their calls have nowhere else to go.
+    /// Removes the endpoints that are drained completely. If their calls have nowhere else to go, those of the newest drain remain:
+    /// they had the calls until then, and the others may have been switched off.
     fn remove_drained(&self, tiers: &mut Tiers) {
-        let remaining =
-            tiers.iter().filter(|(_, members)| members.iter().any(|&it| self.endpoints[it].drained_percent < 100));
-        let Some(has_available) = remaining.map(|(tier, _)| !tier.is_last_resort).max() else { return };
-        for (tier, members) in tiers.iter_mut() {
-            members.retain(|&index| {
-                let PlannedEndpoint { zone, drained_percent, .. } = self.endpoints[index];
-                drained_percent < 100 || !has_available && !tier.is_last_resort && !self.rules.is_lost(zone)
-            });
+        // The best endpoints are in no lost zone, are believed to be available, and were drained last or not at all.
+        let rank = |index: usize| {
+            let PlannedEndpoint { endpoint, zone, .. } = self.endpoints[index];
+            let drain = self.rules.find_complete_drain(zone, endpoint).unwrap_or(NOT_DRAINED);
+            (!self.rules.is_lost(zone), !endpoint.is_last_resort, drain)
+        };
+        let best = tiers.values().flatten().map(|&index| rank(index)).max();
+        for members in tiers.values_mut() {
+            members.retain(|&index| self.endpoints[index].drained_percent < 100 || Some(rank(index)) == best);
         }
         tiers.retain(|_, members| !members.is_empty());
     }

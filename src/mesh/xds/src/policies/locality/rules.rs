@@ -7,7 +7,7 @@ use model::kinds::mesh_load_balancing_strategy::{
     AffinityTag, LoadBalancerType, LoadBalancingConf, LocalityAwareness, ToZoneType,
 };
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE};
-use model::{Kri, Labels};
+use model::{Kri, Labels, Timestamp};
 use policy::Rules;
 
 use crate::generators::outbound::Endpoint;
@@ -31,10 +31,12 @@ pub(crate) fn list_route_zones(cluster: &str) -> Vec<&str> {
     if words.next() == Some(ROUTE_VARIANT) { words.collect() } else { Vec::new() }
 }
 
-/// The MeshDrains among the rules of a caller that apply to a destination.
+/// The MeshDrains among the rules of a caller that apply to a destination, oldest first.
 pub(crate) fn list_drains<'a>(view: &MeshView, rules: Option<&'a Rules>, destination: &Kri) -> Vec<&'a DrainConf> {
-    let policies = rules.into_iter().flat_map(|rules| rules.policies.iter());
-    let drains = policies.filter_map(|policy| DrainConf::from_policy(&policy.resource));
+    let mut policies = Vec::from_iter(rules.into_iter().flat_map(|rules| rules.policies.iter()).map(|it| &it.resource));
+    // The version in a stage or in a dry run has no time, because it is not stored yet.
+    policies.sort_by_key(|it| (it.meta.modification_time == Timestamp::UNIX_EPOCH, it.meta.modification_time));
+    let drains = policies.into_iter().filter_map(|policy| DrainConf::from_policy(policy));
     let has_other_name = |drain: &DrainConf| match view.destination(destination).map(|service| &service.details) {
         Some(Details::MultiZone(members)) => members.iter().any(|member| drain.has_service(member)),
         _ => view.list_multi_zone_services(&destination.with_section("")).any(|parent| drain.has_service(&parent.kri)),
@@ -61,6 +63,7 @@ pub(crate) struct LocalityRules<'a> {
     pub(crate) destination: &'a Kri,
     /// The MeshLoadBalancingStrategy for the destination.
     pub(crate) conf: Option<Arc<LoadBalancingConf>>,
+    /// Oldest first.
     pub(crate) drains: Vec<&'a DrainConf>,
     /// See [`list_route_zones`].
     pub(crate) route_zones: Vec<&'a str>,
@@ -142,6 +145,11 @@ impl LocalityRules<'_> {
     pub(super) fn find_drained_percent(&self, zone: &str, endpoint: &Endpoint) -> u32 {
         let drains = self.drains.iter().filter(|drain| drain.has_instance(zone, &endpoint.tags));
         drains.map(|drain| drain.moved_percent()).max().unwrap_or_default()
+    }
+
+    /// The position in `drains` of the first one that takes all calls from an endpoint in this zone.
+    pub(super) fn find_complete_drain(&self, zone: &str, endpoint: &Endpoint) -> Option<usize> {
+        self.drains.iter().position(|drain| drain.moved_percent() == 100 && drain.has_instance(zone, &endpoint.tags))
     }
 
     /// Whether an operator has declared that the zone is down.

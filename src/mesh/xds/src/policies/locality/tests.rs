@@ -137,7 +137,17 @@ fn drains_move_only_calls_that_have_another_place() {
         (
             "east:2/2 west:1/1",
             json!([{"zone": "east"}, {"zone": "west"}]),
-            "east 0 100 Irreplaceable, west 1 0 Drained(100)",
+            "west 1 100 Irreplaceable, east - 0 Drained(100)",
+        ),
+        (
+            "east:2/2 west:1/1",
+            json!([{"zone": "west"}, {"zone": "east"}]),
+            "east 0 100 Irreplaceable, west - 0 Drained(100)",
+        ),
+        (
+            "east:2/2 west:1/1",
+            json!([{"zone": "east"}, {"zone": "west", "lost": true}]),
+            "east 0 100 Irreplaceable, west - 0 Drained(100)",
         ),
         ("west:1/1 north:0/1", json!([{"zone": "west"}]), "west 1 100 Irreplaceable, north 3 0 Unavailable"),
         (

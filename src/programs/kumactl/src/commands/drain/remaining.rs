@@ -66,7 +66,7 @@ fn report_remaining(RemainingCalls { items, notes }: &RemainingCalls, drain: &Dr
         format!("the drain of {drain} is in effect, but its remaining calls cannot be counted")
     } else {
         format!(
-            "the drain of {drain} is in effect, but the calls above remain. Calls that name the zone or have nowhere else to go stay, \
+            "the drain of {drain} is in effect, but the calls above remain, as of the last 20 seconds. Calls that name the zone or have nowhere else to go stay, \
              and the mesh closes no connection. Run this command again to wait longer"
         )
     })

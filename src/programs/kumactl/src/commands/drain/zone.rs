@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
 use api_types::{ApplyReport, NamedResource, WriteRequest};
-use model::Labels;
 use model::kinds::mesh_drain::{DrainConf, MeshDrain};
 use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy, RolloutStrategy};
 use model::labels::{DISPLAY_NAME, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE};
 use model::registry::MESH_DRAIN;
+use model::{Key, Labels};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -22,8 +22,8 @@ use crate::commands::{rollout, wait};
 use crate::pages::{self, List};
 use crate::resources::list_path;
 
-/// How long proxies have to accept a drain without steps.
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long the command waits for proxies to accept a drain without steps. A zone that is down never answers.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Deserialize)]
 struct StoredDrain {
@@ -102,7 +102,7 @@ pub(super) async fn undrain(selection: DrainConf, flags: &MoveFlags, client: &Cl
                     RolloutPolicy { kind: MESH_DRAIN.name.to_owned(), name, delete: true, ..RolloutPolicy::default() };
                 writes.push(DrainWrite { mesh: mesh.clone(), policy });
             } else if is_of_global {
-                others.push(format!("the global control plane has drained it: undrain it there, or run `kumactl suspend meshdrain {name}`"));
+                others.push(format!("the global control plane has drained it: undrain it there, or run `kumactl suspend meshdrain {name} --reason TEXT`"));
             } else {
                 let zone = stored.labels.get(model::labels::ZONE).map_or("", String::as_str);
                 others.push(format!(
@@ -113,7 +113,7 @@ pub(super) async fn undrain(selection: DrainConf, flags: &MoveFlags, client: &Cl
     }
     if writes.is_empty() {
         let hint = if others.is_empty() {
-            "if a drain is in progress, run `kumactl rollout abort`".to_owned()
+            "if a drain is in progress, find it with `kumactl rollout list`, and abort it".to_owned()
         } else {
             others.join("; ")
         };
@@ -163,6 +163,14 @@ async fn move_calls(
         namespace.is_none(),
         "this API is read-only. On Kubernetes, add `--manifest | kubectl create -f -` to this command"
     );
+    for DrainWrite { mesh, policy } in writes.iter().filter(|_| strategy.is_some()) {
+        if let Some(other) = rollout::find_unrelated(&Key::new(MESH_DRAIN, mesh, &policy.name), client).await? {
+            bail!(NotEverywhere::Refused(format!(
+                "nothing was changed, because the steps would have to wait for rollout {other}: run `kumactl rollout abort {other}` \
+                 first, or add --skip-stages to move all calls at once"
+            )));
+        }
+    }
     let mut reports = Vec::new();
     for DrainWrite { mesh, policy } in writes {
         let document = json!({"type": policy.kind, "mesh": mesh, "name": policy.name, "labels": policy.labels, "spec": policy.spec});

@@ -96,7 +96,7 @@ pub(super) fn format_progress(Rollout { spec, status, .. }: &Rollout) -> String 
     let members = name_members(status);
     let place = match (spec.find_weight(status), &spec.strategy.backend) {
         (Some(weight), Some(backend)) => format!("with {weight}% of the calls at {backend}"),
-        (Some(weight), None) => format!("with {weight}% of the calls moved"),
+        (Some(weight), None) => format!("at {weight}% of the change"),
         (None, _) => format!("on {members}"),
     };
     clean(&format!("Stage {number} of {count} {place}: {}{}", status.message, calls.unwrap_or_default()))
