@@ -15,7 +15,8 @@ const INDEX: &str = include_str!("../../../../docs/tasks/README.md");
 /// The examples that all others assume, in order.
 const SETUP: [&str; 2] = ["Turn on mTLS", "Allow a workload"];
 /// The kinds whose examples may warn that they break calls or close connections.
-const CLOSING_KINDS: [&str; 5] = ["MeshIdentity", "MeshTLS", "MeshPassthrough", "MeshScope", "MeshTrafficPermission"];
+const CLOSING_KINDS: [&str; 6] =
+    ["MeshIdentity", "MeshTLS", "MeshPassthrough", "MeshRateLimit", "MeshScope", "MeshTrafficPermission"];
 
 struct Example {
     title: String,

@@ -195,8 +195,11 @@ fn judge(report: &PropagationTotal) -> Verdict {
                     offline_lines()
                 );
             }
+            // These only remind others of what the writer has asked for.
+            let reminders = [FaultReason::CallsDrained, FaultReason::PolicySuspended];
+            let warnings = Vec::from_iter(warnings.iter().filter(|it| !reminders.contains(&it.reason)).cloned());
             if !warnings.is_empty() {
-                text += &format!("\nwarning:\n{}", format_faults(warnings));
+                text += &format!("\nwarning:\n{}", format_faults(&warnings));
             }
             Verdict::Everywhere(text)
         }

@@ -126,6 +126,12 @@ fn a_zone_drains_another_and_suspends_a_policy_without_the_global_control_plane(
     await_instances(&traffic, SOON, &["north-1"]);
     traffic.assert_lossless("a drain by a zone", started, started.elapsed());
 
+    // The address of the ingress is a DNS name, so its replacement is found.
+    fleet.unpublished_ingress("north", "north-replacement");
+    fleet.power_off(&["north-in"]);
+    fleet.dns("north-in", &["north-replacement"]);
+    await_instances(&traffic, seconds(90), &["north-1"]);
+
     global.start_again("cp");
     global.wait_for_control_plane();
     [&global, &north].iter().for_each(|machine| await_finding(machine, "it locks east out", true));

@@ -111,3 +111,21 @@ fn calls_leave_a_sick_zone_with_the_policy_of_the_manual_and_return() {
     });
     traffic.assert_lossless("all zones are slow", started, started.elapsed() + seconds(40));
 }
+
+#[test]
+fn a_new_instance_is_warmed_up() {
+    let Some(fleet) = Fleet::new() else { return };
+    let global = fleet.zones(&["east"]);
+    global.apply(&[to_orders("MeshLoadBalancingStrategy", &json!({"default": {"warmUp": "30s"}}))]);
+    fleet.server("east", "east-1");
+    let traffic = start_client(&fleet, "east", 1).traffic(CallKind::Post, ORDERS);
+    traffic.tally(Instant::now(), seconds(30));
+    let added = fleet.server("east", "east-2").ip();
+    until("the caller knows it", || fleet.machine("east-client").admin("/clusters").contains(&format!("::{added}:")));
+    let started = Instant::now();
+    let [early, late] = [0, 30].map(|delay| {
+        let answered = traffic.assert_lossless("a new instance", started + seconds(delay), seconds(10)).answered;
+        answered.get("east-2").copied().unwrap_or_default()
+    });
+    assert!(early < 15 && late > 20, "it got {early} and then {late} of 50 calls");
+}

@@ -1,5 +1,6 @@
 //! The page "Evacuate a region" with the cluster and two zones of machines, which are 80 ms apart.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -9,7 +10,8 @@ use serde_json::json;
 use tokio::runtime::Handle;
 
 use super::setup::{connect_networks, install_zone};
-use crate::harness::{Cluster, Namespace, deployment, pod, run, service};
+use crate::cases::kubeconfig::ClusterUser;
+use crate::harness::{Cluster, Namespace, deployment, pod, run, run_with, service};
 
 const ORDERS: &str = "http://orders.mzsvc.mesh.local:8080";
 const WEST: [(&str, &str); 3] = [("west", "cp"), ("west-in", "dp"), ("west-1", "dp")];
@@ -30,10 +32,15 @@ pub(crate) async fn drain_each_kind(cluster: &Cluster) -> Result<()> {
         let started = Instant::now();
         evacuate_machines(&fleet, &shop, &calls[0], &runtime)?;
         evacuate(&global, "k8s", &calls[0], |replicas| runtime.block_on(scale_cluster(&shop, replicas)))?;
-        for traffic in calls {
+        for traffic in &calls {
             let tally = traffic.assert_lossless("the machine's calls", started, started.elapsed());
             cluster.say(format!("0 of {} calls of the machine failed", tally.answered.values().sum::<usize>()));
         }
+        global.kill("cp");
+        runtime.block_on(act_without_global(&shop))?;
+        until("the Pods deny the machine", || !calls[0].tally(Instant::now(), seconds(3)).failed.is_empty());
+        await_all_zones(&calls[0]);
+        cluster.say("the cluster has suspended a permission, and the suspension has ended");
         Ok(())
     })
     .await?
@@ -101,6 +108,24 @@ fn evacuate(global: &FleetMachine, zone: &str, posts: &CallTraffic, scale: impl 
     global.expect_kumactl(&format!("undrain zone {zone} --pause 10s"), 0, "has ended");
     await_all_zones(posts);
     Ok(())
+}
+
+/// Drains and undrains the other zones with the commands of the manual, and then suspends the permission of the machines.
+async fn act_without_global(shop: &Namespace) -> Result<()> {
+    let admin = ClusterUser::admin().await?;
+    admin.kumactl("connect").await?;
+    let pipe = async |arguments: &str, verb: &str| {
+        let script = format!("env {} | kubectl {verb} -f -", admin.command_line(arguments)?.join(" "));
+        run_with(Path::new("sh"), &["-c", &script], "").await
+    };
+    let calls = async || shop.sh("client", &format!("curl -s '{ORDERS}/[1-30]'")).await;
+    for (command, has_calls) in [("drain zone west --lost", false), ("undrain zone west --pause 3s", true)] {
+        pipe(&format!("{command} --manifest"), "create").await?;
+        test_support::until(command, calls, |names| names.contains("west-1") == has_calls).await?;
+        admin.kumactl("rollout status").await?;
+    }
+    shop.cluster.say("without the global control plane, the cluster has drained and undrained a zone");
+    pipe("suspend meshtrafficpermission allow --for 20s --reason test", "apply").await.map(drop)
 }
 
 /// Scales the control plane, the ingress and the service.
