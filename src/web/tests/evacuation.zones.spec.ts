@@ -11,5 +11,5 @@ test("the page of a zone says whether it can be lost", async ({ page, picture, e
   await expectAccessible();
   await picture("evacuation");
   await page.goto("zones/east/evacuation");
-  await expect(page.getByRole("heading", { name: "Zone east can be lost." })).toBeVisible();
+  await expect(page.getByRole("heading", { name: "Zone east can be lost" })).toBeVisible();
 });

@@ -177,7 +177,8 @@ fn errors_and_denials_eject_nothing_and_an_only_instance_is_called_while_ejected
     let stat = |name: &str| caller.admin(&format!("/stats?filter=orders.*outlier_detection.{name}"));
     let fails_with = |status: &str| {
         until(status, || caller.call(20001).is_err_and(|error| error.starts_with(status)));
-        assert!(traffic.tally(Instant::now(), seconds(3)).answered.is_empty());
+        // Each open connection can serve one more request with the previous filters.
+        within(seconds(15), "all calls fail", || traffic.tally(Instant::now(), seconds(3)).answered.is_empty());
         assert!(stat("ejections_enforced_total").ends_with(": 0\n"), "{status}");
     };
     let abort = json!({"rules": [{"default": {"http": [{"abort": {"httpStatus": 503, "percentage": 100}}]}}]});
