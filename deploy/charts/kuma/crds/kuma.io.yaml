@@ -6878,7 +6878,7 @@ spec:
                 description: The policy to ignore.
                 properties:
                   name:
-                    description: Its name on the global control plane, or the name of its copy in the zone.
+                    description: The name of the policy on the global control plane, or that of its copy in the zone.
                     type: string
                   type:
                     description: The kind of the policy, such as `MeshTrafficPermission`.

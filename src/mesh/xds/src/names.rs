@@ -86,7 +86,7 @@ pub fn port_of_cluster(cluster: &str) -> &str {
     listener_of(cluster)
 }
 
-/// What follows the port in the name of such a further cluster.
+/// The suffix in the name of a further cluster of a port; `None` for its main cluster.
 pub(crate) fn variant_of_cluster(cluster: &str) -> Option<&str> {
     cluster.split_once(PART_SEPARATOR).map(|(_, variant)| variant)
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Excerpt;
 
-/// What would happen if calls left a zone, a service in it, or the instances with some labels.
+/// The predicted effect of moving calls away from a zone, a service in it, or the instances with some labels.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct DrainAssessment {
     /// The drained instances, in words.
@@ -16,7 +16,7 @@ pub struct DrainAssessment {
     pub obstacles: Vec<DrainObstacle>,
     /// The services whose calls would move, with the load on the remaining instances. The largest increase comes first.
     pub loads: Vec<SurvivorLoad>,
-    /// What the answer does not cover.
+    /// The zones and callers that the assessment does not cover.
     pub notes: Vec<String>,
 }
 

@@ -269,9 +269,9 @@ pub struct ExplainedBackend {
 pub struct ZoneShare {
     /// The name of the zone.
     pub zone: String,
-    /// Its share of the calls to the backend while no endpoint fails, from 0 to 100.
+    /// The zone's share of the calls to the backend while no endpoint fails, from 0 to 100.
     pub percent: f64,
-    /// Its priority in Envoy, where 0 comes first; null if the caller never uses the zone.
+    /// The zone's priority in Envoy, where 0 comes first; null if the caller never uses the zone.
     pub priority: Option<u32>,
     /// Why it has this share, and how many of its instances are ready.
     pub message: String,

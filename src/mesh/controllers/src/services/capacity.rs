@@ -116,7 +116,8 @@ mod tests {
 
     #[test]
     fn other_zones_learn_only_lasting_changes() {
-        let (mut timers, mut status) = (CapacityTimers::default(), MeshServiceStatus::default());
+        let mut timers = CapacityTimers::default();
+        let mut status = MeshServiceStatus::default();
         for (case, second, ready, published) in [
             ("the first number", 0, 10, 10),
             ("a restart", 10, 9, 10),

@@ -183,7 +183,7 @@ pub struct MeshServiceStatus {
     pub dataplane_proxies: DataplaneProxies,
     /// The endpoints of its Kubernetes Service. Not in Kuma.
     pub endpoints: Option<ServiceEndpoints>,
-    /// Its ready and expected instances, if it is part of a MeshMultiZoneService. Not in Kuma.
+    /// The ready and expected instances of the service, if it is part of a MeshMultiZoneService. Not in Kuma.
     pub capacity: Option<ServiceCapacity>,
     /// The capacity that other zones know. It follows lasting changes only. Not in Kuma.
     pub published_capacity: Option<ServiceCapacity>,

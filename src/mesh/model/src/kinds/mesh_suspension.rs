@@ -35,7 +35,7 @@ pub struct SuspendedPolicy {
     /// The kind of the policy, such as `MeshTrafficPermission`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Its name on the global control plane, or the name of its copy in the zone.
+    /// The name of the policy on the global control plane, or that of its copy in the zone.
     pub name: String,
 }
 

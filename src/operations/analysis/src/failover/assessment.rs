@@ -47,7 +47,7 @@ pub struct UnmatchedDrain {
     hint: String,
 }
 
-/// What the zones have answered about a change.
+/// The answers of the zones about a change.
 pub struct DrainFacts<'a> {
     pub change: &'a DrainChange,
     /// The MeshServices, MeshMultiZoneServices, Dataplanes and MeshDrains of the mesh that the asking control plane has.
@@ -133,7 +133,8 @@ impl DrainFacts<'_> {
         let mut drained = Vec::new();
         let mut remaining = BTreeSet::new();
         for service in self.list_kind(MESH_SERVICE).filter(|it| it.label(IS_HEADLESS_SERVICE) != Some("true")) {
-            let (kri, parents) = (Kri::from_resource(service), self.list_parents(service));
+            let kri = Kri::from_resource(service);
+            let parents = self.list_parents(service);
             let is_available = service.spec::<MeshService>().is_some_and(|it| it.state == ServiceState::Available);
             let counts = self.answers.get(&*kri.zone).and_then(|zone| zone.instances.get(&namespaced_name(&kri)));
             let is_whole =

@@ -1,4 +1,4 @@
-//! What one zone knows: where its callers send their calls, where they would send them, and which of its instances would remain.
+//! One zone's part of an assessment: where its callers send their calls, where they would send them, and which instances would remain.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

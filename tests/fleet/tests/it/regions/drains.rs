@@ -68,7 +68,8 @@ fn a_drain_to_a_broken_standby_is_refused_or_taken_back() {
     let global = start_zones(&fleet, &["east", "west"]);
     fleet.server("east", "east-1");
     let standby = SickInstance::start(&fleet, "west");
-    let (traffic, started) = (start_client(&fleet, "east", 2).traffic(CallKind::Post, ORDERS), Instant::now());
+    let traffic = start_client(&fleet, "east", 2).traffic(CallKind::Post, ORDERS);
+    let started = Instant::now();
     await_instances(&traffic, SOON, &["east-1"]);
     await_finding(&global, "Standby", false);
 
@@ -97,7 +98,8 @@ fn a_drain_to_a_broken_standby_is_refused_or_taken_back() {
 
     let pinned = fleet.client("east", "east-pinned", &[orders_in("west")]);
     standby.respond_with(StatusCode::OK, Duration::ZERO);
-    let (traffic, started) = (pinned.traffic(CallKind::Post, ORDERS), Instant::now());
+    let traffic = pinned.traffic(CallKind::Post, ORDERS);
+    let started = Instant::now();
     until("the caller is known", || global.run("kumactl drain zone west --dry-run").text.contains("NamedByCallers"));
     global.expect_kumactl("drain zone west --skip-stages --timeout 5s", 3, "orders@west + the calls above remain");
     traffic.assert_lossless("calls with nowhere else to go", started, started.elapsed());

@@ -92,7 +92,7 @@ impl LocalityPlan<'_> {
 type Level<'a> = BTreeMap<LocalityKey<'a>, Vec<&'a PlannedEndpoint<'a>>>;
 
 impl PlannedEndpoint<'_> {
-    /// Its relative share of the calls that its priority gets.
+    /// The endpoint's relative share of the calls that its priority gets.
     fn share_in_priority(&self) -> f64 {
         if self.share > 0.0 { self.share } else { self.weight * f64::from((100 - self.drained_percent).max(1)) }
     }

@@ -28,9 +28,9 @@ pub(super) struct PlannedEndpoint<'a> {
     /// See [`LocalityRules::find_affinity`].
     pub(super) affinity: Option<(String, u32)>,
     pub(super) drained_percent: u32,
-    /// Its weight within its tier, without drains.
+    /// The endpoint's weight within its tier, without drains.
     pub(super) weight: f64,
-    /// Its share of all calls while no endpoint fails, from 0 to 1.
+    /// The endpoint's share of all calls while no endpoint fails, from 0 to 1.
     pub(super) share: f64,
     /// `None` if the caller does not get it.
     pub(super) priority: Option<u32>,
@@ -193,7 +193,8 @@ impl<'a> LocalityPlan<'a> {
     /// missing instances of one zone keep no calls from the others.
     fn compute_health(&self, members: &[usize]) -> f64 {
         let zones = BTreeSet::from_iter(members.iter().map(|&index| self.endpoints[index].zone));
-        let (mut healthy, mut total) = (0.0, 0.0);
+        let mut healthy = 0.0;
+        let mut total = 0.0;
         for zone in zones {
             let Some(capacity) = self.capacities.get(zone) else { return 1.0 };
             let ready = f64::from(capacity.ready.max(1));

@@ -1,4 +1,4 @@
-//! What the policies and routes of a caller say about the endpoints of one cluster.
+//! The preferences and drains that the policies and routes of a caller set for the endpoints of one cluster.
 
 use std::sync::Arc;
 

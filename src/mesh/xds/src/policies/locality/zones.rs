@@ -36,11 +36,11 @@ pub enum ZoneRole {
 pub struct PlannedZone {
     pub name: String,
     pub role: ZoneRole,
-    /// Its share of the calls while no endpoint fails, from 0 to 1.
+    /// The zone's share of the calls while no endpoint fails, from 0 to 1.
     pub share: f64,
     /// The part of `share` that goes to drained instances.
     pub drained_share: f64,
-    /// Its best priority in Envoy; `None` if the caller has none of its endpoints.
+    /// The zone's best priority in Envoy; `None` if the caller has none of its endpoints.
     pub priority: Option<u32>,
     /// `None` if the zone does not publish it, or the service is no MeshMultiZoneService.
     pub capacity: Option<ServiceCapacity>,

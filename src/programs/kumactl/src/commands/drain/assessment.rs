@@ -35,7 +35,8 @@ pub(super) async fn fetch(
     is_undrain: bool,
     client: &Client,
 ) -> Result<Assessments> {
-    let (mut all, mut unmatched) = (Assessments::new(), None);
+    let mut all = Assessments::new();
+    let mut unmatched = None;
     for mesh in meshes {
         let path = format!("{}&lost={}&undrain={is_undrain}", build_path(mesh, "_drain-assessment", drain), drain.lost);
         match client.fetch(&path).await {

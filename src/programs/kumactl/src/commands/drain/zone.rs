@@ -90,7 +90,8 @@ pub(super) async fn drain(selection: DrainConf, flags: &DrainFlags, client: &Cli
 pub(super) async fn undrain(selection: DrainConf, flags: &MoveFlags, client: &Client) -> Result<()> {
     let drain = DrainConf { service: flags.service.clone(), ..selection };
     let settings = ServerSettings::fetch(client).await?;
-    let (mut writes, mut others) = (Vec::new(), Vec::new());
+    let mut writes = Vec::new();
+    let mut others = Vec::new();
     for mesh in list_meshes(flags, client).await? {
         for stored in pages::all(client, &list_path(MESH_DRAIN, &mesh)).await?.decode::<List<StoredDrain>>()?.items {
             let name = stored.labels.get(DISPLAY_NAME).unwrap_or(&stored.name).clone();
