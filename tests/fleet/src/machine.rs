@@ -16,9 +16,11 @@ use crate::namespace::Namespace;
 use crate::network::ROUTER;
 use crate::wait::until;
 
-/// Gives the machine its own `/etc`, `/run` and `/var/lib`, so that programs cannot change those of the host.
+/// Gives the machine its own `/etc`, `/run`, `/dev/shm` and `/var/lib`, so that programs cannot change those of the host, or find
+/// the files of earlier tests.
 const PRIVATE_DIRECTORIES: &str = "mount --make-rprivate /
     mount -t tmpfs -o mode=755 run /run
+    mount -t tmpfs shm /dev/shm
     mkdir /run/etc /run/etc-work lib
     mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/etc-work etc /etc
     mount --bind lib /var/lib";

@@ -14,6 +14,7 @@ use crate::world::{SOON, World};
 /// Resources of the kinds that neither the manual's tasks nor the control plane create.
 const OTHER_KINDS: &str = "
 - {type: MeshGateway, mesh: default, name: other, spec: {conf: {listeners: [{port: 80, protocol: HTTP}]}}}
+- {type: MeshMultiZoneService, mesh: default, name: other, spec: {selector: {meshService: {matchLabels: {a: b}}}, ports: [{port: 80}]}}
 - {type: MeshOpenTelemetryBackend, mesh: default, name: other, spec: {endpoint: {address: 10.0.0.1}}}
 - {type: MeshRollout, mesh: default, name: other, spec: {strategy: {stages: [{proxies: 1, manual: true}, {proxies: all}]},
    policies: [{type: MeshTimeout, name: staged, spec: {rules: [{default: {idleTimeout: 7h}}]}}]}}
@@ -137,12 +138,20 @@ async fn requests_and_responses_conform_to_the_document() -> Result<()> {
     let world = World::start("24h").await?;
     let (zone, global) =
         (&world.control_plane, &ControlPlaneProcess::start(&world.sandbox, "global", global_settings()).await?);
-    let _east = ControlPlaneProcess::join(&world.sandbox, "east", global, global.zone_port()).await?;
+    let east = ControlPlaneProcess::join(&world.sandbox, "east", global, global.zone_port()).await?;
     global.until("/zone-insights/east", SOON, |_| true).await?;
     let (http, document) = (sandbox::http_client().build()?, zone.get("/openapi.json").await?);
     let mut checker = Checker { http, document, problems: BTreeSet::new(), succeeded: BTreeSet::new() };
 
     checker.write_examples(zone).await?;
+    let policy = json!({"type": "MeshTimeout", "mesh": "default", "name": "shared", "spec": {"rules": [{"default": {"idleTimeout": "7h"}}]}});
+    global.apply(&policy).await?;
+    east.until("/meshes/default/meshtimeouts", SOON, |it| it.to_string().contains("shared")).await?;
+    let spec = json!({"policy": {"type": "MeshTimeout", "name": "shared"}, "duration": "1h", "reason": "repair"});
+    let labels = json!({"kuma.io/origin": "zone"});
+    east.apply(&json!({"type": "MeshSuspension", "mesh": "default", "name": "other", "labels": labels, "spec": spec}))
+        .await?;
+    global.until("/meshes/default/meshsuspensions", SOON, |it| it["total"] == 1).await?;
     for resource in model::yaml::read(ROLES)?.as_array().context("no list")? {
         zone.apply(resource).await?;
     }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use fleet::resources::{orders_in, resource};
 use fleet::{Fleet, FleetMachine, until};
 use model::Kind;
-use model::registry::{KINDS, MESH_HTTP_ROUTE, MESH_TRAFFIC_PERMISSION};
+use model::registry::{KINDS, MESH_DRAIN, MESH_HTTP_ROUTE, MESH_TRAFFIC_PERMISSION};
 use serde_json::{Value, json};
 
 use super::connections::{HeldConnection, LONG_LIVED, list_inbounds, start_holder, start_servers};
@@ -22,7 +22,8 @@ const NEIGHBOR_ID: &str = "spiffe://default.west.mesh.local/workload/client";
 #[test]
 fn connections_stay_open_across_changes_and_reloads_until_they_are_forbidden() {
     let Some(mesh) = BusyMesh::start() else { return };
-    for &kind in KINDS.iter().filter(|kind| kind.is_policy) {
+    // A drain needs a second instance to have any effect. `regions::drains` keeps streams open across one.
+    for &kind in KINDS.iter().filter(|kind| kind.is_policy && **kind != MESH_DRAIN) {
         let [first, second] = [1, 2].map(|version| specs(kind.name, version, mesh.server.ip()));
         mesh.change(&format!("a new {}", kind.name), || mesh.apply(kind, &first));
         mesh.change(&format!("a changed {}", kind.name), || mesh.apply(kind, &second));

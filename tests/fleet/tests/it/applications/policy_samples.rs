@@ -35,7 +35,6 @@ pub(super) fn specs(kind: &str, version: usize, outside: Ipv4Addr) -> Vec<Value>
             both(json!({"backends": [{"type": "File", "file": {"path": either("/dev/null", "/dev/zero")}}]}))
         }
         "MeshCircuitBreaker" => both(json!({"connectionLimits": {"maxConnections": many}})),
-        "MeshDrain" => whole_proxy(json!({"zone": "east", "percent": 50 * version})),
         "MeshExternalAuthorization" => vec![inbound(json!({"protocol": "GRPC", "localPort": many, "failOpen": true}))],
         "MeshFaultInjection" => vec![inbound(json!({"http": [{"delay": {"value": "1ms", "percentage": version}}]}))],
         "MeshHealthCheck" => vec![outbound(json!({"interval": long, "healthyThreshold": 1, "tcp": {}}))],

@@ -51,7 +51,8 @@ impl Firewall {
     pub(super) fn reload(self, machine: &FleetMachine) {
         machine.sh(match self {
             Self::Nftables => "nft -f /etc/nftables.conf",
-            Self::Ufw => "/lib/ufw/ufw-init flush-all; /lib/ufw/ufw-init start",
+            // The flush takes several steps, and fails if `kuma-dp` restores its rules between them.
+            Self::Ufw => "/lib/ufw/ufw-init flush-all || /lib/ufw/ufw-init flush-all; /lib/ufw/ufw-init start",
             Self::Iptables => "iptables-restore </etc/rules.v4",
         });
     }
