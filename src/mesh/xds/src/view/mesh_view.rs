@@ -207,7 +207,7 @@ impl MeshView {
     }
 
     /// The MeshMultiZoneServices that contain a MeshService.
-    pub fn list_multi_zone_services(&self, member: &Kri) -> impl Iterator<Item = &Arc<Destination>> {
+    pub(crate) fn list_multi_zone_services(&self, member: &Kri) -> impl Iterator<Item = &Arc<Destination>> {
         self.destinations.with_member(member).filter_map(|key| self.destinations.get(key))
     }
 

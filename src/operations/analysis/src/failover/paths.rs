@@ -9,8 +9,9 @@ use model::registry::{MESH_DRAIN, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
 use model::{Change, Key, Kri, Meta, Resource, Spec, Timestamp};
 use serde::{Deserialize, Serialize};
 use xds::MeshView;
+use xds::policies::destinations::Destinations;
 use xds::policies::locality::{PlannedZone, ZoneRole};
-use xds::view::{DataplaneEntry, Details, PortEndpoints};
+use xds::view::{DataplaneEntry, PortEndpoints};
 
 use crate::callers::{is_zone_proxy, workload};
 use crate::explain::{ArrivingCall, full_name};
@@ -172,10 +173,7 @@ impl DrainChange {
 
 /// The MeshService that takes the calls to a service in a zone, as `name[.namespace]`.
 fn name_member(view: &MeshView, service: &Kri, zone: &str) -> String {
-    let member = match view.destination(service).map(|it| &it.details) {
-        Some(Details::MultiZone(members)) => members.iter().find(|member| *member.zone == *zone),
-        _ => None,
-    };
+    let member = view.list_members(service).iter().find(|member| *member.zone == *zone);
     namespaced_name(member.unwrap_or(service))
 }
 
@@ -184,14 +182,9 @@ fn count_instances(view: &MeshView, drain: &DrainConf) -> BTreeMap<String, [u32;
     let counts = services.filter_map(|service| {
         let ready = &view.endpoints_of(&service.key)?.ports.first()?.endpoints.endpoints;
         let is_drained =
-            |tags| is_drained_service(view, drain, &service.kri) && drain.has_instance(&view.settings().zone, tags);
+            |tags| view.is_drained_service(drain, &service.kri) && drain.has_instance(&view.settings().zone, tags);
         let counts = [ready.len(), ready.iter().filter(|endpoint| !is_drained(&endpoint.tags)).count()];
         Some((namespaced_name(&service.kri), counts.map(|count| u32::try_from(count).unwrap_or(u32::MAX))))
     });
     counts.collect()
-}
-
-/// Whether a drain names a MeshService, or a MeshMultiZoneService that it is part of.
-pub(super) fn is_drained_service(view: &MeshView, drain: &DrainConf, service: &Kri) -> bool {
-    drain.has_service(service) || view.list_multi_zone_services(service).any(|parent| drain.has_service(&parent.kri))
 }

@@ -9,7 +9,6 @@ use model::kinds::mesh_drain::DrainConf;
 use model::registry::MESH_SERVICE;
 use xds::MeshView;
 
-use super::paths::is_drained_service;
 use crate::explain::full_name;
 
 /// `ports` has the sums of each instance over the last `window_s` seconds.
@@ -28,7 +27,7 @@ pub fn sum_remaining_calls(
     let mut sums = BTreeMap::<_, CallTally>::new();
     for snapshot in ports {
         let service = Kri::parse(&snapshot.port.service)
-            .filter(|it| it.kind == MESH_SERVICE && is_drained_service(view, drain, it));
+            .filter(|it| it.kind == MESH_SERVICE && view.is_drained_service(drain, it));
         let Some(service) = service else { continue };
         for (_, timeline) in snapshot.series.iter().filter(|(subject, _)| is_drained(subject)) {
             sums.entry(full_name(&service)).or_default().add(&timeline.sum_since(0));

@@ -171,6 +171,10 @@ fn by_address(assignment: &Value) -> Value {
 
 /// The share of each zone in the locality plan. Empty unless it is that of a MeshMultiZoneService.
 fn by_zone(assignment: &Value) -> Map<String, Value> {
+    let mut zones = Map::new();
+    if !assignment["clusterName"].as_str().is_some_and(|name| name.starts_with("kri_mzsvc_")) {
+        return zones;
+    }
     let groups = list(&assignment["endpoints"]).iter().filter_map(|group| {
         let of_endpoints =
             || list(&group["lbEndpoints"]).iter().filter_map(|it| it["loadBalancingWeight"].as_u64()).sum();
@@ -179,10 +183,6 @@ fn by_zone(assignment: &Value) -> Map<String, Value> {
     });
     let mut levels = BTreeMap::<_, BTreeMap<_, u64>>::new();
     groups.for_each(|(priority, zone, weight)| *levels.entry(priority).or_default().entry(zone).or_default() += weight);
-    let mut zones = Map::new();
-    if !assignment["clusterName"].as_str().is_some_and(|name| name.starts_with("kri_mzsvc_")) {
-        return zones;
-    }
     for (rank, level) in levels.values().enumerate() {
         let total = level.values().sum::<u64>().max(1) as f64;
         for (zone, weight) in level {

@@ -31,7 +31,7 @@ impl Question for RemainingCallsQuestion {
 }
 
 impl Inspector {
-    /// What a drain, or its end, would do to the calls of all zones. A zone answers for its own callers.
+    /// Predicts the effect of a drain, or of its end, on the calls of all zones. A zone answers for its own callers.
     ///
     /// # Errors
     /// If the drain applies to nothing in the mesh.

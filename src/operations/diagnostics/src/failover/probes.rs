@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use xds::MeshView;
 
-/// It allows for one lost packet.
+/// The timeout of a probe allows for one lost packet.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Another zone chooses its addresses, so only this many of them are probed.
 const ADDRESSES_MAX: usize = 16;

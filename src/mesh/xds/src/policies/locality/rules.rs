@@ -37,13 +37,18 @@ pub(crate) fn list_drains<'a>(view: &MeshView, rules: Option<&'a Rules>, destina
     // The version in a stage or in a dry run has no time, because it is not stored yet.
     policies.sort_by_key(|it| (it.meta.modification_time == Timestamp::UNIX_EPOCH, it.meta.modification_time));
     let drains = policies.into_iter().filter_map(|policy| DrainConf::from_policy(policy));
-    let has_other_name = |drain: &DrainConf| match view.destination(destination).map(|service| &service.details) {
-        Some(Details::MultiZone(members)) => members.iter().any(|member| drain.has_service(member)),
-        _ => view.list_multi_zone_services(&destination.with_section("")).any(|parent| drain.has_service(&parent.kri)),
-    };
-    drains
-        .filter(|it| destination.kind != MESH_EXTERNAL_SERVICE && (it.has_service(destination) || has_other_name(it)))
-        .collect()
+    drains.filter(|drain| view.is_drained_service(drain, destination)).collect()
+}
+
+impl MeshView {
+    /// Whether a drain names a service, one of its members, or a MeshMultiZoneService that it is part of.
+    pub fn is_drained_service(&self, drain: &DrainConf, service: &Kri) -> bool {
+        let has_other_name = || match self.destination(service).map(|it| &it.details) {
+            Some(Details::MultiZone(members)) => members.iter().any(|member| drain.has_service(member)),
+            _ => self.list_multi_zone_services(&service.with_section("")).any(|parent| drain.has_service(&parent.kri)),
+        };
+        service.kind != MESH_EXTERNAL_SERVICE && (drain.has_service(service) || has_other_name())
+    }
 }
 
 /// Whether Envoy chooses a locality by its weight before it chooses an endpoint. Its random load balancer ignores the weights of

@@ -203,6 +203,22 @@ fn a_zone_takes_no_address_out_of_a_better_priority() {
 }
 
 #[test]
+fn an_address_stays_in_the_best_tier_and_there_in_the_own_zone() {
+    let ordered = failover(json!([{"to": {"type": "Only", "zones": ["north"]}}, {"to": {"type": "Any"}}]), 50);
+    // The addresses of `west`, `north` and the own zone `east`.
+    for (addresses, awareness, kept) in [
+        (["10.0.0.3", "10.0.0.3", "10.0.0.3"], json!({"disabled": true}), "east"),
+        (["10.0.0.2", "10.0.0.2", "10.0.0.3"], ordered, "east north"),
+        (["fd00:0::3", "10.0.0.2", "fd00::3"], json!(null), "east north"),
+    ] {
+        let mut case = Case::new("west:1/1 north:1/1 east:1/1").with(awareness, json!([]));
+        case.endpoints.iter_mut().zip(addresses).for_each(|(endpoint, address)| endpoint.address = address.to_owned());
+        let zones = case.read(|plan| Vec::from_iter(plan.list_zones().into_iter().map(|zone| zone.name)));
+        assert_eq!(zones.join(" "), kept, "{addresses:?}");
+    }
+}
+
+#[test]
 fn a_drained_zone_takes_no_address_of_another_with_it() {
     let mut case = Case::new("north:1/1 west:1/1").with(json!(null), json!([{"zone": "north"}]));
     case.endpoints.insert(0, Endpoint { address: "10.0.1.0".to_owned(), ..case.endpoints[0].clone() });

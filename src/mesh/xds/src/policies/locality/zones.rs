@@ -15,17 +15,17 @@ use crate::view::{DataplaneEntry, MeshView};
 /// Why a zone has its share of the calls of one caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ZoneRole {
-    /// No available zone comes before it.
+    /// No available zone comes before the zone.
     Preferred,
-    /// It gets the calls that the zones before it do not take.
+    /// The zone gets the calls that the zones before it do not take.
     Spillover,
-    /// It gets calls only if the zones before it fail.
+    /// The zone gets calls only if the zones before it fail.
     Standby,
-    /// It is believed to have no ready instance, so it comes after all others.
+    /// The zone is believed to have no ready instance, so it comes after all others.
     Unavailable,
     /// This percentage of its calls is moved to other zones.
     Drained(u32),
-    /// It is drained, but its calls have nowhere else to go.
+    /// The zone is drained, but its calls have nowhere else to go.
     Irreplaceable,
     /// A policy or a route keeps calls away from it.
     Excluded,
