@@ -176,6 +176,9 @@ impl CallReports {
         if report.targets.iter().any(|calls| matches!(calls.side(), CallSide::Outbound | CallSide::Passthrough)) {
             self.table.add_sender(now, mesh, &self.id.name);
         }
+        if report.was_overloaded {
+            self.table.add_overloaded(now, mesh, &self.id.name);
+        }
         if report.has_gap {
             self.table.add_gap(now, mesh, TrafficGap::Disconnected);
         }

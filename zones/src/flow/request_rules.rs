@@ -7,7 +7,7 @@ use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEnt
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::labels::ZONE;
 use model::registry::features::FeatureSet;
-use model::registry::{MESH_TRAFFIC_PERMISSION, by_name};
+use model::registry::{ACCESS_ROLE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_TRAFFIC_PERMISSION, by_name};
 use model::{Kind, Resource, Spec};
 
 /// Lists the targets of the policies that have rules which a zone with `features` does not support. The resource is either a
@@ -15,7 +15,7 @@ use model::{Kind, Resource, Spec};
 fn list_targets(resource: &Resource, features: &FeatureSet) -> Vec<TargetRef> {
     let policies = find_active(resource).into_iter().flat_map(|(rollout, _)| &rollout.policies);
     let staged = policies.filter_map(|policy| {
-        let kind = by_name(&policy.kind).filter(|kind| kind.fails_closed)?;
+        let kind = by_name(&policy.kind).filter(|kind| may_restrict(*kind, features))?;
         find_target(kind, &kind.codec.admit(serde_json::json!(policy.spec.as_ref()?)).ok()?, features)
     });
     staged.chain(find_target(resource.key.kind, &resource.spec, features)).collect()
@@ -23,7 +23,14 @@ fn list_targets(resource: &Resource, features: &FeatureSet) -> Vec<TargetRef> {
 
 fn find_target(kind: Kind, spec: &Spec, features: &FeatureSet) -> Option<TargetRef> {
     let read = || TargetRef::from_policy(spec).unwrap_or_else(TargetRef::mesh);
-    (kind.fails_closed && !features.supports(kind, spec)).then(read)
+    (may_restrict(kind, features) && !features.supports(kind, spec)).then(read)
+}
+
+/// Whether a zone would allow more if it ignored some fields of this kind. One without gateways or roles gets none of these.
+fn may_restrict(kind: Kind, features: &FeatureSet) -> bool {
+    kind.fails_closed
+        || kind == MESH_HTTP_ROUTE && features.knows_kind(MESH_GATEWAY)
+        || kind == ACCESS_ROLE && features.knows_kind(ACCESS_ROLE)
 }
 
 pub(super) fn has_unsupported_rules(resource: &Resource, features: &FeatureSet) -> bool {
@@ -33,9 +40,21 @@ pub(super) fn has_unsupported_rules(resource: &Resource, features: &FeatureSet) 
 /// Builds a warning for a zone that cannot check HTTP requests. The warning says what effect this resource has in that zone, and
 /// how to fix the problem. Returns `None` if no unsupported rule applies to the zone.
 pub(crate) fn explain_unsupported(resource: &Resource, zone: &str, features: &FeatureSet) -> Option<String> {
+    let kind = resource.key.kind;
+    if kind == MESH_GATEWAY && features.knows_kind(kind) && !features.supports(kind, &resource.spec) {
+        return Some(
+            "it runs an earlier release, which ignores trustedProxies, minVersion and ACME for routes; upgrade it"
+                .to_owned(),
+        );
+    }
+    if [MESH_HTTP_ROUTE, ACCESS_ROLE].contains(&kind) {
+        let message =
+            "it runs an earlier release that lacks some of these fields, so it does not get this resource; upgrade it";
+        return has_unsupported_rules(resource, features).then(|| message.to_owned());
+    }
     let may_select =
         |target: &TargetRef| target.kind != RefKind::MeshGateway && target.label(ZONE).is_none_or(|it| it == zone);
-    let effect = if resource.key.kind == MESH_TRAFFIC_PERMISSION {
+    let effect = if kind == MESH_TRAFFIC_PERMISSION {
         "an allow with conditions allows nothing there, and a deny with conditions denies all calls of its callers"
     } else {
         "this has no effect there"
@@ -84,6 +103,26 @@ mod tests {
         assert!(to_zone(&policy, &ZonePeer::new("east")).is_some());
         assert!(to_zone(&policy, &ZonePeer { features: FeatureSet::default(), ..ZonePeer::new("east") }).is_none());
         assert!(explain_unsupported(&policy, "east", &FeatureSet::default()).is_some());
+    }
+
+    #[test]
+    fn a_route_is_not_sent_to_a_zone_that_would_drop_its_address_list() {
+        let target = json!({"kind": "MeshGateway", "labels": {"kuma.io/display-name": "edge"}});
+        let rule = json!({"matches": [{}], "default": {"allowedAddresses": ["10.0.0.0/8"]}});
+        let spec = json!({"targetRef": target, "to": [{"targetRef": {"kind": "Mesh"}, "rules": [rule]}]});
+        let spec = MESH_HTTP_ROUTE.codec.admit(spec).unwrap();
+        let route = Resource {
+            key: Key::new(MESH_HTTP_ROUTE, "m", "p"),
+            meta: Meta::new(Timestamp::UNIX_EPOCH),
+            spec,
+            status: None,
+        };
+        for (features, is_sent) in
+            [(FeatureSet::current(), true), (FeatureSet::for_release(model::Since::Release0_2), false)]
+        {
+            assert_eq!(explain_unsupported(&route, "east", &features).is_none(), is_sent);
+            assert_eq!(to_zone(&route, &ZonePeer { features, ..ZonePeer::new("east") }).is_some(), is_sent);
+        }
     }
 
     #[test]

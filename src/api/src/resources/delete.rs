@@ -53,16 +53,19 @@ pub(crate) fn list_warnings(call: &Call, state: &State, deleted: &Resource) -> V
     policy::warnings::for_delete(deleted, |kind| state.in_mesh(kind, &deleted.key.mesh))
 }
 
-/// Refuses to delete a mesh with dataplanes, a zone that is connected, or a certificate that a gateway serves.
+/// Refuses to delete a mesh with dataplanes, a zone that is connected, or a Secret that a gateway uses.
 fn check_unused(state: &State, resource: &Resource) -> Result<(), Problem> {
     let key = &resource.key;
     if key.kind == registry::MESH && state.in_mesh(registry::DATAPLANE, &key.name).next().is_some() {
         let reason = "unable to delete mesh, there are still some dataplanes attached";
         return Err(Problem::invalid_field(TITLE, "mesh", reason));
     }
-    let mut gateways = state.in_mesh(registry::MESH_GATEWAY, &key.mesh).filter(|_| key.kind == registry::SECRET);
-    if let Some(gateway) = gateways.find(|gateway| secrets_read_for(gateway).contains(key)) {
-        let reason = format!("is used by the MeshGateway {:?}: remove it there first", gateway.key.name);
+    let kinds =
+        [registry::MESH_GATEWAY, registry::MESH_HTTP_ROUTE].into_iter().filter(|_| key.kind == registry::SECRET);
+    if let Some(user) =
+        kinds.flat_map(|kind| state.in_mesh(kind, &key.mesh)).find(|it| secrets_read_for(it).contains(key))
+    {
+        let reason = format!("is used by the {} {:?}: remove it there first", user.key.kind, user.key.name);
         return Err(Problem::invalid_field(TITLE, "name", reason));
     }
     if key.kind == registry::ZONE {

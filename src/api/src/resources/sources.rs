@@ -5,15 +5,17 @@ use std::borrow::Cow;
 
 use identity::gateway_certificate::find_unusable_secret;
 use model::envoy::quotes::REDACTED;
-use model::kinds::data_source::DataSourceType;
+use model::kinds::data_source::{DataSourceType, NamedSecret};
 use model::kinds::dataplane::{Dataplane, ListenerType};
+use model::kinds::htpasswd;
+use model::kinds::mesh_http_route::MeshHttpRoute;
 use model::kinds::references::{
     authority_secrets_of, connection_field, has_own_authority, identity_of_authority_secret, redact_inline_keys,
-    source_fields,
+    secrets_read_for, source_fields,
 };
 use model::kinds::secret::Secret;
 use model::kinds::zone_insight::ZoneInsight;
-use model::registry::{MESH_GATEWAY, MESH_IDENTITY, SECRET};
+use model::registry::{MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_IDENTITY, SECRET};
 use model::{Key, Labels, Resource, Spec, labels};
 use rbac::{AccessVerb, Right};
 use store::State;
@@ -59,6 +61,7 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
     check_key_holder(call, &key.mesh, labels, spec)?;
     call.permissions.check_identity(state, key, labels, call.settings().site.zone().unwrap_or_default())?;
     check_gateway_secrets(key, spec, state)?;
+    check_user_lists(key, spec, state)?;
     state.get(key).map_or(Ok(()), |stored| check_key_holder(call, &key.mesh, &stored.meta.labels, &stored.spec))?;
     // An existing CA with this name would be used again, and it may belong to somebody else.
     let name = display_name(key, labels);
@@ -111,6 +114,25 @@ fn check_gateway_secrets(key: &Key, spec: &Spec, state: &State) -> Result<(), Pr
     let read = |name: &str| state.spec(&Key::new(SECRET, &key.mesh, name));
     let unusable = spec.get().and_then(|spec| find_unusable_secret(spec, read));
     unusable.map_or(Ok(()), |(name, why)| refuse("spec.conf", format!("the Secret {name:?} {why}")))
+}
+
+/// Refuses a Secret that the `basicAuth` of a route could not use, and a route with such a Secret. The previous users then stay.
+fn check_user_lists(key: &Key, spec: &Spec, state: &State) -> Result<(), Problem> {
+    let refuse = |field, message: String| Err(Problem::invalid_field(super::admission::TITLE, field, message));
+    if let Some(secret) = spec.get::<Secret>().filter(|_| key.kind == SECRET)
+        && let Some(route) = state.in_mesh(MESH_HTTP_ROUTE, &key.mesh).find(|it| secrets_read_for(it).contains(key))
+        && let Err(why) = htpasswd::read(secret.bytes())
+    {
+        return refuse("data", format!("is used by the MeshHTTPRoute {:?}, but {why}", route.key.name));
+    }
+    let settings = spec.get().into_iter().flat_map(MeshHttpRoute::list_gateway_settings);
+    for name in settings.flat_map(|it| &it.basic_auth).map(NamedSecret::name) {
+        let stored = state.spec::<Secret>(&Key::new(SECRET, &key.mesh, name));
+        if let Some(Err(why)) = stored.map(|secret| htpasswd::read(secret.bytes())) {
+            return refuse("basicAuth.secret", format!("the Secret {name:?} {why}"));
+        }
+    }
+    Ok(())
 }
 
 /// Whether it is the Dataplane of a zone egress or a gateway.

@@ -22,6 +22,7 @@ pub(crate) fn add(routes: &mut Routes) {
     ))
     .summary("Find out whether a zone, a service in it, or the instances with some labels can be lost")
     .description("Nothing is written. Each zone probes the ingresses that its callers would need.")
+    .query::<u32>("percent", "The percentage of the calls that moves. Default: 100.")
     .query::<bool>("lost", "Declares that the zone is down, like the field of a MeshDrain.")
     .query::<bool>("undrain", "Examines the end of the stored drains of these instances instead.")
     .returns::<DrainAssessment>();
@@ -67,7 +68,9 @@ fn read_drain(call: &Call) -> Result<DrainConf, Problem> {
         .map(|label| label.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned())));
     let labels = pairs.collect::<Option<_>>().ok_or_else(|| Problem::bad_request("label: expected key=value"))?;
     let [zone, service] = ["zone", "service"].map(|name| call.query.non_empty(name).map(str::to_owned));
-    let drain = DrainConf { zone, labels, service, percent: None, lost: call.query.flag("lost")? };
+    let percent = call.query.non_empty("percent").map(str::parse).transpose();
+    let percent = percent.map_err(|_| Problem::bad_request("percent: expected a number from 1 to 100"))?;
+    let drain = DrainConf { zone, labels, service, percent, lost: call.query.flag("lost")? };
     drain.check().into_result().map_err(|violations| Problem::invalid(TITLE, violations))?;
     Ok(drain)
 }

@@ -37,8 +37,8 @@ pub use agent::collector::CallCollector;
 pub use agent::connections::ConnectionSample;
 pub use agent::hosts::{LookupResult, is_host_name};
 pub use agent::line::{
-    CallLine, CallerField, FAIL_OPEN_HEADER, GATEWAY_PORT_PREFIX, LOG_KEY_VARIABLE, LOG_PATH, LogFormat, OTHER_PORTS,
-    PENDING_INTERVAL_S, PROXY_FAILURE_HEADER,
+    CallLine, CallerField, FAIL_OPEN_HEADER, FIXED_RESPONSE_MARK, GATEWAY_PORT_PREFIX, LOG_KEY_VARIABLE, LOG_PATH,
+    LogFormat, OTHER_PORTS, PENDING_INTERVAL_S, PROXY_FAILURE_HEADER,
 };
 pub use caller_history::{
     ANONYMOUS_CALLERS_MAX, CALLER_RETENTION_S, CallerHistory, PortCallers, PortSection, WorkloadPort, has_identity,
@@ -54,7 +54,7 @@ pub use status::{ResponseStatus, StatusClass};
 pub use symptoms::stops::{STOP_REPORTED_S, can_stop_calls};
 pub use symptoms::{CURRENT_S, Episode, Symptom, TrafficThresholds};
 pub use table::port::{CallRole, ReportingProxy, StoredPort};
-pub use table::query::{LostProxy, MeshCoverage, PortSnapshot, SeriesFilter, TrafficQuery, TrafficSnapshot};
+pub use table::query::{MeshCoverage, PortSnapshot, ProxyEvent, SeriesFilter, TrafficQuery, TrafficSnapshot};
 pub use table::stage::{CallViewpoint, ComparedCalls, ProxyActivity, StageQuery, StageTraffic};
 pub use table::storage::{TrafficGap, TrafficTable};
 pub use tally::{CallTally, FailureCount};

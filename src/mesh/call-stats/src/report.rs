@@ -63,6 +63,9 @@ pub struct CallReport {
     /// Whether the proxy had no room for a caller.
     #[prost(bool, tag = "6")]
     pub has_dropped_callers: bool,
+    /// Whether the proxy was so short of memory that it has reset streams or refused clients.
+    #[prost(bool, tag = "7")]
+    pub was_overloaded: bool,
 }
 
 /// A caller that an inbound or a zone egress has accepted.

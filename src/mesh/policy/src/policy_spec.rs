@@ -114,7 +114,7 @@ impl PolicySpec {
 
 fn to_item(kind: Kind, item: RawTo) -> ToItem {
     let conf = if kind == registry::MESH_HTTP_ROUTE {
-        json!({ "rules": item.rules.unwrap_or_else(|| json!([])) })
+        json!({ "rules": item.rules.unwrap_or_else(|| json!([])), "default": item.default })
     } else if kind == registry::MESH_TCP_ROUTE {
         // A route without rules forwards to its own destination.
         let first = item.rules.as_ref().and_then(|rules| rules.get(0)).cloned();

@@ -2,6 +2,7 @@
 
 mod gateways;
 mod requests;
+mod route_overlaps;
 mod trust_domains;
 mod workloads;
 mod zones;
@@ -22,7 +23,7 @@ use crate::outbound::targets::selects_nothing;
 use crate::policy::{Policy, PolicyRole};
 use crate::selection::{ProxySubject, Selection, select};
 use crate::target_ref::section_of;
-pub use gateways::{explain_unattached, list_route_mistakes};
+pub use gateways::{explain_permission_at_gateway, explain_unattached, list_route_mistakes};
 pub use requests::{find_tcp_port, find_unknown_issuer, for_delete};
 pub use trust_domains::KnownTrustDomains;
 pub use workloads::{KnownWorkloads, UnknownWorkload};
@@ -56,11 +57,13 @@ where
         let known = if is_global { KnownWorkloads::in_all_zones(&in_mesh) } else { KnownWorkloads::in_zone(&in_mesh) };
         warnings.extend(known.find_unknown(&policy).iter().map(ToString::to_string));
     }
+    warnings
+        .extend(explain_permission_at_gateway(&policy, in_mesh(registry::DATAPLANE).filter(|it| selects(&policy, it))));
     // A policy for a whole mesh cannot have a wrong selector, and is often written before the first proxy starts.
     let (target, namespace) = (&policy.spec.target_ref, own_namespace(&policy));
     if target.label(GATEWAY).is_some() {
         warnings.extend(explain_unattached(&policy, in_mesh(registry::MESH_GATEWAY)));
-        warnings.extend(gateways::find_lost_authorization(&policy.resource, in_mesh(registry::MESH_HTTP_ROUTE)));
+        warnings.extend(gateways::find_lost_check(&policy.resource, in_mesh(registry::MESH_HTTP_ROUTE)));
     } else if (target.kind != RefKind::Mesh || namespace.is_some())
         && !in_mesh(registry::DATAPLANE).any(|dataplane| selects(&policy, dataplane))
     {

@@ -54,6 +54,17 @@ pub(crate) fn canonical_ip(address: &str) -> Option<std::net::IpAddr> {
     address.parse::<std::net::IpAddr>().ok().map(|ip| ip.to_canonical())
 }
 
+/// A range of IP addresses.
+pub(crate) fn cidr_range(range: &ipnet::IpNet) -> core::CidrRange {
+    let prefix_len = Some(UInt32Value { value: range.prefix_len().into() });
+    core::CidrRange { address_prefix: range.addr().to_string(), prefix_len }
+}
+
+/// The valid ones among some addresses and ranges.
+pub(crate) fn parse_cidr_ranges(texts: &[String]) -> Vec<core::CidrRange> {
+    texts.iter().filter_map(|text| model::kinds::address_range::parse(text)).map(|range| cidr_range(&range)).collect()
+}
+
 /// An address on a TCP port.
 pub fn socket_address(address: &str, port: u16) -> core::Address {
     core::Address {

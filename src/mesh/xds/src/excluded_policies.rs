@@ -318,7 +318,7 @@ pub fn may_be_left_out(resource: &Resource) -> bool {
         "csrf",
     ];
     // Another route would serve its requests without the check.
-    if resource.spec::<MeshHttpRoute>().is_some_and(|route| route.list_authorizations().next().is_some()) {
+    if resource.spec::<MeshHttpRoute>().is_some_and(|route| route.list_access_fields().next().is_some()) {
         return false;
     }
     if resource.key.kind == registry::MESH_PROXY_PATCH {

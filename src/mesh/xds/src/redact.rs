@@ -35,7 +35,7 @@ impl std::fmt::Debug for Redactor {
 
 impl Redactor {
     /// The kinds whose Secrets are sent to proxies.
-    pub const KINDS: [Kind; 2] = [registry::MESH_EXTERNAL_SERVICE, registry::MESH_GATEWAY];
+    pub const KINDS: [Kind; 3] = [registry::MESH_EXTERNAL_SERVICE, registry::MESH_GATEWAY, registry::MESH_HTTP_ROUTE];
 
     /// The Secrets that these resources refer to. `secret` returns a Secret by its name.
     pub fn for_resources<'a>(

@@ -1,15 +1,18 @@
 //! Which certificates are needed, and when.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use identity::gateway_certificate::GatewayCertificate;
 use identity::token::short_hash;
-use model::kinds::mesh_gateway::{AcmeIssuer, MeshGateway};
+use model::kinds::mesh_gateway::{AcmeIssuer, MeshGateway, MeshGatewayStatus};
 use model::kinds::secret::Secret;
 use model::kri::display_name;
 use model::labels::GATEWAY;
-use model::registry::{DATAPLANE, SECRET};
+use model::registry::{DATAPLANE, ROUTES, SECRET};
 use model::{Key, Labels, Resource, Timestamp};
+use policy::Policy;
+use policy::selection::gateway_routes::{GatewayRouteIndex, select_gateway_routes};
 use store::State;
 
 /// On a Secret, a hash of the directory that its certificate came from. A certificate of a staging CA is thus replaced.
@@ -23,19 +26,48 @@ pub(crate) struct WantedCertificate<'a> {
     pub(crate) hostnames: BTreeSet<&'a str>,
 }
 
-pub(crate) fn list_wanted(gateway: &Resource) -> Vec<WantedCertificate<'_>> {
+/// `status` has the result of [`list_route_hostnames`].
+pub(crate) fn list_wanted<'a>(gateway: &'a Resource, status: &'a MeshGatewayStatus) -> Vec<WantedCertificate<'a>> {
     let conf = gateway.spec::<MeshGateway>().map(|spec| &spec.conf);
     let Some((conf, issuer)) = conf.and_then(|conf| Some((conf, conf.acme.as_ref()?))) else { return Vec::new() };
-    let describe = |(name, hostnames)| WantedCertificate {
+    let describe = |(name, hostnames): (String, _)| WantedCertificate {
         gateway,
         issuer,
-        secret: Key::new(SECRET, &gateway.key.mesh, name),
+        secret: Key::new(SECRET, &gateway.key.mesh, &name),
         hostnames,
     };
-    conf.list_acme_certificates().into_iter().map(describe).collect()
+    conf.list_acme_certificates(status).into_iter().map(describe).collect()
+}
+
+/// The value for [`MeshGatewayStatus::acme_hostnames`]. The challenge HTTP-01 cannot prove a wildcard, so those are left out.
+pub(crate) fn list_route_hostnames(gateway: &Resource, state: &State) -> BTreeMap<String, BTreeSet<String>> {
+    let mut by_prefix = BTreeMap::<_, BTreeSet<_>>::new();
+    let Some(MeshGateway { conf, .. }) = gateway.spec() else { return by_prefix };
+    let listeners = Vec::from_iter(conf.listeners.iter().filter_map(|it| Some((it, it.acme_secret_prefix()?))));
+    if listeners.is_empty() {
+        return by_prefix;
+    }
+    let stored = ROUTES.into_iter().flat_map(|kind| state.in_mesh(kind, &gateway.key.mesh));
+    let all = Vec::from_iter(stored.filter_map(|it| Policy::read(it).ok()).filter(|it| !it.shadow).map(Arc::new));
+    let routes = select_gateway_routes(gateway, &all);
+    let index = GatewayRouteIndex::new(&routes);
+    for (listener, prefix) in listeners {
+        for hostname in index.attach(conf, listener).into_keys().filter(|name| !name.starts_with('*')) {
+            by_prefix.entry(prefix.to_owned()).or_default().insert(hostname.to_owned());
+        }
+    }
+    by_prefix
 }
 
 impl WantedCertificate<'_> {
+    /// What an order depends on, as far as the MeshGateway decides it. An order that has failed is repeated at once if this changes.
+    pub(crate) fn describe_order(&self) -> String {
+        let listeners = self.gateway.spec::<MeshGateway>().into_iter().flat_map(|spec| &spec.conf.listeners);
+        let answering = listeners.filter(|listener| listener.is_http() && !listener.uses_tls());
+        let ports = BTreeSet::from_iter(answering.map(|listener| (listener.port, listener.proxy_protocol)));
+        format!("{:?}", (&self.hostnames, self.issuer, ports))
+    }
+
     /// The labels that mark its Secret.
     pub(crate) fn build_labels(&self) -> Labels {
         let name = display_name(self.gateway).to_owned();

@@ -2,6 +2,7 @@
 //! fatal part ends all.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -10,6 +11,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::control_plane::StopNotice;
+use crate::dynamic_config::Handler;
 use crate::envoy::admin::AdminClient;
 use crate::envoy::connections;
 use crate::generation::{Generation, Phase};
@@ -21,6 +23,31 @@ pub(crate) struct Drain {
     pub(crate) stop_notice: Option<StopNotice>,
     pub(crate) admin: Option<AdminClient>,
     pub(crate) time: Duration,
+    pub(crate) delay: ShutdownDelay,
+}
+
+/// The `shutdownDelay` of a gateway; zero for other proxies. Clones share the value.
+#[derive(Clone, Default)]
+pub(crate) struct ShutdownDelay(Arc<AtomicU64>);
+
+impl ShutdownDelay {
+    fn get(&self) -> Duration {
+        Duration::from_millis(self.0.load(Ordering::Relaxed))
+    }
+}
+
+impl Handler for ShutdownDelay {
+    fn path(&self) -> &'static str {
+        "/shutdown-delay"
+    }
+
+    /// The document is a number of milliseconds.
+    fn changed(&self, body: Option<&[u8]>) -> Result<()> {
+        let millis = body.map(serde_json::from_slice).transpose()?.unwrap_or(0);
+        self.0.store(millis, Ordering::Relaxed);
+        tracing::info!(delay = ?self.get(), "the shutdown delay has changed");
+        Ok(())
+    }
 }
 
 /// The parts of a running proxy. Each ends when `stop` is cancelled; one that ends earlier ends all.
@@ -147,13 +174,22 @@ async fn until_drained(drain: &Drain) {
         return;
     }
     let Some(admin) = &drain.admin else { return };
-    if listeners_drained {
-        return;
-    }
-    tracing::info!(drain_time = ?drain.time, "draining Envoy connections");
+    // A load balancer sends new clients until it notices the failed health check. After a reload, the successor accepts them.
+    let delay = if generation.phase() == Phase::Serving { drain.delay.get() } else { Duration::ZERO };
+    let drained = async {
+        if !delay.is_zero() {
+            tracing::info!(?delay, "the health check fails, and the gateway still accepts connections");
+            tokio::time::sleep(delay).await;
+        }
+        if !listeners_drained {
+            tracing::info!(drain_time = ?drain.time, "draining Envoy connections");
+            if tokio::time::timeout(drain.time, connections::until_none(admin)).await.is_ok() {
+                tracing::info!("all connections have drained");
+            }
+        }
+    };
     tokio::select! {
-        () = tokio::time::sleep(drain.time) => {}
-        () = connections::until_none(admin) => tracing::info!("all connections have drained"),
+        () = drained => {}
         () = generation.stop_signal() => tracing::info!("second signal: stopping without waiting for open connections"),
     }
 }
@@ -164,7 +200,7 @@ mod tests {
 
     fn drain() -> Drain {
         let readiness = Arc::new(Readiness::new(false, None).unwrap());
-        Drain { readiness, stop_notice: None, admin: None, time: Duration::ZERO }
+        Drain { readiness, stop_notice: None, admin: None, time: Duration::ZERO, delay: ShutdownDelay::default() }
     }
 
     #[tokio::test]

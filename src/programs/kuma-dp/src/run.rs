@@ -27,6 +27,7 @@ use crate::dataplane::{self, DataplaneResource};
 use crate::dns::{DnsHandler, DnsServer, SharedRecords, Upstreams, listen_addresses};
 use crate::dynamic_config::{Fetcher, Handler};
 use crate::envoy::admin::{AdminAddress, AdminClient};
+use crate::envoy::heap;
 use crate::envoy::process::Invocation;
 use crate::envoy::replica::LocalReplica;
 use crate::envoy::stream_status::StreamStatus;
@@ -36,7 +37,7 @@ use crate::health::commands::ProbeCommands;
 use crate::health::probes;
 use crate::health::readiness::{self, Readiness};
 use crate::health::service_probes::ServiceProbes;
-use crate::lifecycle::{Components, Drain};
+use crate::lifecycle::{Components, Drain, ShutdownDelay};
 use crate::machine::{self, RESOLV_CONF, private_files, socket_path};
 use crate::metrics::{self, MetricsHandler, OwnMetrics, Scraper, SharedConfig};
 use crate::otel::{self, OtelHandler, SharedPlan};
@@ -333,8 +334,15 @@ impl Proxy {
             let requester = RedirectRequester { file, ports, table: addresses.subscribe(), failures, publish_names };
             components.add_serving("redirect-requester", |stop| requester.run(stop));
         }
-        self.start(&mut components, admin_address.as_ref(), &readiness, call_log)?;
+        let delay = ShutdownDelay::default();
+        self.start(&mut components, admin_address.as_ref(), &readiness, call_log, delay.clone())?;
         let admin = admin_address.map(|address| AdminClient::new(&address, ADMIN_TIMEOUT)).transpose()?;
+        let limited_memory = self.settings.connection_limit().and(self.settings.memory_bytes());
+        if let Some((admin, bytes)) = admin.clone().zip(limited_memory) {
+            let calls = self.calls.clone();
+            components
+                .add("heap-monitor", heap::watch(admin, bytes, move || calls.add_overload(), components.stop_token()));
+        }
         let (name, mesh) = (self.name.clone(), self.mesh.clone());
         let time = self.settings.dataplane.drain_time;
         let Self { dns, stop_notice, xds, stream, join, .. } = self;
@@ -343,7 +351,7 @@ impl Proxy {
             components.add("dns-server", serve_dns(server, components.stop_token(), join.rules));
         }
         tracing::info!(mesh, dataplane = name, "starting the data plane proxy");
-        components.run(Drain { readiness, stop_notice, admin, time }).await
+        components.run(Drain { readiness, stop_notice, admin, time, delay }).await
     }
 
     fn start(
@@ -352,6 +360,7 @@ impl Proxy {
         admin: Option<&AdminAddress>,
         readiness: &Arc<Readiness>,
         call_log: crate::envoy::process::CallLog,
+        shutdown_delay: ShutdownDelay,
     ) -> Result<()> {
         let settings = &self.settings;
         let work_dir = self.work_dir.display().to_string();
@@ -387,7 +396,8 @@ impl Proxy {
         readiness.envoy_started(envoy.id());
         components.add("envoy", envoy.watch(stop.clone()));
 
-        let mut handlers: Vec<Box<dyn Handler>> = vec![Box::new(self.add_ca_rotation(components))];
+        let mut handlers: Vec<Box<dyn Handler>> =
+            vec![Box::new(self.add_ca_rotation(components)), Box::new(shutdown_delay)];
         if let Some((_, records)) = &self.dns {
             handlers.push(Box::new(DnsHandler::new(records.clone(), Arc::clone(readiness))));
         }

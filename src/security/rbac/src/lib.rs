@@ -16,6 +16,7 @@ mod filters;
 mod permissions;
 mod right;
 mod roles;
+mod route_scope;
 mod static_access;
 #[cfg(test)]
 mod tests;

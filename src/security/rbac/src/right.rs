@@ -2,10 +2,12 @@
 
 use std::fmt;
 
-use model::kinds::access_role::{AccessRule, AccessVerb, belongs_to_mesh};
+use model::kinds::access_role::{AccessCondition, AccessRule, AccessVerb, belongs_to_mesh};
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::registry::{GLOBAL_SECRET, KINDS, MESH, ZONE, ZONE_INSIGHT, grants_access};
 use model::{Key, Kind, Labels, Resource, Scope, Spec, labels};
+
+use crate::route_scope::RouteScope;
 
 /// Something that a user wants to do. An empty field stands for all values.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,12 +21,14 @@ pub struct Right<'a> {
     pub zone: &'a str,
     /// The labels of the proxies that a policy selects.
     pub target: Labels,
+    /// The hostnames and backends of a route for a gateway.
+    pub routes: RouteScope,
 }
 
 impl<'a> Right<'a> {
     /// A verb without a kind, in a mesh or in all.
     pub fn new(verb: AccessVerb, mesh: &'a str) -> Self {
-        Self { verb, kind: None, mesh, name: "", zone: "", target: Labels::new() }
+        Self { verb, kind: None, mesh, name: "", zone: "", target: Labels::new(), routes: RouteScope::default() }
     }
 
     /// A verb on the resources of a kind.
@@ -51,12 +55,14 @@ impl<'a> Right<'a> {
 
     pub(crate) fn on_version(verb: AccessVerb, key: &'a Key, spec: &Spec) -> Self {
         let target_ref = key.kind.is_policy.then(|| TargetRef::from_policy(spec)).flatten();
-        Self { target: target_ref.as_ref().map(read_proxy_labels).unwrap_or_default(), ..Self::on_key(verb, key) }
+        let target = target_ref.as_ref().map(read_proxy_labels).unwrap_or_default();
+        Self { target, routes: RouteScope::from_policy(spec), ..Self::on_key(verb, key) }
     }
 
     pub(crate) fn is_allowed_by(&self, rule: &AccessRule) -> bool {
-        let is_within = |condition: &TargetRef| {
-            read_proxy_labels(condition).iter().all(|(key, value)| self.target.get(key) == Some(value))
+        let is_within = |condition: &AccessCondition| {
+            read_proxy_labels(&condition.target_ref).iter().all(|(key, value)| self.target.get(key) == Some(value))
+                && self.routes.is_within(&RouteScope::from_condition(condition))
         };
         // A policy of the global control plane belongs to the zone whose proxies it selects.
         let zone = self.target.get(labels::ZONE).filter(|_| self.zone.is_empty()).map_or(self.zone, String::as_str);
@@ -64,7 +70,7 @@ impl<'a> Right<'a> {
             && (["", self.mesh].contains(&rule.mesh.as_str()) || self.reads_any(&[ZONE, ZONE_INSIGHT]))
             && (["", zone].contains(&rule.zone.as_str()) || self.reads_any(&[ZONE, ZONE_INSIGHT, MESH]))
             && self.has_name_of(rule)
-            && (rule.when.is_empty() || rule.when.iter().any(|it| is_within(&it.target_ref)))
+            && (rule.when.is_empty() || rule.when.iter().any(is_within))
     }
 
     /// Whether the rule allows it for some values of the empty fields.
@@ -111,16 +117,22 @@ pub(crate) fn is_ordinary(kind: Kind) -> bool {
 /// The rights that together are a rule. A prefix stays a name with `*`, which only the same or a shorter prefix allows.
 pub(crate) fn list_rights(rule: &AccessRule) -> Vec<Right<'_>> {
     let names = or_default(rule.names.iter().map(String::as_str));
-    let targets = or_default(rule.when.iter().map(|it| read_proxy_labels(&it.target_ref)));
+    let targets =
+        or_default(rule.when.iter().map(|it| (read_proxy_labels(&it.target_ref), RouteScope::from_condition(it))));
     // A rule without a zone applies at the control planes of all zones, even if its target names one.
-    let names_zone = targets.iter().any(|target| target.contains_key(labels::ZONE));
+    let names_zone = targets.iter().any(|(target, _)| target.contains_key(labels::ZONE));
     let zone = if rule.zone.is_empty() && names_zone { "*" } else { &rule.zone };
     let mut rights = Vec::new();
     for verb in &rule.access {
         for kind in or_default(KINDS.iter().filter(|_| verb.has_kind()).copied().map(Some)) {
             let right = Right { kind, zone, ..Right::new(verb.clone(), &rule.mesh) };
             for name in names.iter().filter(|_| right.has_verb_and_kind_of(rule)) {
-                rights.extend(targets.iter().cloned().map(|target| Right { name, target, ..right.clone() }));
+                rights.extend(targets.iter().cloned().map(|(target, routes)| Right {
+                    name,
+                    target,
+                    routes,
+                    ..right.clone()
+                }));
             }
         }
     }
@@ -156,6 +168,6 @@ impl fmt::Display for Right<'_> {
             let labels = Vec::from_iter(self.target.iter().map(|(key, value)| format!("{key}={value}")));
             write!(f, " with the target {}", labels.join(","))?;
         }
-        Ok(())
+        write!(f, "{}", self.routes)
     }
 }

@@ -16,6 +16,7 @@ use store::State;
 use crate::permissions::{AccessDenied, Permissions};
 use crate::right::{Right, list_rights};
 use crate::roles::{ADMIN_ROLE, list_grants};
+use crate::route_scope::RouteScope;
 
 /// The verbs of a write that creates or replaces a resource.
 pub const PUT_VERBS: [AccessVerb; 2] = [AccessVerb::Create, AccessVerb::Update];
@@ -65,8 +66,12 @@ impl Permissions {
             self.check_with_implied(&right)?;
             if forwards_to_local_port(spec) {
                 let why = "because localPort with the protocol HTTP can send requests to any program on the machines of the proxies";
-                self.check_with_implied(&Right { kind: Some(MESH_PROXY_PATCH), ..right })
-                    .map_err(|denied| denied.explain(why))?;
+                self.check_with_implied(&Right {
+                    kind: Some(MESH_PROXY_PATCH),
+                    routes: RouteScope::default(),
+                    ..right
+                })
+                .map_err(|denied| denied.explain(why))?;
             }
             if key.kind == MESH_SUSPENSION {
                 self.check_administrator()

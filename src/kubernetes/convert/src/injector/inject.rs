@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::Labels;
+use model::kinds::mesh_gateway::DEFAULT_SHUTDOWN_DELAY;
 use serde_json::{Value, json};
 use transparent_proxy::TproxySettings;
 
@@ -26,8 +27,6 @@ const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 /// Networks that Multus attaches.
 const NETWORKS: &str = "k8s.v1.cni.cncf.io/networks";
 const CNI_NETWORK: &str = "kuma-cni";
-/// How long a deleted gateway Pod goes on as before, because load balancers still send it new connections.
-const GATEWAY_STOP_DELAY_S: u64 = 10;
 
 /// What has to be known of the cluster.
 #[derive(Clone, Copy, Debug)]
@@ -174,7 +173,6 @@ fn add_gateway_proxy(
     if let Some(own) = view.container(SIDECAR).filter(|it| it.resources.as_object().is_some_and(|it| !it.is_empty())) {
         proxy["resources"] = own.resources.clone();
     }
-    proxy["lifecycle"] = json!({"preStop": {"exec": {"command": ["sleep", GATEWAY_STOP_DELAY_S.to_string()]}}});
     let mut proxy = patches.apply(restricted(proxy, &pod))?;
 
     copies::remove_sidecar(&mut pod, settings);
@@ -182,7 +180,7 @@ fn add_gateway_proxy(
     pod["metadata"]["annotations"][SIDECAR_INJECTED] = "true".into();
     pod["metadata"]["annotations"][ENVOY_ADMIN_PORT] = options.ports.admin.to_string().into();
     let grace = &mut pod["spec"]["terminationGracePeriodSeconds"];
-    *grace = grace.as_u64().max(Some(GATEWAY_STOP_DELAY_S + options.drain_time.to_std().as_secs())).into();
+    *grace = grace.as_u64().max(Some((DEFAULT_SHUTDOWN_DELAY + options.drain_time.to_std()).as_secs())).into();
     let volumes = volumes(&options).into_iter().filter(|it| it["name"] != INIT_TMP_VOLUME && it["name"] != BASE_VOLUME);
     append(&mut pod["spec"]["volumes"], volumes.chain(sidecar::mount_token(&mut proxy)).collect());
     prepend(&mut pod["spec"]["containers"], vec![proxy]);

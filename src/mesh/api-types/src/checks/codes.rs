@@ -84,7 +84,7 @@ codes! {
         "delete the MeshFaultInjection when the experiment is over";
     PROXY_OVERLOADED = Error "ProxyOverloaded":
         "a proxy rejects calls, because it is short of memory",
-        "give the sidecar more memory, or limit its services with a MeshScope";
+        "give the proxy more memory, add instances of a gateway, or limit the services of a sidecar with a MeshScope";
     REFUSED_BY_PROXY = Error "RefusedByProxy":
         "a proxy refuses the request itself",
         "look up the example in Envoy's response code details, and check the filters that a MeshProxyPatch adds";
@@ -129,7 +129,7 @@ codes! {
         "clients that report nothing themselves use the wrong protocol, or have no valid certificate",
         "unless they are scanners, add them to the mesh, or make the port permissive with MeshTLS";
     GATEWAY_REFUSES_REQUESTS = Warning "GatewayRefusesRequests":
-        "most requests to a gateway now match no route, are denied or exceed a rate limit",
+        "a gateway now refuses many requests itself, for example because they match no route or exceed a limit",
         "unless they come from scanners, check the routes and policies of the gateway",
         "tasks/gateway/routes.md#find-out-why-a-request-fails";
     CONNECTIONS_UNANSWERED = Warning "ConnectionsUnanswered":

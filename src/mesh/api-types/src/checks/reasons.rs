@@ -251,7 +251,11 @@ reasons! {
         "tasks/jwt.md#key-rotation-and-outages";
     AcmeFailed:
         "a certificate of a gateway cannot be obtained or renewed by ACME",
-        "let the CA reach the gateway at the hostname on port 80; any change of the MeshGateway starts another attempt";
+        "let the CA reach the gateway at the hostname on port 80; the order is repeated within 30 minutes";
+    RouteOverlaps:
+        "a route of a gateway takes requests that another route would serve",
+        "if that is intended, give the other route the label `gateways.kuma.io/shared`; otherwise change or delete this one",
+        "tasks/gateway/teams.md";
     NotHttp:
         "a policy for requests selects a TCP port",
         "set the protocol of the port, or select HTTP ports with `sectionName`",

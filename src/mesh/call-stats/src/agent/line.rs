@@ -22,6 +22,8 @@ pub const PENDING_INTERVAL_S: u32 = 10;
 /// Marks a response that the proxy in front of a server has created. Its value is `unsent`, `reset`, or `proxy,` with Envoy's
 /// response flags, optionally followed by a space and the details.
 pub const PROXY_FAILURE_HEADER: &str = "x-kuma-failure";
+/// The value of that header on a response that a route of a gateway prescribes. The gateway marks its refusals in the same form.
+pub const FIXED_RESPONSE_MARK: &str = "- fixed_response";
 /// Envoy sets it on a request that it allows because the authorization service has failed.
 pub const FAIL_OPEN_HEADER: &str = "x-envoy-auth-failure-mode-allowed";
 /// Begins the field with a [`Progress`]. Older releases of `kuma-dp` skip that field, and older control planes omit it.
@@ -185,6 +187,11 @@ impl<'a> CallLine<'a> {
         let duration_ms: u64 = self.progress.split(' ').nth(1)?.parse().ok()?;
         let is_long = duration_ms >= DURATION_MIN_MS.max(self.latency_ms?.saturating_mul(2));
         (is_long && self.result != Some(101)).then_some(duration_ms)
+    }
+
+    /// Whether this proxy has ended the call for lack of memory.
+    pub fn is_overload(&self) -> bool {
+        self.flags.split(',').any(|flag| flag == "OM")
     }
 
     /// The address that the application has called, if the passthrough could not connect to it.

@@ -2,13 +2,15 @@
 //!
 //! The flags are listed under `%RESPONSE_FLAGS%` in Envoy's "Substitution Formatter", the details in "Response Code Details".
 
-use super::line::CallLine;
+use super::line::{CallLine, FIXED_RESPONSE_MARK};
 use crate::cause::FailureCause::{self, *};
 use crate::report::CallSide;
 use crate::status::{ResponseStatus, StatusClass};
 
 const GRPC_PERMISSION_DENIED: u64 = 7;
 const TOKEN_REFUSED: &str = "jwt_authn_access_denied";
+/// How the details start if a check of the proxy has refused the client.
+const DENIALS: [&str; 3] = ["rbac_access_denied", TOKEN_REFUSED, "invalid_credential_for_basic_auth"];
 
 /// How a call ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,8 +56,11 @@ pub(super) fn classify_request(line: &CallLine<'_>) -> Outcome {
         // A request that an earlier filter refuses still has the mark that its caller may have forged.
         None if line.has_failed_open() && line.is_connected => AuthorizationSkipped,
         None if !is_error => return Outcome::Success,
+        None if line.mark == FIXED_RESPONSE_MARK && status < 500 => return Outcome::ClientError,
         None if !is_inbound && !line.mark.is_empty() => classify_mark(line.mark, is_forbidden),
-        None if line.details.starts_with("rbac_access_denied") || line.details.starts_with(TOKEN_REFUSED) => Denied,
+        None if DENIALS.iter().any(|start| line.details.starts_with(start)) => Denied,
+        // A browser always asks without a password first.
+        None if line.details == "no_credential_for_basic_auth" => return Outcome::ClientError,
         None if line.details == "direct_response" && line.side == CallSide::Passthrough => Blocked,
         None if line.details == "direct_response" => NoRoute,
         None if line.latency_ms.is_none() => ProxyError,

@@ -61,17 +61,20 @@ pub struct TrafficSnapshot {
     pub coverage: MeshCoverage,
     /// When each gap last occurred.
     pub gaps: BTreeMap<TrafficGap, UnixSeconds>,
-    /// Only for [`SeriesFilter::Suspects`].
-    pub lost: Vec<LostProxy>,
+    /// The proxies whose streams broke while they had calls. Only for [`SeriesFilter::Suspects`].
+    pub lost: Vec<ProxyEvent>,
+    /// The proxies that were short of memory. Only for [`SeriesFilter::Suspects`].
+    #[serde(default)]
+    pub overloaded: Vec<ProxyEvent>,
     /// The table that has answered.
     table: u32,
     /// Tables with earlier calls of its proxies, and until when.
     previous_tables: Vec<(u32, UnixSeconds)>,
 }
 
-/// A proxy whose stream broke while it had calls.
+/// A proxy, and when something last happened to it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct LostProxy {
+pub struct ProxyEvent {
     pub mesh: Arc<str>,
     pub name: Arc<str>,
     pub time: UnixSeconds,
@@ -245,12 +248,15 @@ impl TrafficTable {
                 mesh.proxies.iter().filter(|(_, proxy)| !proxy.reports).map(|(name, _)| Arc::clone(name)).collect();
             let unsupported = examples.len();
             snapshot.coverage.add(&MeshCoverage { reporting: mesh.proxies.len() - unsupported, unsupported, examples });
-            let lost = mesh.lost.iter().filter(|_| matches!(query.series, SeriesFilter::Suspects(_)));
-            snapshot.lost.extend(lost.map(|(name, time)| LostProxy {
-                mesh: Arc::clone(mesh_name),
-                name: Arc::clone(name),
-                time: reader.shift(*time),
-            }));
+            if matches!(query.series, SeriesFilter::Suspects(_)) {
+                let describe = |(name, time): (&Arc<str>, &UnixSeconds)| ProxyEvent {
+                    mesh: Arc::clone(mesh_name),
+                    name: Arc::clone(name),
+                    time: reader.shift(*time),
+                };
+                snapshot.lost.extend(mesh.lost.iter().map(describe));
+                snapshot.overloaded.extend(mesh.overloaded.iter().map(describe));
+            }
             mesh.gaps.iter().for_each(|(gap, time)| snapshot.add_gap(*gap, reader.shift(*time)));
             snapshot.previous_tables.extend(mesh.previous_tables.iter().map(|(id, time)| (*id, reader.shift(*time))));
         }
@@ -266,6 +272,7 @@ impl TrafficSnapshot {
         for replica in replicas {
             all.coverage.add(&replica.coverage);
             all.lost.extend(replica.lost);
+            all.overloaded.extend(replica.overloaded);
             let gone = replica.previous_tables.into_iter().filter(|(id, _)| !tables.contains(id));
             gone.map(|(_, time)| (TrafficGap::Restart, time))
                 .chain(replica.gaps)

@@ -14,6 +14,8 @@ use crate::timeline::{RETENTION_S, UnixSeconds, window_start};
 
 /// A lost proxy may have been replaced, so it is named only for this long.
 const LOST_PROXY_S: u32 = 900;
+/// An overload counts for this long, so that repeated ones are a single finding.
+const OVERLOAD_S: u32 = 120;
 /// The interval of reports is one second, and grows so that a replica gets about this many in a second.
 const REPORTS_PER_SECOND: usize = 200;
 const INTERVALS_S: [u32; 4] = [1, 5, 10, REPORT_INTERVAL_MAX_S];
@@ -56,6 +58,8 @@ pub(super) struct MeshState {
     pub(super) ends: BTreeMap<Arc<str>, (UnixSeconds, bool)>,
     /// The proxies whose streams broke while they had calls, and when.
     pub(super) lost: BTreeMap<Arc<str>, UnixSeconds>,
+    /// When each proxy was last short of memory.
+    pub(super) overloaded: BTreeMap<Arc<str>, UnixSeconds>,
     /// When each gap last occurred.
     pub(super) gaps: BTreeMap<TrafficGap, UnixSeconds>,
     /// The tables that proxies came from, and when.
@@ -107,6 +111,11 @@ impl TrafficTable {
     /// Notes that a busy proxy has disconnected without being stopped.
     pub fn add_lost(&self, now: UnixSeconds, mesh: &Arc<str>, name: &Arc<str>) {
         self.edit_mesh(mesh, |mesh| mesh.lost.insert(Arc::clone(name), now));
+    }
+
+    /// Notes that a proxy is short of memory.
+    pub fn add_overloaded(&self, now: UnixSeconds, mesh: &Arc<str>, name: &Arc<str>) {
+        self.edit_mesh(mesh, |mesh| mesh.overloaded.insert(Arc::clone(name), now));
     }
 
     pub fn add_gap(&self, now: UnixSeconds, mesh: &Arc<str>, gap: TrafficGap) {
@@ -191,14 +200,24 @@ impl TrafficTable {
         for port in self.list_ports() {
             self.series.fetch_sub(self.lock_series(&port).expire(now), Ordering::Relaxed);
         }
-        lock(&self.meshes).retain(|mesh, MeshState { ports, hosts, proxies, ends, lost, gaps, previous_tables }| {
-            ports.retain(|_, port| Arc::get_mut(port).is_none_or(|unused| !lock(&unused.series).series.is_empty()));
-            *hosts = ports.keys().filter(|id| id.starts_with(PASSTHROUGH)).count();
-            lost.retain(|name, time| now.saturating_sub(*time) < LOST_PROXY_S && !is_online(mesh, name));
-            ends.retain(|_, (time, _)| now.saturating_sub(*time) < LOST_PROXY_S);
-            gaps.retain(|_, time| *time >= oldest);
-            previous_tables.retain(|_, time| *time >= oldest);
-            ports.len() + proxies.len() + ends.len() + lost.len() + gaps.len() + previous_tables.len() > 0
-        });
+        lock(&self.meshes).retain(
+            |mesh, MeshState { ports, hosts, proxies, ends, lost, overloaded, gaps, previous_tables }| {
+                ports.retain(|_, port| Arc::get_mut(port).is_none_or(|unused| !lock(&unused.series).series.is_empty()));
+                *hosts = ports.keys().filter(|id| id.starts_with(PASSTHROUGH)).count();
+                lost.retain(|name, time| now.saturating_sub(*time) < LOST_PROXY_S && !is_online(mesh, name));
+                overloaded.retain(|_, time| now.saturating_sub(*time) < OVERLOAD_S);
+                ends.retain(|_, (time, _)| now.saturating_sub(*time) < LOST_PROXY_S);
+                gaps.retain(|_, time| *time >= oldest);
+                previous_tables.retain(|_, time| *time >= oldest);
+                ports.len()
+                    + proxies.len()
+                    + ends.len()
+                    + lost.len()
+                    + overloaded.len()
+                    + gaps.len()
+                    + previous_tables.len()
+                    > 0
+            },
+        );
     }
 }

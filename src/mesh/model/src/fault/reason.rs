@@ -159,6 +159,8 @@ reasons! {
     IssuerKeysNotRefreshed,
     /// Warning: a certificate of a gateway cannot be obtained or renewed by ACME.
     AcmeFailed,
+    /// Warning: a route of a gateway takes requests from another one.
+    RouteOverlaps,
     /// Warning: a policy for requests selects a TCP port.
     NotHttp,
     /// Warning: a proxy may need more memory than it has.
@@ -204,6 +206,7 @@ impl FaultReason {
                 | Self::CaRenewalFailed
                 | Self::IssuerKeysNotRefreshed
                 | Self::AcmeFailed
+                | Self::RouteOverlaps
                 | Self::NotHttp
                 | Self::OfflineEndpoints
                 | Self::PlaintextEndpoints

@@ -1,12 +1,13 @@
 //! AccessRole and AccessRoleBinding: what users of the API may do. Kuma does not have these kinds.
 //!
-//! The shapes are those of Kong Mesh. `READ`, `VIEW_CONTROL_PLANE`, `zone`, `meshes` and `zones` are additions.
+//! The shapes are those of Kong Mesh. `READ`, `VIEW_CONTROL_PLANE`, `zone`, `meshes`, `zones`, `hostnames` and `backends` are additions.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::mesh_gateway::hostname;
 use super::registered::{SpecType, proto};
-use super::target_ref::{TOP, TargetRef};
+use super::target_ref::{RefKind, TOP, TargetRef};
 use super::text_enum::text_enum;
 use crate::codec::Codec;
 use crate::schema::derive_schema;
@@ -116,6 +117,41 @@ pub struct AccessCondition {
     /// The `targetRef` of the policy must have at least these labels.
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: TargetRef,
+    /// For a MeshGateway: allows only routes for these hostnames, such as `*.blog.example.com`. Default: all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub hostnames: Vec<String>,
+    /// For a MeshGateway: allows only routes whose backends have the kind, and at least the labels, of one of these. Default: all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub backends: Vec<TargetRef>,
+}
+
+impl AccessCondition {
+    /// Whether it allows only some routes of a gateway, and so no other policy.
+    pub fn restricts_routes(&self) -> bool {
+        !self.hostnames.is_empty() || !self.backends.is_empty()
+    }
+
+    fn check(&self) -> Violations {
+        let mut violations = Violations::new();
+        violations.nest("targetRef", self.target_ref.violations(TOP, false));
+        if self.restricts_routes() && self.target_ref.kind != RefKind::MeshGateway {
+            violations.add("targetRef.kind", "must be MeshGateway with hostnames or backends");
+        }
+        for (index, name) in self.hostnames.iter().enumerate() {
+            hostname::check(&mut violations, &format!("hostnames[{index}]"), name);
+        }
+        for (index, backend) in self.backends.iter().enumerate() {
+            let kinds = [RefKind::MeshService, RefKind::MeshMultiZoneService, RefKind::MeshExternalService];
+            violations.nest(&format!("backends[{index}]"), backend.violations(&kinds, false));
+            if backend.section().is_some() {
+                violations.add(
+                    format!("backends[{index}].sectionName"),
+                    "must not be set: a role covers all ports of a service",
+                );
+            }
+        }
+        violations
+    }
 }
 
 /// Gives roles to users and groups. Not in Kuma.
@@ -187,7 +223,7 @@ impl AccessRule {
             }
         }
         for (index, condition) in self.when.iter().enumerate() {
-            violations.nest(&format!("when[{index}].targetRef"), condition.target_ref.violations(TOP, false));
+            violations.nest(&format!("when[{index}]"), condition.check());
         }
         violations
     }

@@ -22,7 +22,7 @@ use crate::violation::Violations;
 /// Makes a server outside the mesh a destination for workloads and policies.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
+#[serde(rename_all = "camelCase", default)]
 #[schemars(!default)]
 pub struct MeshExternalService {
     /// The port and protocol with which workloads call the service.
@@ -34,6 +34,9 @@ pub struct MeshExternalService {
     pub endpoints: Option<Vec<ExternalEndpoint>>,
     /// Lets the proxy open TLS connections to the endpoints.
     pub tls: Option<ExternalServiceTls>,
+    /// The MeshGateways that call the endpoints themselves, without a zone egress. They get the keys in `tls`. Not in Kuma.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub direct_gateways: Vec<String>,
 }
 
 impl MeshExternalService {

@@ -7,7 +7,7 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,9 +15,11 @@ use serde_with::skip_serializing_none;
 
 pub use self::acme::{AcmeIssuer, MeshGatewayStatus};
 use super::data_source::NamedSecret;
+use super::duration::GoDuration;
 use super::proto_json::is_default;
 use super::registered::with_status;
 use super::text_enum::text_enum;
+use super::tls_version::TlsVersion;
 use crate::codec::Codec;
 use crate::{Kind, registry};
 
@@ -27,6 +29,13 @@ pub const GATEWAY_LISTENER: &str = "self_gateway_dp_";
 pub const INFRASTRUCTURE_SUFFIX: &str = "-kuma";
 /// The annotation that chooses the type of that Service.
 pub const SERVICE_TYPE: &str = "gateways.kuma.io/service-type";
+
+/// On a route, it says that other routes may take some of its requests.
+pub const SHARED_ROUTE_LABEL: &str = "gateways.kuma.io/shared";
+/// The headers in which a gateway passes on the verified address of a client.
+pub const ADDRESS_HEADERS: [&str; 2] = ["x-forwarded-for", "x-real-ip"];
+/// It covers three failed probes at the common interval of three seconds.
+pub const DEFAULT_SHUTDOWN_DELAY: Duration = Duration::from_secs(10);
 
 /// Accepts clients from outside the mesh. Its instances are the proxies whose label `gateways.kuma.io/name` has its name.
 /// Not in Kuma 3.0.
@@ -53,6 +62,8 @@ pub struct GatewayConf {
     pub acme: Option<AcmeIssuer>,
     /// The client certificate and its key for the backends of routes that have `tls`.
     pub backend_certificate: Option<NamedSecret>,
+    /// How long a stopping instance accepts connections after its health check has begun to fail. Default: `10s`.
+    pub shutdown_delay: Option<GoDuration>,
 }
 
 text_enum! {
@@ -91,6 +102,9 @@ pub struct GatewayListener {
     /// The number of HTTP proxies before the gateway that append to `X-Forwarded-For`. Default: 0, and the header is replaced.
     #[serde(default, skip_serializing_if = "is_default")]
     pub trusted_hops: u32,
+    /// The addresses or ranges of the proxies before the gateway. Only they may set `X-Forwarded-For` or, with `proxyProtocol`, connect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trusted_proxies: Vec<String>,
     /// Limits of each instance.
     pub resources: Option<GatewayLimits>,
 }
@@ -124,7 +138,10 @@ pub struct GatewayTls {
     /// Secrets with a certificate chain and its key in PEM. A client gets the one for its server name, or else the first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<NamedSecret>,
+    /// The oldest version that clients may use: `TLS10`, `TLS11`, `TLS12` or `TLS13`. Default: `TLS12`.
+    pub min_version: Option<TlsVersion>,
     /// The control plane obtains and renews a certificate for the hostname, and stores it in the first Secret of `certificates`.
+    /// Without an exact hostname, each hostname of the routes gets a certificate, in a Secret named `SECRET.HOSTNAME`.
     #[serde(skip_serializing_if = "is_default")]
     pub acme: bool,
     /// Asks clients for a certificate.
@@ -154,6 +171,11 @@ pub struct ClientValidation {
 }
 
 impl GatewayConf {
+    /// `shutdownDelay` with its default.
+    pub fn shutdown_delay(&self) -> Duration {
+        self.shutdown_delay.map_or(DEFAULT_SHUTDOWN_DELAY, GoDuration::to_std)
+    }
+
     /// The listener that gets the requests for a hostname, which may be a wildcard.
     pub fn find_listener(&self, port: u16, name: &str) -> Option<&GatewayListener> {
         let covering = self.listeners.iter().filter(|it| it.port == port && hostname::covers(it.hostname(), name));
@@ -164,18 +186,6 @@ impl GatewayConf {
     pub fn list_certificates(&self) -> impl Iterator<Item = &NamedSecret> {
         let of_listeners = self.listeners.iter().flat_map(|it| &it.tls).flat_map(|tls| &tls.certificates);
         of_listeners.chain(&self.backend_certificate)
-    }
-
-    /// The hostnames of the certificates that come from ACME, by the name of their Secret.
-    pub fn list_acme_certificates(&self) -> BTreeMap<&str, BTreeSet<&str>> {
-        let mut by_secret = BTreeMap::<_, BTreeSet<_>>::new();
-        for listener in &self.listeners {
-            if let Some(secret) = listener.tls.as_ref().filter(|tls| tls.acme).and_then(|tls| tls.certificates.first())
-            {
-                by_secret.entry(secret.name()).or_default().insert(listener.hostname());
-            }
-        }
-        by_secret
     }
 
     /// The Secrets with the CAs of clients.
@@ -197,6 +207,11 @@ impl GatewayListener {
 
     pub fn is_http(&self) -> bool {
         matches!(self.protocol, GatewayProtocol::Http | GatewayProtocol::Https)
+    }
+
+    /// The ranges of the proxies whose `X-Forwarded-For` counts.
+    pub fn forwarding_proxies(&self) -> &[String] {
+        if self.proxy_protocol { &[] } else { &self.trusted_proxies }
     }
 
     /// Whether its clients begin with a TLS handshake.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 pub use self::extensions::{BackendTls, RouteCors, RouteRetry, RouteTimeouts};
+pub use self::gateway::{DirectResponse, ErrorPage, GatewaySettings, RESPONSE_BODY_MAX, RegexRewrite, ResponseContent};
 pub use super::headers::{HeaderKeyValue, HeaderMatch, HeaderMatchType};
 use super::int_or_string::IntOrString;
 use super::mesh_external_authorization::ExternalAuthorizationConf;
@@ -14,6 +15,7 @@ use super::text_enum::text_enum;
 use crate::codec::Codec;
 
 mod extensions;
+mod gateway;
 mod rules;
 
 const HOSTNAME_PATTERN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
@@ -32,13 +34,36 @@ pub struct MeshHttpRoute {
 }
 
 impl MeshHttpRoute {
-    /// The authorization services of its rules.
+    /// The settings of its hostnames and of its rules.
+    pub fn list_gateway_settings(&self) -> impl Iterator<Item = &GatewaySettings> {
+        self.to.iter().flat_map(|to| to.default.iter().chain(to.rules.iter().map(|rule| &rule.default.gateway)))
+    }
+
+    /// The authorization services of its hostnames and of its rules.
     pub fn list_authorizations(&self) -> impl Iterator<Item = &ExternalAuthorizationConf> {
-        self.to.iter().flat_map(|to| &to.rules).flat_map(|rule| &rule.default.external_auth)
+        self.list_gateway_settings().flat_map(|settings| &settings.external_auth)
+    }
+
+    /// The services that get its requests, their copies, or the questions about them.
+    pub fn list_backends(&self) -> impl Iterator<Item = &TargetRef> {
+        let of_rules = self.to.iter().flat_map(|to| &to.rules).flat_map(|HttpRouteRule { default, .. }| {
+            let mirrors = default.filters.iter().flatten().flat_map(|filter| &filter.request_mirror);
+            let backends = default.backend_refs.iter().flatten().map(|it| &it.backend);
+            backends.chain(mirrors.map(|mirror| &mirror.backend_ref)).map(|backend| &backend.target)
+        });
+        of_rules.chain(self.list_authorizations().flat_map(|it| &it.backend_ref).map(|backend| &backend.target))
+    }
+
+    /// The fields that decide who may call, once for each place that has them.
+    pub fn list_access_fields(&self) -> impl Iterator<Item = &'static str> {
+        let rules = self.to.iter().flat_map(|to| &to.rules);
+        let of_hostnames = self.to.iter().flat_map(|to| &to.default).flat_map(GatewaySettings::list_access_fields);
+        of_hostnames.chain(rules.flat_map(|rule| rule.default.list_access_fields()))
     }
 }
 
 /// Routes of a destination.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["rules", "targetRef"]))]
@@ -49,6 +74,8 @@ pub struct HttpRouteTo {
     /// For a MeshGateway: names such as `shop.example.com` or `*.example.com`. Default: all names of its listeners.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub hostnames: Vec<String>,
+    /// For a MeshGateway: settings for all requests to these hostnames, whichever route serves them. Not in Kuma.
+    pub default: Option<GatewaySettings>,
     /// The routing rules. The most specific match wins.
     pub rules: Vec<HttpRouteRule>,
 }
@@ -142,8 +169,36 @@ pub struct HttpRouteRuleConf {
     pub retry: Option<RouteRetry>,
     /// Answers CORS preflight requests, and adds CORS headers to responses. Not in Kuma.
     pub cors: Option<RouteCors>,
-    /// For a MeshGateway: a service that must allow each request, as in a MeshExternalAuthorization. Not in Kuma.
-    pub external_auth: Option<ExternalAuthorizationConf>,
+    /// For a MeshGateway: answers without a backend. Not in Kuma.
+    pub direct_response: Option<DirectResponse>,
+    /// The checks and limits of a gateway.
+    #[serde(flatten)]
+    pub gateway: GatewaySettings,
+}
+
+impl HttpRouteRuleConf {
+    /// The names of the fields that decide who may call. A fixed error closes a path.
+    pub fn list_access_fields(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let is_closed = self.direct_response.as_ref().is_some_and(|response| response.status >= 400);
+        self.gateway.list_access_fields().chain(is_closed.then_some("directResponse"))
+    }
+
+    /// A text that is equal for rules that admit the same clients; `None` if the rule admits all.
+    pub fn describe_access(&self) -> Option<String> {
+        let GatewaySettings { allowed_addresses, denied_addresses, basic_auth, external_auth, .. } = &self.gateway;
+        let fields = Vec::from_iter(self.list_access_fields());
+        (!fields.is_empty())
+            .then(|| format!("{:?}", (fields, allowed_addresses, denied_addresses, basic_auth, external_auth)))
+    }
+
+    /// How its redirects and rewrites change the path.
+    pub fn list_path_changes(&self) -> impl Iterator<Item = &PathRewrite> {
+        self.filters.iter().flatten().filter_map(|filter| match filter.kind {
+            FilterType::RequestRedirect => filter.request_redirect.as_ref()?.path.as_ref(),
+            FilterType::UrlRewrite => filter.url_rewrite.as_ref()?.path.as_ref(),
+            _ => None,
+        })
+    }
 }
 
 /// A destination of a rule, with changes that apply only to its share of the requests.
@@ -272,6 +327,8 @@ text_enum! {
         ReplaceFullPath = "ReplaceFullPath",
         /// The prefix that matched.
         ReplacePrefixMatch = "ReplacePrefixMatch",
+        /// By the groups of a regular expression. Only for a MeshGateway.
+        ReplaceRegexMatch = "ReplaceRegexMatch",
     }
 }
 
@@ -287,6 +344,8 @@ pub struct PathRewrite {
     pub replace_full_path: Option<String>,
     /// Replaces the prefix that a `PathPrefix` has matched.
     pub replace_prefix_match: Option<String>,
+    /// For a MeshGateway: builds the new path from the groups of a regular expression. Not in Kuma.
+    pub replace_regex_match: Option<RegexRewrite>,
 }
 
 /// A copy that is sent elsewhere.

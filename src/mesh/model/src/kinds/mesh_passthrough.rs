@@ -1,7 +1,6 @@
 //! MeshPassthrough: which destinations outside the mesh are reached without an outbound.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 
 use ipnet::IpNet;
 use schemars::JsonSchema;
@@ -203,8 +202,7 @@ impl PassthroughMatch {
 
     /// The same text for all spellings of a name, an address or a range.
     fn canonical_value(&self) -> String {
-        let range = self.value.parse::<IpAddr>().map(IpNet::from).or_else(|_| self.value.parse::<IpNet>());
-        range.map_or_else(|_| self.value.to_ascii_lowercase(), |range| range.trunc().to_string())
+        super::address_range::parse(&self.value).map_or_else(|| self.value.to_ascii_lowercase(), |it| it.to_string())
     }
 
     fn port_violations(&self) -> Violations {

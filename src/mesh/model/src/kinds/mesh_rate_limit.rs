@@ -214,7 +214,7 @@ fn is_envoy_status(status: u32) -> bool {
     )
 }
 
-fn check_rate(violations: &mut Violations, path: &str, rate: Option<Rate>) {
+pub(crate) fn check_rate(violations: &mut Violations, path: &str, rate: Option<Rate>) {
     /// Envoy refills its buckets no faster.
     const INTERVAL_MIN: GoDuration = GoDuration::from_millis(50);
     if let Some(rate) = rate {

@@ -15,7 +15,7 @@ use crate::violation::Violations;
 use crate::{Kind, Resource, Timestamp, registry};
 
 /// A suspension bridges an outage of the global control plane. It must not replace the fix of the policy.
-const DURATION_MAX: Duration = Duration::from_hours(7 * 24);
+pub const DURATION_MAX: Duration = Duration::from_hours(7 * 24);
 
 /// Makes the proxies of a zone ignore a policy of the global control plane for a limited time. Write it in that zone.
 /// Not in Kuma.

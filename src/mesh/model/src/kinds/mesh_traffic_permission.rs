@@ -94,7 +94,7 @@ impl SpecType for MeshTrafficPermission {
             violations,
             self.target_ref.as_ref(),
             "spec.rules",
-            "select the services behind it",
+            "select the services behind it, or use allowedAddresses in a MeshHTTPRoute",
         );
         if self.rules.is_empty() {
             violations.add("spec", "policy must define rules");

@@ -7,6 +7,7 @@ pub mod destination;
 pub mod destination_ports;
 pub mod duration;
 pub mod headers;
+pub mod htpasswd;
 pub mod int_or_string;
 pub mod key_set;
 pub mod matches;
@@ -24,6 +25,7 @@ mod rules;
 mod text_enum;
 
 pub mod access_role;
+pub mod address_range;
 pub mod config;
 pub mod dataplane;
 pub mod dataplane_insight;

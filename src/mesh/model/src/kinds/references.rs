@@ -1,6 +1,7 @@
 //! What a resource makes the control plane read for it: files, environment variables and Secrets, and
 //! what each field may take out of them.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use pem::{EncodeConfig, LineEnding, Pem};
@@ -11,12 +12,14 @@ use crate::envoy::quotes::REDACTED;
 use crate::identifiers::kri;
 use crate::key::Key;
 use crate::kinds::data_source::SecureDataSource;
+use crate::kinds::htpasswd;
 use crate::kinds::mesh_external_service::MeshExternalService;
 use crate::kinds::mesh_gateway::MeshGateway;
+use crate::kinds::mesh_http_route::MeshHttpRoute;
 use crate::kinds::mesh_identity::{MeshIdentity, Provider};
 use crate::kinds::mesh_request_authentication::MeshRequestAuthentication;
 use crate::labels::{self, GENERATED_AUTHORITY_ONLY, Site};
-use crate::registry::{MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_IDENTITY, MESH_TRUST, SECRET};
+use crate::registry::{MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_IDENTITY, MESH_TRUST, SECRET};
 use crate::resource::{Resource, Spec};
 
 /// What a field takes out of its source. Whatever else stands there stays there.
@@ -28,6 +31,8 @@ pub enum Material {
     PrivateKey,
     /// A token or password: one word of printable ASCII characters.
     Token,
+    /// Users with their passwords, in the format of `htpasswd -s`.
+    Users,
 }
 
 /// A field of a resource that the control plane reads a value for.
@@ -48,6 +53,7 @@ impl Material {
             Self::Certificates => "a certificate",
             Self::PrivateKey => "a private key",
             Self::Token => "a token",
+            Self::Users => "a list of users",
         }
     }
 
@@ -56,6 +62,7 @@ impl Material {
         let (is_wanted, limit): (fn(&Pem) -> bool, _) = match self {
             Self::Certificates => (|block| block.tag() == "CERTIFICATE", usize::MAX),
             Self::PrivateKey => (|block| block.tag().ends_with("PRIVATE KEY"), 1),
+            Self::Users => return htpasswd::read(text).ok(),
             Self::Token => {
                 let word = str::from_utf8(text).ok()?.trim();
                 return (!word.is_empty() && word.bytes().all(|byte| byte.is_ascii_graphic())).then(|| word.to_owned());
@@ -84,7 +91,7 @@ pub fn without_private_keys(text: &str) -> Option<String> {
 /// Every field of a spec that the control plane reads a value for. What reads such a field, and what
 /// decides who may write it, both go by this list.
 pub fn source_fields(spec: &Spec) -> Vec<SourceField<'_>> {
-    use Material::{Certificates, PrivateKey, Token};
+    use Material::{Certificates, PrivateKey, Token, Users};
     let mut fields = Vec::new();
     let mut add = |path, source, takes| {
         if let Some(source) = source {
@@ -121,6 +128,8 @@ pub fn source_fields(spec: &Spec) -> Vec<SourceField<'_>> {
         conf.list_certificates().for_each(|secret| add("spec.conf", Some(secret.as_source()), PrivateKey));
         conf.list_client_cas().for_each(|secret| add("spec.conf", Some(secret.as_source()), Certificates));
     }
+    let settings = spec.get().into_iter().flat_map(MeshHttpRoute::list_gateway_settings);
+    settings.flat_map(|it| &it.basic_auth).for_each(|secret| add("basicAuth", Some(secret.as_source()), Users));
     fields
 }
 
@@ -163,7 +172,7 @@ pub fn redact_inline_keys(resource: &Resource) -> Option<Value> {
 }
 
 /// The kinds whose resources can refer to Secrets.
-pub const REFERRING_KINDS: [Kind; 3] = [MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_IDENTITY];
+pub const REFERRING_KINDS: [Kind; 4] = [MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_IDENTITY];
 
 /// The Secrets that the control plane reads for a resource: those that it refers to, and those in which a
 /// MeshIdentity may find a stored authority. One may occur twice.
@@ -173,6 +182,9 @@ pub fn secrets_read_for(resource: &Resource) -> Vec<Key> {
     }
     let names = source_fields(&resource.spec).into_iter().filter_map(|field| field.source.secret_name());
     let mut secrets: Vec<_> = names.map(|name| Key::new(SECRET, &resource.key.mesh, name)).collect();
+    if let Some(Cow::Owned(gateway)) = MeshGateway::with_route_certificates(resource) {
+        secrets.extend(gateway.conf.list_certificates().map(|it| Key::new(SECRET, &resource.key.mesh, it.name())));
+    }
     if takes_stored_authority(resource) {
         secrets.extend(authority_secrets(resource));
     }

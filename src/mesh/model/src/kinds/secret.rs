@@ -50,6 +50,7 @@ pub struct SecretBytes {
     certificates: OnceLock<Option<String>>,
     private_key: OnceLock<Option<String>>,
     token: OnceLock<Option<String>>,
+    users: OnceLock<Option<String>>,
 }
 
 impl From<Vec<u8>> for SecretBytes {
@@ -82,6 +83,7 @@ impl Secret {
             Material::Certificates => &data.certificates,
             Material::PrivateKey => &data.private_key,
             Material::Token => &data.token,
+            Material::Users => &data.users,
         };
         known.get_or_init(|| takes.take(&data.bytes)).as_deref()
     }

@@ -4,10 +4,15 @@
 use std::collections::BTreeSet;
 
 use super::{
-    KINDS, MESH_CIRCUIT_BREAKER, MESH_LOAD_BALANCING_STRATEGY, MESH_ROLLOUT, MESH_SERVICE, MESH_TRAFFIC_PERMISSION,
+    ACCESS_ROLE, KINDS, MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_HTTP_ROUTE,
+    MESH_LOAD_BALANCING_STRATEGY, MESH_ROLLOUT, MESH_SERVICE, MESH_TRAFFIC_PERMISSION,
 };
 use crate::descriptor::{Kind, Since};
+use crate::kinds::access_role::{AccessCondition, AccessRole};
 use crate::kinds::mesh_circuit_breaker::MeshCircuitBreaker;
+use crate::kinds::mesh_external_service::MeshExternalService;
+use crate::kinds::mesh_gateway::MeshGateway;
+use crate::kinds::mesh_http_route::MeshHttpRoute;
 use crate::kinds::mesh_load_balancing_strategy::MeshLoadBalancingStrategy;
 use crate::kinds::mesh_rollout::MeshRollout;
 use crate::kinds::mesh_service::MeshService;
@@ -15,7 +20,7 @@ use crate::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEnt
 use crate::resource::Spec;
 
 /// The fields that must not be ignored. Add a line for each new one; new kinds need none.
-const FIELDS: [ReleaseFeature; 5] = [
+const FIELDS: [ReleaseFeature; 9] = [
     ReleaseFeature {
         name: "conditions of permissions",
         since: Since::Release0_2,
@@ -54,6 +59,33 @@ const FIELDS: [ReleaseFeature; 5] = [
                 .is_some_and(|it| it.to.iter().any(|to| to.default.slow_threshold().is_some()))
         },
     },
+    ReleaseFeature {
+        name: "settings of gateway routes",
+        since: Since::Release0_3,
+        kind: MESH_HTTP_ROUTE,
+        is_used_by: has_gateway_settings,
+    },
+    ReleaseFeature {
+        name: "trusted proxies, TLS versions and ACME for routes",
+        since: Since::Release0_3,
+        kind: MESH_GATEWAY,
+        is_used_by: has_listener_settings,
+    },
+    ReleaseFeature {
+        name: "direct calls of gateways",
+        since: Since::Release0_3,
+        kind: MESH_EXTERNAL_SERVICE,
+        is_used_by: |spec| spec.get::<MeshExternalService>().is_some_and(|it| !it.direct_gateways.is_empty()),
+    },
+    ReleaseFeature {
+        name: "hostnames and backends of roles",
+        since: Since::Release0_3,
+        kind: ACCESS_ROLE,
+        is_used_by: |spec| {
+            let rules = spec.get::<AccessRole>().into_iter().flat_map(|role| &role.rules);
+            rules.flat_map(|rule| &rule.when).any(AccessCondition::restricts_routes)
+        },
+    },
 ];
 
 /// A kind, or some fields of one.
@@ -78,6 +110,27 @@ pub fn list_features() -> impl Iterator<Item = ReleaseFeature> {
 
 fn has_conditions(spec: &Spec) -> bool {
     spec.get::<MeshTrafficPermission>().is_some_and(|spec| spec.entries().any(PermissionEntry::is_conditional))
+}
+
+/// Release 0.2 has `externalAuth`, but only in rules.
+fn has_gateway_settings(spec: &Spec) -> bool {
+    spec.get::<MeshHttpRoute>().into_iter().flat_map(|route| &route.to).any(|item| {
+        let mut rules = item.rules.iter().map(|rule| &rule.default);
+        item.default.is_some()
+            || rules.any(|rule| {
+                rule.gateway.list_fields().any(|field| field != "externalAuth")
+                    || rule.direct_response.is_some()
+                    || rule.list_path_changes().any(|path| path.replace_regex_match.is_some())
+            })
+    })
+}
+
+fn has_listener_settings(spec: &Spec) -> bool {
+    spec.get::<MeshGateway>().into_iter().flat_map(|gateway| &gateway.conf.listeners).any(|listener| {
+        !listener.trusted_proxies.is_empty()
+            || listener.tls.as_ref().is_some_and(|tls| tls.min_version.is_some())
+            || listener.acme_secret_prefix().is_some()
+    })
 }
 
 /// The names of the features that a control plane has. The default is that of Kuma and of release 0.1.0.

@@ -30,7 +30,7 @@ pub fn is_protecting(policy: &Policy) -> bool {
     };
     // The controller of the Gateway API generates its routes again when a listener changes.
     let authorizes_at_gateway = || {
-        let has_authorization = spec.get::<MeshHttpRoute>().is_some_and(|it| it.list_authorizations().next().is_some());
+        let has_authorization = spec.get::<MeshHttpRoute>().is_some_and(|it| it.list_access_fields().next().is_some());
         has_authorization && policy.spec.is_gateway_route && policy.resource.label(HTTP_ROUTE_OWNER).is_none()
     };
     !policy.shadow && (key.kind.checks_requests || denies_at_port() || authorizes_at_gateway())
@@ -50,7 +50,7 @@ where
 {
     // Most routes and permissions protect no port. This cheap test avoids decoding them for each changed Dataplane.
     let is_candidate = |resource: &&Arc<Resource>| match resource.spec::<MeshHttpRoute>() {
-        Some(route) => route.list_authorizations().next().is_some(),
+        Some(route) => route.list_access_fields().next().is_some(),
         None => resource
             .spec::<MeshTrafficPermission>()
             .is_none_or(|spec| spec.target_ref.as_ref().is_some_and(|target| target.section().is_some())),

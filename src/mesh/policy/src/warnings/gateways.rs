@@ -3,15 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::FaultReason::{InvalidConfiguration, NoMatch};
-use model::kinds::mesh_gateway::{GatewayConf, GatewayListener, MeshGateway};
-use model::kinds::mesh_http_route::{HttpRouteRuleConf, MeshHttpRoute};
+use model::FaultReason::{InvalidConfiguration, NoMatch, RouteOverlaps};
+use model::kinds::mesh_gateway::{ADDRESS_HEADERS, GatewayConf, GatewayListener, MeshGateway, hostname};
+use model::kinds::mesh_http_route::{GatewaySettings, HttpRouteRuleConf, MeshHttpRoute};
+use model::kinds::target_ref::RefKind;
 use model::kri::display_name;
 use model::labels::{GATEWAY, HTTP_ROUTE_OWNER};
+use model::registry::MESH_TRAFFIC_PERMISSION;
 use model::{Fault, Resource, input};
 
+use super::route_overlaps::list_overlaps;
 use crate::policy::{Policy, RuleOrigin};
-use crate::selection::gateway_routes::attach_routes;
+use crate::policy_spec::ToItem;
+use crate::selection::gateway_routes::GatewayRouteIndex;
 
 /// Why a policy, or an item of a route, applies to no listener. `None` also for policies that name no gateway.
 pub fn explain_unattached<'a>(
@@ -36,28 +40,70 @@ pub fn explain_unattached<'a>(
             list()
         ));
     }
-    let attached = listeners.clone().flat_map(|(conf, it)| attach_routes(conf, it, std::slice::from_ref(policy)));
-    let served: BTreeSet<_> = attached.flat_map(|(_, items)| items).map(|item| item.rule_index).collect();
-    let index = (0..policy.spec.to.len()).find(|index| policy.spec.is_gateway_route && !served.contains(index))?;
+    let routes = GatewayRouteIndex::new(std::slice::from_ref(policy));
+    let mut unserved = BTreeSet::from_iter((0..policy.spec.to.len()).filter(|_| policy.spec.is_gateway_route));
+    // A gateway can have a listener for each of a thousand routes, so most are ruled out by their hostname.
+    let may_serve = |item: &ToItem, listener: &GatewayListener| {
+        item.hostnames.is_empty()
+            || item.hostnames.iter().any(|it| hostname::intersect(it, listener.hostname()).is_some())
+    };
+    for (conf, listener) in listeners.clone() {
+        unserved.first()?;
+        if unserved.iter().any(|index| may_serve(&policy.spec.to[*index], listener)) {
+            for item in routes.attach(conf, listener).into_values().flatten() {
+                unserved.remove(&item.rule_index);
+            }
+        }
+    }
+    let index = unserved.first()?;
     Some(format!("spec.to[{index}] fits the protocol and hostname of no listener of MeshGateway {name:?}: {}", list()))
 }
 
-/// Warns of a write that takes `externalAuth` from a route, as applying an older file would.
-pub(super) fn find_lost_authorization<'a>(
+/// Warns of a write that takes a check from a route, as applying an older file would.
+pub(super) fn find_lost_check<'a>(
     new: &Resource,
     mut stored: impl Iterator<Item = &'a Arc<Resource>>,
 ) -> Option<String> {
-    let count = |route: &Resource| Some(route.spec::<MeshHttpRoute>()?.list_authorizations().count());
-    let is_lost = count(new)? < count(stored.find(|it| it.key == new.key)?)?;
-    is_lost.then(|| "this removes externalAuth from the route, so requests may pass without authorization".to_owned())
+    let after = new.spec::<MeshHttpRoute>()?;
+    let before = stored.find(|it| it.key == new.key)?.spec::<MeshHttpRoute>()?;
+    let count = |route: &MeshHttpRoute, field: &str| route.list_access_fields().filter(|it| *it == field).count();
+    let lost = before.list_access_fields().find(|field| count(after, field) < count(before, field))?;
+    Some(format!("this removes {lost} from the route, so requests may pass without authorization"))
 }
 
-/// The routes that redirect to themselves, or lose requests to another one with the same hostname and match. `routes` select the
+/// Warns that the hostnames of a deleted route lose its checks, although other routes may go on serving them.
+pub(super) fn find_deleted_check(deleted: &Resource) -> Option<String> {
+    let settings = deleted.spec::<MeshHttpRoute>()?.to.iter().flat_map(|to| &to.default);
+    let field = settings.flat_map(GatewaySettings::list_access_fields).next()?;
+    Some(format!("the other routes for its hostnames are no longer protected by its {field}"))
+}
+
+/// Why a permission that selects only gateways has no effect. `selected` are its Dataplanes.
+pub fn explain_permission_at_gateway<'a>(
+    policy: &Policy,
+    selected: impl Iterator<Item = &'a Arc<Resource>>,
+) -> Option<String> {
+    let is_narrow = policy.resource.key.kind == MESH_TRAFFIC_PERMISSION && policy.spec.target_ref.kind != RefKind::Mesh;
+    let mut selected = is_narrow.then_some(selected)?.peekable();
+    let is_for_gateways = selected.peek().is_some() && selected.all(|dataplane| dataplane.label(GATEWAY).is_some());
+    let message = "spec.targetRef selects only gateways, which apply no permissions to their clients: use allowedAddresses or \
+                   directResponse in a MeshHTTPRoute, or select the services behind them";
+    is_for_gateways.then(|| message.to_owned())
+}
+
+/// The routes that redirect to themselves, take requests from another one, or lose them to one with the same match. `routes` select the
 /// gateway, and have the lowest precedence first.
 pub fn list_route_mistakes(gateway: &GatewayConf, routes: &[Arc<Policy>]) -> Vec<Fault> {
     let mut found = BTreeMap::new();
+    let index = GatewayRouteIndex::new(routes);
     for listener in &gateway.listeners {
-        for (hostname, items) in attach_routes(gateway, listener, routes) {
+        for (hostname, items) in index.attach(gateway, listener) {
+            let overlaps = list_overlaps(hostname, &items).into_iter().map(|it| (RouteOverlaps, it));
+            let unverified = items.iter().filter_map(|item| Some((item, explain_unverified_address(item, listener)?)));
+            for (reason, (item, why)) in overlaps.chain(unverified.map(|it| (InvalidConfiguration, it))) {
+                found
+                    .insert((item.policy.resource.key.clone(), reason), format!("spec.to[{}]: {why}", item.rule_index));
+            }
             let mut winners = BTreeMap::new();
             for item @ RuleOrigin { policy, rule_index } in &items {
                 for (matched, loops) in list_matches(item, listener) {
@@ -86,6 +132,18 @@ pub fn list_route_mistakes(gateway: &GatewayConf, routes: &[Arc<Policy>]) -> Vec
         }
     }
     found.into_iter().map(|((route, reason), message)| Fault::new(&route, reason, message)).collect()
+}
+
+/// Behind `trustedProxies`, Envoy does not tell its routes the address of the client.
+fn explain_unverified_address(item: &RuleOrigin, listener: &GatewayListener) -> Option<String> {
+    listener.forwarding_proxies().first()?;
+    let rules = &item.policy.resource.spec::<MeshHttpRoute>()?.to.get(item.rule_index)?.rules;
+    let mut headers = rules.iter().flat_map(|rule| &rule.matches).flat_map(|matched| matched.headers.iter().flatten());
+    let name = &headers.find(|header| ADDRESS_HEADERS.iter().any(|it| header.name.eq_ignore_ascii_case(it)))?.name;
+    Some(format!(
+        "{name} never matches at the listener {}, which has trustedProxies: use allowedAddresses",
+        listener.section_name()
+    ))
 }
 
 /// Each match, and whether it is redirected in a loop. A MeshTCPRoute has one match, for all connections.

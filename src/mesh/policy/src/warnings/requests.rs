@@ -125,7 +125,9 @@ pub fn for_delete<'a, I>(deleted: &Resource, in_mesh: impl Fn(Kind) -> I) -> Vec
 where
     I: Iterator<Item = &'a Arc<Resource>>,
 {
-    let Some(spec) = deleted.spec::<MeshRequestAuthentication>() else { return Vec::new() };
+    let Some(spec) = deleted.spec::<MeshRequestAuthentication>() else {
+        return Vec::from_iter(super::gateways::find_deleted_check(deleted));
+    };
     let others = in_mesh(MESH_REQUEST_AUTHENTICATION).filter(|other| other.key != deleted.key);
     let kept = Vec::from_iter(others.filter_map(|it| it.spec()).flat_map(MeshRequestAuthentication::issuers));
     let is_lost =

@@ -29,6 +29,8 @@ const RETRIES: u32 = 2;
 const RETRY_BACKOFF: Duration = Duration::from_millis(10);
 /// How often Envoy picks again to find an instance that it has not tried.
 const HOST_PICKS: i64 = 5;
+/// A sign-in service renews the session with this header of its approval, so the client gets it.
+const SET_COOKIE: &str = "set-cookie";
 /// No cluster has this name.
 const MISSING_CLUSTER: &str = "system_authorization_missing";
 /// An HTTP service cannot use `x-forwarded-client-cert`, which its own proxy replaces. Envoy leaves out an empty value.
@@ -122,6 +124,7 @@ fn build_http_service(
     names_caller: bool,
 ) -> Services {
     let (http, (key, value)) = (conf.http.clone().unwrap_or_default(), CALLER_HEADER);
+    let is_cookie = |name: &str| name.eq_ignore_ascii_case(SET_COOKIE);
     let caller = HeaderValue { key: key.to_owned(), value: value.to_owned(), ..Default::default() };
     Services::HttpService(HttpService {
         server_uri: Some(HttpUri {
@@ -135,7 +138,8 @@ fn build_http_service(
             ..Default::default()
         }),
         authorization_response: Some(AuthorizationResponse {
-            allowed_upstream_headers: match_names(http.allowed_response_headers.iter()),
+            allowed_upstream_headers: match_names(http.allowed_response_headers.iter().filter(|it| !is_cookie(it))),
+            allowed_client_headers_on_success: match_names([SET_COOKIE.to_owned()].iter()),
             ..Default::default()
         }),
         retry_policy: Some(build_retries(timeout)),

@@ -8,8 +8,11 @@ use std::net::IpAddr;
 
 use envoy_types::pb::envoy::extensions::filters::common::set_filter_state::v3::{FilterStateValue, filter_state_value};
 use model::Labels;
+use model::kinds::mesh_rate_limit::Rate;
 
-pub(crate) use self::workload_http::{UPGRADES, workload_connection_manager, workload_http_options};
+pub(crate) use self::workload_http::{
+    STREAM_WINDOW_BYTES, UPGRADES, workload_connection_manager, workload_http_options,
+};
 use super::internal_addresses::InternalAddresses;
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::cluster::{
@@ -177,6 +180,15 @@ pub(crate) fn match_header(name: &str, regex: &str) -> HeaderMatcher {
     let match_pattern = Some(matcher::string_matcher::MatchPattern::SafeRegex(regex));
     let specifier = HeaderMatchSpecifier::StringMatch(matcher::StringMatcher { match_pattern, ..Default::default() });
     HeaderMatcher { name: name.to_owned(), header_match_specifier: Some(specifier), ..Default::default() }
+}
+
+/// The token bucket for a rate. It allows all requests of an interval at once.
+pub(crate) fn build_bucket(rate: &Rate) -> types::TokenBucket {
+    types::TokenBucket {
+        max_tokens: rate.num,
+        tokens_per_fill: Some(crate::envoy::UInt32Value { value: rate.num }),
+        fill_interval: Some(crate::envoy::duration(rate.interval.to_std())),
+    }
 }
 
 /// Matches all paths with this prefix.

@@ -20,6 +20,8 @@ use policy::{Policy, ResourceRule};
 use serde::Deserialize;
 
 use super::destinations::{Backend, Clusters, OutboundInputs, read_conf};
+use crate::envoy::route::HeaderMatcher;
+use crate::generators::gateway::ROUTED_ADDRESS_HEADER;
 use crate::generators::outbound::{OutboundListener, http_listener};
 use crate::resource_set::ResourceSet;
 
@@ -89,10 +91,15 @@ impl HttpRules {
 
     /// The index of the rule that an Envoy route was generated from. Other policies may have added headers to its match.
     pub fn rule_of(&self, route_name: &str, generated: &crate::envoy::route::RouteMatch) -> Option<usize> {
+        let is_same_header = |(written, own): (&HeaderMatcher, &HeaderMatcher)| {
+            let is_same_name = written.name == own.name || own.name == ROUTED_ADDRESS_HEADER;
+            is_same_name && written.header_match_specifier == own.header_match_specifier
+        };
         let is_source = |matches::Matcher { message, .. }: &matches::Matcher| {
             message.path_specifier == generated.path_specifier
                 && message.query_parameters == generated.query_parameters
-                && generated.headers.starts_with(&message.headers)
+                && message.headers.len() <= generated.headers.len()
+                && message.headers.iter().zip(&generated.headers).all(is_same_header)
         };
         let named = self.iter().enumerate().filter(|(_, (_, source))| source.route_name == route_name);
         let all = named.flat_map(|(index, (rule, _))| rule.matches.iter().map(move |matched| (index, matched)));

@@ -17,6 +17,7 @@ use crate::envoy::network::local_ratelimit::v3::LocalRateLimit as TcpRateLimit;
 use crate::envoy::route::Route;
 use crate::envoy::types::{FractionalPercent, HttpStatus, TokenBucket};
 use crate::envoy::{UInt32Value, duration, pack};
+use crate::generators::envoy_builders::build_bucket;
 use crate::generators::envoy_builders::header_option;
 use crate::resource_set::{Chain, FilterStage, NetworkFilter, add_http_filter, routes_mut};
 
@@ -88,19 +89,11 @@ fn http_of(conf: &RateLimitConf) -> Option<(&LocalHttp, &Rate)> {
 fn limit_connections(chain: &mut Chain, rate: &Rate) {
     let config = TcpRateLimit {
         stat_prefix: "tcp_rate_limit".to_owned(),
-        token_bucket: Some(bucket(rate)),
+        token_bucket: Some(build_bucket(rate)),
         ..Default::default()
     };
     chain.filters.retain(|filter| filter.name() != TCP_FILTER);
     chain.filters.insert(0, NetworkFilter::other(TCP_FILTER, pack(&config)));
-}
-
-fn bucket(rate: &Rate) -> TokenBucket {
-    TokenBucket {
-        max_tokens: rate.num,
-        tokens_per_fill: Some(UInt32Value { value: rate.num }),
-        fill_interval: Some(duration(rate.interval.to_std())),
-    }
 }
 
 fn limit_requests(route: &mut Route, conf: &RateLimitConf) {
@@ -130,7 +123,7 @@ fn request_limit(http: &LocalHttp, rate: &Rate) -> HttpRateLimit {
     HttpRateLimit {
         stat_prefix: HTTP_STAT_PREFIX.to_owned(),
         status: answer.status.map(|code| HttpStatus { code: i32::try_from(code).unwrap_or_default() }),
-        token_bucket: Some(bucket(rate)),
+        token_bucket: Some(build_bucket(rate)),
         filter_enabled: Some(always("local_rate_limit_enabled")),
         filter_enforced: Some(always("local_rate_limit_enforced")),
         response_headers_to_add: added

@@ -7,14 +7,16 @@ use model::address::is_ipv6;
 
 use super::assemble::{Adapted, EncodedPart};
 use super::context::ProxyContext;
+use super::inputs::ListenerForm;
 use super::mesh_cache::InputsHash;
 use crate::encode::OwnFields;
 use crate::envoy::listener::Listener;
+use crate::generators::gateway::{MemoryBudget, allow_published_upgrades};
 use crate::generators::inbound::{self, InboundListener, InboundTraits};
 use crate::names;
 use crate::policies::Part;
 use crate::proxy_config::{Layer, VersionedResource};
-use crate::resource_set::ResourceSet;
+use crate::resource_set::{ListenerResource, ResourceSet};
 use crate::view::InboundFields;
 
 impl ProxyContext<'_> {
@@ -22,7 +24,19 @@ impl ProxyContext<'_> {
     pub(super) fn inbound_resources(&self) -> ResourceSet {
         let traits =
             InboundTraits { labels: self.labels(), transparent: self.is_transparent, internal: self.internal() };
-        inbound::generate(&self.inbounds, &traits)
+        let mut set = inbound::generate(&self.inbounds, &traits);
+        if let Some(budget) = self.budget_behind_gateway() {
+            budget.limit_inbounds(&mut set);
+            set.inbound_listeners_mut().flat_map(ListenerResource::hcms_mut).for_each(allow_published_upgrades);
+        }
+        set
+    }
+
+    /// `None` unless a gateway calls the proxy. A whole listener would close its connections when a route begins to name its service.
+    fn budget_behind_gateway(&self) -> Option<MemoryBudget> {
+        let is_adaptable = self.inputs.form == ListenerForm::Split && !self.inputs.metadata.has_old_envoy();
+        (is_adaptable && self.view.is_behind_gateway(self.entry))
+            .then(|| MemoryBudget::for_proxy(&self.inputs.metadata))
     }
 
     pub(super) fn inbounds_key(&self) -> InputsHash {
@@ -36,7 +50,7 @@ impl ProxyContext<'_> {
         });
         let tags = (self.labels().is_empty(), self.patches.as_ref().map(|patches| patches.tag_matches(self.labels())));
         let own = self.are_own_fields_patched().then(|| (self.labels(), self.entry.resource.spec.json()));
-        let inbounds = (inbounds.collect::<Vec<_>>(), &self.authorization_checks);
+        let inbounds = (inbounds.collect::<Vec<_>>(), &self.authorization_checks, self.budget_behind_gateway());
         self.key(Part::Inbounds, (inbounds, self.is_transparent, &self.trust_domains, tags, own))
     }
 

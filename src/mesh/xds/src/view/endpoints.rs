@@ -176,11 +176,27 @@ impl MeshView {
             let selected = if let Details::MultiZone(selected) = &destination.details { &selected[..] } else { &[] };
             let balancing = (routing.has_client_affinity, routing.level(), selected);
             let port = DestinationPort { kri, protocol: port.protocol, has_plaintext, spiffe_ids };
-            let client_hash =
-                digest((&port.kri, port.protocol, &port.spiffe_ids, has_plaintext, proxies_serve_http, balancing));
+            let direct = self.hash_direct_calls(destination);
+            let client_hash = digest((
+                &port.kri,
+                port.protocol,
+                &port.spiffe_ids,
+                has_plaintext,
+                proxies_serve_http,
+                balancing,
+                direct,
+            ));
             Arc::new(PortEndpoints { port, proxies_serve_http, routing, client_hash, endpoints, local })
         });
         DestinationEndpoints { ports: ports.collect() }
+    }
+
+    /// A hash of what a gateway reads to call an external service without a zone egress; `None` if no gateway may.
+    fn hash_direct_calls(&self, destination: &Destination) -> Option<InputsHash> {
+        let Details::External(spec) = &destination.details else { return None };
+        let resource = self.resource(&destination.key).filter(|_| !spec.direct_gateways.is_empty())?;
+        let secrets = Vec::from_iter(secrets_of(spec).map(|(name, takes)| self.secret_material(name, takes)));
+        Some(digest((resource.spec.json(), &resource.meta.labels, secrets)))
     }
 
     /// The capacity of the available members that have a port, by zone.

@@ -56,6 +56,8 @@ struct Fold<'a> {
     stale: BTreeSet<Key>,
     /// MeshGateways that changed, or whose Secrets did.
     stale_gateways: BTreeSet<Key>,
+    /// The names of the Secrets that changed.
+    secrets: BTreeSet<Arc<str>>,
     /// Destinations that changed for their callers.
     changed: BTreeSet<Kri>,
     /// Services, routes and the Mesh, if they changed for the policies that refer to them.
@@ -77,6 +79,7 @@ impl<'a> Fold<'a> {
             touched: Touched::None,
             stale: BTreeSet::new(),
             stale_gateways: BTreeSet::new(),
+            secrets: BTreeSet::new(),
             changed: BTreeSet::new(),
             targets: BTreeSet::new(),
             policies: BTreeMap::new(),
@@ -361,6 +364,7 @@ impl<'a> Fold<'a> {
 
     /// Secrets affect the gateways and zone egresses that use them, and the callers of these external services.
     fn secret(&mut self, key: &Key) {
+        self.secrets.insert(Arc::clone(&key.name));
         let readers = self.view.gateways().filter(|gateway| gateway.reads_secret(&key.name));
         self.stale_gateways.extend(readers.map(|gateway| gateway.resource.key.clone()));
         for destination in self.view.destinations.list_kind(&self.view.mesh, registry::MESH_EXTERNAL_SERVICE) {
@@ -387,6 +391,7 @@ impl<'a> Fold<'a> {
 
     fn finish(mut self) -> (MeshView, Touched) {
         self.refresh_gateways();
+        self.refresh_routes_with_users();
         self.apply_targets();
         let has_new_tls = self.policies.contains_key(&registry::MESH_TLS);
         let policies = self.apply_policies();
@@ -410,6 +415,7 @@ impl<'a> Fold<'a> {
             self.view.versions.change_endpoints(self.changed.iter().cloned().collect());
         }
         self.view.cache = self.before.cache.next();
+        self.touch_gateway_backends(&policies);
         self.for_scopes.apply(&policies, self.before, &mut self.view, &mut self.touched);
         for view in [self.before, &self.view] {
             affected::touch(view, &self.changed, &policies, &mut self.touched);

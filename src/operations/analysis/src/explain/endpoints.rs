@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::{Caveat, EndpointGroup, ExplainedBackend, ExplainedService, RequestVerdict};
 use model::Kri;
+use model::kinds::mesh_external_service::MeshExternalService;
 use model::registry::{MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_LOAD_BALANCING_STRATEGY, MESH_TIMEOUT};
 use xds::MeshView;
 use xds::envoy::cluster::Cluster;
@@ -60,7 +61,10 @@ impl<'a> Backends<'a> {
         let known = Kri::parse(port_of_cluster(name))
             .and_then(|kri| view.destination(&kri).and_then(|it| Some((it, it.port(&kri.section)?))));
         let cluster = self.proxy.resource::<Cluster>(name)?;
-        let with_eds = cluster.actual.as_ref().filter(|it| has_discovery(it, DiscoveryType::Eds));
+        let gateway = self.proxy.entry.gateway.as_ref().zip(known);
+        let direct = gateway
+            .and_then(|(gateway, (service, port))| view.find_direct_service(&service.port_kri(port), gateway.name()));
+        let with_eds = cluster.actual.as_ref().filter(|it| direct.is_some() || has_discovery(it, DiscoveryType::Eds));
         let Some(((service, port), with_eds)) = known.zip(with_eds) else {
             let message = "unknown: the cluster is missing, or a MeshProxyPatch sets its endpoints";
             let service = ExplainedService { name: name.to_owned(), kri: name.to_owned() };
@@ -84,7 +88,10 @@ impl<'a> Backends<'a> {
             request: request.cloned(),
         };
         let assignment = self.proxy.resource::<ClusterLoadAssignment>(name)?.actual.unwrap_or_default();
-        let mut endpoints = self.endpoints(service, port, &call, &assignment);
+        let mut endpoints = match direct {
+            Some((_, spec)) => describe_direct_calls(view, spec),
+            None => self.endpoints(service, port, &call, &assignment),
+        };
         if endpoints.is_empty() {
             let message = format!("no endpoints: {}", why_none(view, self.proxy.entry, service, port));
             endpoints.push(empty_group(view, RequestVerdict::Failed, message));
@@ -123,6 +130,20 @@ impl<'a> Backends<'a> {
         self.caveats.extend(here.caveats);
         here.groups
     }
+}
+
+/// The servers of an external service that a gateway calls itself.
+fn describe_direct_calls(view: &MeshView, service: &MeshExternalService) -> Vec<EndpointGroup> {
+    let mut side = ServerSide::default();
+    for endpoint in service.endpoints() {
+        let message = "allowed by directGateways: without a zone egress, no permission is checked";
+        side.add(
+            empty_group(view, RequestVerdict::Allowed, message),
+            format!("{}:{}", endpoint.address, endpoint.port),
+            None,
+        );
+    }
+    side.groups
 }
 
 /// An endpoint of a cluster.
@@ -188,6 +209,9 @@ fn has_plaintext_tag(endpoint: &LbEndpoint) -> bool {
 pub(super) fn why_none(view: &MeshView, caller: &DataplaneEntry, service: &Destination, port: &Port) -> &'static str {
     let exist = view.port(&service.port_kri(port)).is_some_and(|port| !port.endpoints.endpoints.is_empty());
     match &service.details {
+        Details::External(_) if view.zone_egresses().is_empty() && caller.gateway.is_some() => {
+            "add the gateway to directGateways of the external service, or run a zone egress in this zone"
+        }
         Details::External(_) if view.zone_egresses().is_empty() => {
             "an external service needs a zone egress in this zone"
         }

@@ -60,6 +60,23 @@ impl SampleRequest {
         Ok(Self { path: path.to_owned(), query: query.to_owned(), headers: by_name })
     }
 
+    /// The request with another path and query. A gateway passes on any spelling of them.
+    pub(super) fn with_target(self, target: &str) -> Self {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        Self { path: path.to_owned(), query: query.to_owned(), ..self }
+    }
+
+    /// The request as the routes of a gateway see it. They match its path up to a `;`, but the whole header `:path`.
+    pub(super) fn without_path_parameters(&self) -> Self {
+        let mut headers = self.headers.clone();
+        headers.insert(":path".to_owned(), self.format_target());
+        Self { path: self.path.split(';').next().unwrap_or_default().to_owned(), query: self.query.clone(), headers }
+    }
+
+    fn format_target(&self) -> String {
+        if self.query.is_empty() { self.path.clone() } else { format!("{}?{}", self.path, self.query) }
+    }
+
     pub(super) fn host(&self) -> Option<&str> {
         self.headers.get("host").map(String::as_str)
     }
@@ -126,8 +143,8 @@ impl SampleRequest {
 
     fn has_header(&self, wanted: Condition<'_>, regexes: &Regexes) -> Option<bool> {
         let name = wanted.name.to_ascii_lowercase();
-        let target = if self.query.is_empty() { self.path.clone() } else { format!("{}?{}", self.path, self.query) };
-        let value = if name == ":path" { Some(&target) } else { self.headers.get(&name) };
+        let target = self.format_target();
+        let value = self.headers.get(&name).or((name == ":path").then_some(&target));
         match (wanted.requirement, value) {
             (_, None) if wanted.treats_missing_as_empty => None,
             (Requirement::Present(is_present), _) => Some((value.is_some() == is_present) != wanted.is_inverted),

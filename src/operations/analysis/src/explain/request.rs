@@ -126,7 +126,7 @@ pub(super) fn http_route(
     let mut route =
         ExplainedRoute { percent, rule, message, status: find_response_status(generated), ..ExplainedRoute::default() };
     if let Some(status) = route.status {
-        let cause = if is_added { "" } else { explain_status(status) };
+        let cause = if is_added { "" } else { explain_response(generated, status) };
         route.message += &format!(" answers {status}{cause}");
         route.verdict = Some(if status < 400 { RequestVerdict::Redirected } else { RequestVerdict::Failed });
     } else {
@@ -151,10 +151,12 @@ pub(super) fn is_of_route(value: &EffectiveValue) -> bool {
 }
 
 /// Why a generated route answers with a status, as the text that follows the number.
-pub(super) fn explain_status(status: u64) -> &'static str {
+pub(super) fn explain_response(route: &Route, status: u64) -> &'static str {
+    let mut headers = route.response_headers_to_add.iter().flat_map(|option| &option.header);
     match status {
-        ..400 => " with a redirect",
         421 => ": the host belongs to another listener than the server name",
+        _ if headers.any(|header| header.value == call_stats::FIXED_RESPONSE_MARK) => " with its directResponse",
+        ..400 => " with a redirect",
         404 => ": the service has a MeshHTTPRoute, and none of its rules matches",
         _ => ": a backend does not exist or has another protocol, or all weights are 0",
     }

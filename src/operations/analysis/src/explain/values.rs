@@ -138,6 +138,12 @@ pub(super) fn collect_for_gateway_rule(
     (item.origin(), trace(conf, &[item], None))
 }
 
+/// The values that an item of a route has for all requests to its hostnames.
+pub(super) fn collect_for_gateway_hostname(policy: &Policy, item: usize) -> Vec<EffectiveValue> {
+    let conf = &policy.spec.to[item].conf["default"];
+    trace(conf, &[Item::new(policy, format!("spec.to[{item}]"), Some(item), conf)], None)
+}
+
 /// For one of the merged rules of MeshHTTPRoutes: the rule with the highest precedence, and the values.
 pub(super) fn collect_for_http_rule(all: &ResourceRule, merged: &Value) -> (Option<PolicyField>, Vec<EffectiveValue>) {
     let (confs, mut items) = (all.confs(), Vec::new());

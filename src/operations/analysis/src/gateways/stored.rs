@@ -12,7 +12,7 @@ use model::labels::{GATEWAY, ZONE};
 use model::registry::{DATAPLANE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_TCP_ROUTE};
 use model::{Key, Kind, Resource, Timestamp};
 use policy::Policy;
-use policy::selection::gateway_routes::attach_routes;
+use policy::selection::gateway_routes::{GatewayRouteIndex, select_gateway_routes};
 use xds::view::find_gateway;
 
 use crate::explain::ExplainError;
@@ -63,7 +63,10 @@ impl<'a> StoredGateways<'a> {
     pub fn summarize(&self, read_expiry: impl Fn(&Resource, &str) -> Option<Timestamp>) -> Vec<GatewaySummary> {
         let (all, read_zone) = (self.read_routes(), |it: &Resource| it.label(ZONE).unwrap_or_default().to_owned());
         let summaries = self.gateways.values().map(|gateway @ StoredGateway { resource, conf, instances }| {
-            let routes = gateway.select_routes(&all);
+            let routes = select_gateway_routes(resource, &all);
+            let index = GatewayRouteIndex::new(&routes);
+            let resolved = MeshGateway::with_route_certificates(resource);
+            let conf = resolved.as_ref().map_or(*conf, |spec| &spec.conf);
             let listeners = conf.listeners.iter().map(|listener| {
                 let secrets = listener.tls.iter().flat_map(|tls| &tls.certificates).map(|it| it.name());
                 let certificates = secrets.map(|name| GatewayCertificateSummary {
@@ -76,7 +79,7 @@ impl<'a> StoredGateways<'a> {
                     protocol: listener.protocol.to_string(),
                     hostname: listener.hostname().to_owned(),
                     certificates: certificates.collect(),
-                    routes: gateway.list_attached(listener, &routes),
+                    routes: gateway.list_attached(listener, &index),
                 }
             });
             let instances = instances.iter().map(|&(it, online)| GatewayInstanceSummary {
@@ -103,7 +106,8 @@ impl<'a> StoredGateways<'a> {
         let mut by_rank = BTreeMap::<_, Vec<_>>::new();
         for gateway in self.gateways.values() {
             let Ok(listener) = url.find_listener(gateway.conf) else { continue };
-            let routes = gateway.list_attached(listener, &gateway.select_routes(&all));
+            let selected = select_gateway_routes(gateway.resource, &all);
+            let routes = gateway.list_attached(listener, &GatewayRouteIndex::new(&selected));
             let covering = routes.iter().filter(|it| hostname::covers(&it.hostname, &url.host));
             let rank = (covering.map(|it| hostname::rank(&it.hostname)).max(), hostname::rank(listener.hostname()));
             by_rank.entry((rank, gateway.is_online())).or_default().push(gateway);
@@ -144,16 +148,12 @@ impl StoredGateway<'_> {
         self.instances.iter().any(|(_, is_online)| *is_online)
     }
 
-    fn select_routes(&self, all: &[Arc<Policy>]) -> Vec<Arc<Policy>> {
-        let is_own = |route: &&Arc<Policy>| {
-            route.spec.target_ref.label(GATEWAY) == Some(display_name(self.resource))
-                && route.resource.label(ZONE).zip(self.resource.label(ZONE)).is_none_or(|(a, b)| a == b)
-        };
-        all.iter().filter(is_own).cloned().collect()
-    }
-
-    fn list_attached(&self, listener: &GatewayListener, routes: &[Arc<Policy>]) -> BTreeSet<GatewayRouteSummary> {
-        let attached = attach_routes(self.conf, listener, routes).into_iter().flat_map(|(hostname, items)| {
+    fn list_attached<'a>(
+        &self,
+        listener: &'a GatewayListener,
+        routes: &GatewayRouteIndex<'a>,
+    ) -> BTreeSet<GatewayRouteSummary> {
+        let attached = routes.attach(self.conf, listener).into_iter().flat_map(|(hostname, items)| {
             items.into_iter().map(move |it| GatewayRouteSummary {
                 hostname: hostname.to_owned(),
                 route: (&it.policy.resource.key).into(),

@@ -51,13 +51,14 @@ fn a_url_is_followed_to_the_step_that_decides() {
     let tcp = vec![service("api", 2, "tcp"), route("MeshTCPRoute", "a.db.test", "api")];
     let mut wrong = Vec::new();
     for (others, to, verdict, part) in [
-        (vec![], "http://Shop.test//cart;a?b", "Allowed", "spec.to[0].rules[0]"),
+        (vec![], "http://Shop.test/cart;a?b", "Allowed", "spec.to[0].rules[0]"),
         (vec![], "http://shop.test/carts", "Failed", "no route matches"),
         (vec![], "http://other.test/cart", "Failed", "no route matches"),
         (vec![], "http://shop.test:81", "Failed", "no listener"),
         (vec![], "http://shop.test:443", "Failed", "another protocol"),
         (vec![], "https://shop.test/cart", "Failed", "does not exist"),
-        (vec![], "http://shop.test/cart;a/b", "Failed", "answers 400"),
+        (vec![], "http://shop.test/cart/a;b//c%2Fd", "Allowed", "spec.to[0].rules[0]"),
+        (vec![], "http://shop.test/cart/../a", "Failed", "answers 400"),
         (vec![], "http://shop.test/cart/..%3b", "Failed", "answers 400"),
         (vec![], "api", "Allowed", "by a route of the gateway"),
         (vec![], "idle", "OutOfScope", "add a route"),

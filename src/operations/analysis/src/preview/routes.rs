@@ -11,7 +11,7 @@ use xds::envoy::listener::{Filter, FilterChain, Listener};
 use xds::envoy::route::route::Action;
 use xds::envoy::route::{Route, VirtualHost};
 use xds::envoy::{pack, unpack};
-use xds::generators::gateway::AMBIGUOUS_SPELLING;
+use xds::generators::gateway::GatewayRefusal;
 use xds::names::port_of_cluster;
 
 use super::fields::{redact_text, shortened_value};
@@ -120,9 +120,9 @@ impl Item for Route {
         format!("{text} goes to {}", backends.join(", "))
     }
 
-    /// The routes for ambiguous spellings follow from the `externalAuth` of others, which is shown.
+    /// The refusals of a gateway follow from its other routes, which are shown.
     fn is_shown(&self) -> bool {
-        self.name != AMBIGUOUS_SPELLING
+        GatewayRefusal::from_route(self).is_none()
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use api_types::checks::{CheckCode, CheckSeverity, codes};
 use api_types::{EndpointRole, ProblemDetail, RecentChange};
 use call_stats::FailureCause::{
-    ConnectionReset, Denied, NoConnection, NoInstance, NoResponse, NoRoute, RateLimit, Timeout,
+    ConnectionReset, Denied, NoConnection, NoInstance, NoResponse, NoRoute, ProxyError, RateLimit, Timeout,
 };
 use call_stats::{CURRENT_S, Episode, ReportedPort, SeriesSubject, Symptom, Timeline};
 use model::registry::MESH_EXTERNAL_SERVICE;
@@ -23,6 +23,9 @@ use super::severity::has_worked;
 const BASELINES_MAX: usize = 6;
 /// For this long, failures at instances that have stopped are part of a deployment.
 const DEPARTURE_S: u32 = 20;
+
+/// A gateway that refuses this share of its requests for their form is reported.
+const REFUSED_SHARE: f64 = 0.1;
 
 /// Calls to a port that fail, hang or are slow.
 #[derive(Clone, Debug)]
@@ -166,10 +169,16 @@ impl<'a> Search<'a> {
     /// Anybody can cause these refusals, so they are only a warning.
     fn find_at_gateway(&self, port: &'a ReportedPort) -> Vec<CallProblem<'a>> {
         let found = self.symptoms[port].iter().filter(|(series, episode)| {
+            let is_majority = has_worked(episode) && 2.0 * episode.recent.failed(|_| true) > episode.recent.calls();
             series.subject == SeriesSubject::Received
-                && matches!(episode.symptom, Symptom::Failing(NoRoute | Denied | RateLimit))
-                && has_worked(episode)
-                && 2.0 * episode.recent.failed(|_| true) > episode.recent.calls()
+                && match episode.symptom {
+                    Symptom::Failing(NoRoute | Denied | RateLimit) => is_majority,
+                    // These are malformed or too large, which is rarer for a scanner than for an application that does not work.
+                    Symptom::Failing(ProxyError) => {
+                        episode.recent.failed(|cause| cause == ProxyError) > REFUSED_SHARE * episode.recent.calls()
+                    }
+                    _ => false,
+                }
         });
         self.group(port, found.map(|found| (codes::GATEWAY_REFUSES_REQUESTS, found)))
     }

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use api_types::checks::{CheckCode, CheckReport, CheckedTraffic, codes};
 use api_types::{CheckItem, ProxyCoverage, TrafficProblem};
-use call_stats::{CURRENT_S, CallTally, LostProxy, REPORT_INTERVAL_MAX_S, SeriesFilter, SeriesSubject};
+use call_stats::{CURRENT_S, CallTally, ProxyEvent, REPORT_INTERVAL_MAX_S, SeriesFilter, SeriesSubject};
 use model::registry::{self, MESH};
 use rbac::MeshFilter;
 use store::State;
@@ -116,14 +116,20 @@ impl Inspector {
             problems.extend(self.diagnose(state, mesh, &facts).await);
         }
         let mut others = Vec::new();
-        for (zone, LostProxy { mesh, name, time }) in &collector.lost {
-            let message = format!(
-                "proxy {mesh}/{name} had calls, and disconnected {}s ago without being stopped",
-                collector.clock.now.saturating_sub(*time)
-            );
-            let item = CheckItem::new(if self.status.site.zone().is_some() { "" } else { zone }, message);
-            let since = Some(collector.clock.to_timestamp(*time));
-            others.push((codes::PROXY_LOST, CheckItem { since, mesh: mesh.to_string(), ..item }));
+        for (code, events) in [(codes::PROXY_LOST, &collector.lost), (codes::PROXY_OVERLOADED, &collector.overloaded)] {
+            for (zone, ProxyEvent { mesh, name, time }) in events {
+                let age_s = collector.clock.now.saturating_sub(*time);
+                let message = if code == codes::PROXY_LOST {
+                    format!("proxy {mesh}/{name} had calls, and disconnected {age_s}s ago without being stopped")
+                } else {
+                    format!(
+                        "proxy {mesh}/{name} is short of memory, so it resets the largest streams or refuses clients"
+                    )
+                };
+                let item = CheckItem::new(if self.status.site.zone().is_some() { "" } else { zone }, message);
+                let since = (code == codes::PROXY_LOST).then(|| collector.clock.to_timestamp(*time));
+                others.push((code, CheckItem { since, mesh: mesh.to_string(), ..item }));
+            }
         }
         let proxies = collector.count_proxies(state, mesh);
         for note in collector.describe_gaps(REPORT_INTERVAL_MAX_S, proxies) {

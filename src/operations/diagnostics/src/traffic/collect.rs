@@ -6,7 +6,7 @@ use std::sync::Arc;
 use analysis::traffic::{MeshDirectory, TrafficClock, TrafficFacts};
 use api_types::{ProxyCoverage, UnreachablePeer};
 use call_stats::{
-    LostProxy, MeshCoverage, PASSTHROUGH, PortSnapshot, ReportedPort, SeriesFilter, TrafficGap, TrafficQuery,
+    MeshCoverage, PASSTHROUGH, PortSnapshot, ProxyEvent, ReportedPort, SeriesFilter, TrafficGap, TrafficQuery,
     TrafficSnapshot, UnixSeconds,
 };
 use model::registry::DATAPLANE;
@@ -26,7 +26,8 @@ pub(super) struct TrafficCollector<'a> {
     /// When each gap last occurred in each zone.
     gaps: BTreeMap<(Arc<str>, TrafficGap), UnixSeconds>,
     /// With their zones.
-    pub(super) lost: Vec<(Arc<str>, LostProxy)>,
+    pub(super) lost: Vec<(Arc<str>, ProxyEvent)>,
+    pub(super) overloaded: Vec<(Arc<str>, ProxyEvent)>,
     pub(super) unreachable: Vec<UnreachablePeer>,
 }
 
@@ -39,6 +40,7 @@ impl Inspector {
             coverage: None,
             gaps: BTreeMap::new(),
             lost: Vec::new(),
+            overloaded: Vec::new(),
             unreachable: Vec::new(),
         }
     }
@@ -77,10 +79,12 @@ impl TrafficCollector<'_> {
         let (mut ports, mut coverage) = (Vec::new(), MeshCoverage::default());
         for (zone, mut snapshot) in answers {
             snapshot.ports.retain(|it| is_in_mesh(&it.port, mesh.unwrap_or(&it.port.mesh)));
-            snapshot.lost.retain(|proxy| mesh.is_none_or(|mesh| *proxy.mesh == *mesh));
             self.inspector.attach_baselines(&mut snapshot);
             let zone = Arc::<str>::from(zone);
-            self.lost.extend(snapshot.lost.into_iter().map(|proxy| (Arc::clone(&zone), proxy)));
+            for (all, events) in [(&mut self.lost, snapshot.lost), (&mut self.overloaded, snapshot.overloaded)] {
+                let wanted = events.into_iter().filter(|proxy| mesh.is_none_or(|mesh| *proxy.mesh == *mesh));
+                all.extend(wanted.map(|proxy| (Arc::clone(&zone), proxy)));
+            }
             coverage.add(&snapshot.coverage);
             self.gaps.extend(snapshot.gaps.into_iter().map(|(gap, time)| ((Arc::clone(&zone), gap), time)));
             ports.extend(snapshot.ports.into_iter().map(|port| (Arc::clone(&zone), port)));

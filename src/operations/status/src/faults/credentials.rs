@@ -30,8 +30,8 @@ pub fn read_workload_certificate(stored: &Resource) -> Option<Expiry> {
 pub fn list_gateway_expiries(state: &State) -> Vec<Expiry> {
     let mut found = Vec::new();
     for gateway in state.list_kind(MESH_GATEWAY) {
-        let secrets = gateway.spec::<MeshGateway>().into_iter().flat_map(|spec| spec.conf.list_certificates());
-        found.extend(secrets.filter_map(|secret| {
+        let Some(spec) = MeshGateway::with_route_certificates(gateway) else { continue };
+        found.extend(spec.conf.list_certificates().filter_map(|secret| {
             let key = Key::new(SECRET, &gateway.key.mesh, secret.name());
             let (issued, expires) = validity_period(state.spec::<Secret>(&key)?.material(Material::Certificates)?)?;
             let remedy = "store a new one in this Secret; with ACME or cert-manager, find out why it was not renewed";

@@ -1,4 +1,4 @@
-//! Limits the connections that Envoy accepts. Without a limit it crashes when it runs out of files or memory.
+//! Limits the connections that Envoy accepts, and the memory of their streams. Without a limit it crashes when it runs out of files or memory.
 
 use serde_json::{Value, json};
 
@@ -29,7 +29,13 @@ pub(crate) fn apply(bootstrap: &mut Value, connections_max: u64, memory_bytes: O
     });
     let overload = match memory_bytes {
         Some(bytes) => {
-            json!({"refreshInterval": "0.1s", "resourceMonitors": [monitor, heap_monitor(bytes)], "actions": heap_actions()})
+            json!({
+                "refreshInterval": "0.1s",
+                "resourceMonitors": [monitor, heap_monitor(bytes)],
+                "actions": heap_actions(),
+                // Envoy sorts streams into eight classes by their buffered bytes, from 8 KiB to over 1 MiB.
+                "bufferFactoryConfig": {"minimumAccountToTrackPowerOfTwo": 13},
+            })
         }
         None => json!({"resourceMonitors": [monitor]}),
     };
@@ -39,6 +45,8 @@ pub(crate) fn apply(bootstrap: &mut Value, connections_max: u64, memory_bytes: O
     }
 }
 
+/// Envoy accepts no connections while its heap takes this share of the memory.
+pub(super) const REFUSING_SHARE: f64 = 0.9;
 const HEAP_MONITOR: &str = "envoy.resource_monitors.fixed_heap";
 
 fn heap_monitor(memory_bytes: u64) -> Value {
@@ -51,8 +59,8 @@ fn heap_monitor(memory_bytes: u64) -> Value {
     })
 }
 
-/// An unfinished TLS handshake of an anonymous client can need over 100 KiB. When memory gets short, handshakes get less time, and at last
-/// no connection is accepted. Established connections go on. The thresholds are high, because the configuration of a large
+/// An unfinished TLS handshake of an anonymous client can need over 100 KiB. When memory gets short, handshakes get less time,
+/// then the streams with the fullest buffers are reset, and at last no connection and no request is accepted. The thresholds are high, because the configuration of a large
 /// mesh alone can take 80 % while its listeners drain.
 fn heap_actions() -> Value {
     json!([
@@ -65,8 +73,17 @@ fn heap_actions() -> Value {
             },
         },
         {
+            "name": "envoy.overload_actions.reset_high_memory_stream",
+            "triggers": [{"name": HEAP_MONITOR, "scaled": {"scalingThreshold": 0.75, "saturationThreshold": 0.95}}],
+        },
+        {"name": "envoy.overload_actions.shrink_heap", "triggers": [{"name": HEAP_MONITOR, "threshold": {"value": 0.8}}]},
+        {
             "name": "envoy.overload_actions.stop_accepting_connections",
-            "triggers": [{"name": HEAP_MONITOR, "threshold": {"value": 0.9}}],
+            "triggers": [{"name": HEAP_MONITOR, "threshold": {"value": REFUSING_SHARE}}],
+        },
+        {
+            "name": "envoy.overload_actions.stop_accepting_requests",
+            "triggers": [{"name": HEAP_MONITOR, "threshold": {"value": 0.95}}],
         },
     ])
 }

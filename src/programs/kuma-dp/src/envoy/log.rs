@@ -8,8 +8,12 @@ use crate::log::RepeatFilter;
 
 /// The rest of a longer line is dropped, in bytes. By itself it could be the rest of a key.
 const LINE_LEN_MAX: u64 = 4 << 20;
-/// The control plane sets this field for every HTTP listener, and Envoy would warn about each.
-const EXPECTED_WARNING: &str = "Http1ProtocolOptions.allow_custom_methods' is marked as work-in-progress";
+/// The control plane uses these for every HTTP listener, or for each hostname of a gateway, and Envoy would warn about each use.
+const EXPECTED_WARNINGS: [&str; 3] = [
+    "Http1ProtocolOptions.allow_custom_methods' is marked as work-in-progress",
+    "/custom_response.proto' marked as work-in-progress",
+    "/local_response_policy.proto' marked as work-in-progress",
+];
 /// Envoy logs the first for each subscription of a type when it rejects a response, and the others at each attempt to connect.
 const RETRY_WARNINGS: [&str; 4] = [
     " gRPC config for ",
@@ -31,7 +35,7 @@ pub(super) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrit
             let line = without_credentials(&line);
             let is_retry = line.contains("][warning][") && RETRY_WARNINGS.iter().any(|text| line.contains(text));
             let is_repeated = is_retry && !repeats.allows(&line.replace(|c: char| c.is_ascii_digit(), ""));
-            if !is_repeated && !line.contains(EXPECTED_WARNING) {
+            if !is_repeated && !EXPECTED_WARNINGS.iter().any(|text| line.contains(text)) {
                 lines.extend_from_slice(line.as_bytes());
                 lines.push(b'\n');
             }

@@ -5,6 +5,7 @@ pub(crate) mod binary;
 pub(crate) mod connection_limit;
 pub(crate) mod connections;
 mod environment;
+pub(crate) mod heap;
 mod log;
 pub(crate) mod process;
 pub(crate) mod replica;

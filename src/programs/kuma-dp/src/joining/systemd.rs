@@ -154,6 +154,10 @@ pub(super) fn drop_in(
     {
         optional.push_str("AmbientCapabilities=CAP_NET_BIND_SERVICE\n");
     }
+    if proxy.grant.gateway().is_some() {
+        // The longest `shutdownDelay`, and the drain that follows it.
+        optional.push_str("TimeoutStopSec=12min\n");
+    }
     if proxy.flags.preserve_source_address {
         optional.push_str("CapabilityBoundingSet=CAP_NET_RAW\nAmbientCapabilities=CAP_NET_RAW\n");
     }

@@ -21,12 +21,14 @@ pub(super) struct Unreported {
     pub(super) calls: CallCollector,
     pub(super) since: Option<Instant>,
     pub(super) callers: CallerLog,
+    /// Whether Envoy was short of memory.
+    pub(super) was_overloaded: bool,
 }
 
 impl Unreported {
     /// Returns whether there are now calls to report, and there were none before.
     fn note_first_call(&mut self) -> bool {
-        let is_first = self.since.is_none() && !self.calls.is_empty();
+        let is_first = self.since.is_none() && (self.was_overloaded || !self.calls.is_empty());
         if is_first {
             self.since = Some(Instant::now());
         }
@@ -61,6 +63,14 @@ impl CallRecorder {
         });
     }
 
+    /// Notes that Envoy refuses connections for lack of memory.
+    pub(crate) fn add_overload(&self) {
+        self.unreported.send_if_modified(|unreported| {
+            unreported.was_overloaded = true;
+            unreported.note_first_call()
+        });
+    }
+
     /// Blocks until Envoy exits. Lines without the `key` are ignored.
     pub(super) fn read_lines(&self, pipe: PipeReader, key: &str, failures: &mpsc::Sender<SocketAddr>) {
         let mut pipe = BufReader::with_capacity(READ_BYTES, pipe);
@@ -73,6 +83,7 @@ impl CallRecorder {
                     let now = self.read_clock();
                     unreported.calls.add_line(now, &line);
                     unreported.callers.add_line(now, &line);
+                    unreported.was_overloaded |= line.is_overload();
                 }
                 // The lines of one write are reported together.
                 unreported.since.is_none() && !pipe.buffer().contains(&b'\n') && unreported.note_first_call()

@@ -95,8 +95,9 @@ impl CallReporter {
             () = self.stopping.cancelled(), if !self.has_reported_stop => self.has_reported_stop = true,
         }
         let mut report = CallReport { previous_table, is_stopping: self.has_reported_stop, ..CallReport::default() };
-        self.recorder.unreported.send_modify(|Unreported { calls, since, callers }| {
+        self.recorder.unreported.send_modify(|Unreported { calls, since, callers, was_overloaded }| {
             report.has_gap = since.take().is_some_and(|since| since.elapsed() > AGE_MAX);
+            report.was_overloaded = std::mem::take(was_overloaded);
             let now = self.recorder.read_clock();
             let targets = calls.take_calls(now);
             report.targets = if report.has_gap { Vec::new() } else { targets };

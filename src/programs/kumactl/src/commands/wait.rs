@@ -63,9 +63,27 @@ pub(super) async fn for_resources(keys: &[Key], timeout: Duration, client: &Clie
 /// offline or faulty.
 pub(super) async fn for_callers(key: &Key, revision: Option<u64>, timeout: Duration, client: &Client) -> Result<()> {
     let write = revision.map_or(Awaited::Resource(key), Awaited::Revision);
-    let (text, _) = until_everywhere(write, Some(key), Instant::now() + timeout, timeout, client).await?;
+    let (text, _) = until_everywhere(write, Excused::Proxy(key), Instant::now() + timeout, timeout, client).await?;
     println!("{text}");
     Ok(())
+}
+
+/// Waits until a revision is in effect, except in a zone that may be down.
+pub(super) async fn for_other_zones(revision: u64, zone: &str, timeout: Duration, client: &Client) -> Result<()> {
+    let write = Awaited::Revision(revision);
+    let (text, _) = until_everywhere(write, Excused::Zone(zone), Instant::now() + timeout, timeout, client).await?;
+    println!("{text}");
+    Ok(())
+}
+
+/// Who does not have to confirm a write.
+#[derive(Clone, Copy)]
+enum Excused<'a> {
+    Nobody,
+    /// This proxy may be offline or have faults.
+    Proxy(&'a Key),
+    /// This zone and its proxies need not answer.
+    Zone(&'a str),
 }
 
 /// A write to wait for.
@@ -80,7 +98,7 @@ async fn for_all(writes: &[Awaited<'_>], timeout: Duration, client: &Client) -> 
     let deadline = Instant::now() + timeout;
     let (mut denies_calls, mut shown) = (false, BTreeSet::new());
     for write in writes {
-        let (text, denies) = until_everywhere(*write, None, deadline, timeout, client).await?;
+        let (text, denies) = until_everywhere(*write, Excused::Nobody, deadline, timeout, client).await?;
         denies_calls |= denies;
         // The resources of one `apply` share a revision.
         if shown.insert(text.clone()) {
@@ -93,11 +111,10 @@ async fn for_all(writes: &[Awaited<'_>], timeout: Duration, client: &Client) -> 
     Ok(())
 }
 
-/// Waits until a write is in effect. Returns a text that says so, and whether it denies calls. The proxy `excused` may be
-/// offline or have faults.
+/// Waits until a write is in effect. Returns a text that says so, and whether it denies calls.
 async fn until_everywhere(
     write: Awaited<'_>,
-    excused: Option<&Key>,
+    excused: Excused<'_>,
     deadline: Instant,
     timeout: Duration,
     client: &Client,
@@ -122,11 +139,15 @@ async fn until_everywhere(
             Verdict::NotYet(format!("{:#}", answer.error()))
         } else {
             let mut report: PropagationTotal = answer.json()?.decode()?;
-            if let Some(dataplane) = excused {
-                remove_proxy(&mut report.impact, dataplane);
-            }
             denies_calls = report.impact.denies_calls;
-            judge(&report)
+            match excused {
+                Excused::Nobody => judge(&report),
+                Excused::Proxy(dataplane) => {
+                    remove_proxy(&mut report.impact, dataplane);
+                    judge(&report)
+                }
+                Excused::Zone(zone) => judge_without_zone(report, zone),
+            }
         };
         match verdict {
             Verdict::Everywhere(text) => return Ok((text, denies_calls)),
@@ -151,6 +172,19 @@ fn remove_proxy(impact: &mut Impact, dataplane: &Key) {
     impact.outages.offline_meshes.clear();
     impact.offline.retain(|proxy| is_other(&proxy.mesh, &proxy.name));
     impact.unapplied.retain(|it| is_other(&it.mesh, &it.dataplane) && !it.origins.iter().any(|it| it.is(dataplane)));
+}
+
+fn judge_without_zone(mut report: PropagationTotal, zone: &str) -> Verdict {
+    let is_confirmed = matches!(judge(&report), Verdict::Everywhere(_));
+    report.unknown.retain(|peer| peer.zone() != zone);
+    report.propagation.pending.retain(|proxy| proxy.zone != zone);
+    match judge(&report) {
+        Verdict::Everywhere(_) if !is_confirmed => Verdict::Everywhere(format!(
+            "revision {} has reached the connected proxies of the other zones; zone {zone} has not confirmed it yet",
+            report.revision
+        )),
+        verdict => verdict,
+    }
 }
 
 /// The result of a report, as text.
@@ -314,6 +348,15 @@ mod tests {
             verdict(|it| it.impact.offline = [ProxyName::new("m", "web")].into()),
         ];
         check_text("wait", &verdicts.concat());
+    }
+
+    #[test]
+    fn only_a_drained_zone_may_stay_silent() {
+        for (silent, succeeds) in [("west", true), ("east", false)] {
+            let mut report = PropagationTotal::empty(7, 7);
+            report.unknown.push(offline_zone(silent));
+            assert_eq!(matches!(judge_without_zone(report, "west"), Verdict::Everywhere(_)), succeeds, "{silent}");
+        }
     }
 
     #[test]

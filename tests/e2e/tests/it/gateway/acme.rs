@@ -6,9 +6,11 @@ use serde_json::{Value, json};
 use test_support::{has_program, poll, skip};
 
 use super::answers::{ask_global, break_one_zone};
-use super::edge::{TestCa, curl, https, route, rule, target};
+use super::edge::{TestCa, curl, forward, https, route, rule, secret, target};
+use crate::application::Application;
 use crate::kumactl::Kumactl;
 use crate::request_permissions::Issuer;
+use crate::services::Services;
 use crate::status::resource;
 use crate::world::{SOON, allow};
 
@@ -86,4 +88,41 @@ async fn two_zones_serve_and_renew_a_certificate() -> Result<()> {
     let last = poll("the certificate is renewed", 2 * SOON, async || call("/").await, has_changed).await?;
     ensure!(last.contains("backend in west"), last);
     break_one_zone(&kumactl, &route(&["shop.test"], &rules[1..]), &mut east).await
+}
+
+#[tokio::test]
+async fn a_listener_gets_certificates_for_its_routes_and_an_edit_repeats_no_failed_order() -> Result<()> {
+    if !has_program("pebble") {
+        return Ok(());
+    }
+    let application = Application::start("app", None).await?;
+    let mut mesh = Services::start(&[("app", &application)]).await?;
+    let [plain, secure] = free_ports()?;
+    let (acme, _pebble) = start_pebble(&mesh.sandbox, plain).await?;
+    let mut listener = https(secure, "*", &["all"]);
+    listener["tls"]["acme"] = json!(true);
+    let mut conf = json!({"acme": acme, "listeners": [{"port": plain, "protocol": "HTTP"}, listener]});
+    mesh.control_plane.apply(&resource("MeshGateway", "edge", json!({"conf": conf}))).await?;
+    // The order for this name fails, because its Secret belongs to somebody else.
+    let own_pem = rcgen::generate_simple_self_signed(["taken.test".to_owned()])?;
+    let own_pem = own_pem.cert.pem() + &own_pem.signing_key.serialize_pem();
+    mesh.control_plane.apply(&secret("all.taken.test", &own_pem)).await?;
+    let _edge = Proxy::join(&mesh.sandbox, &mesh.control_plane, "edge-1", JoinRole::Gateway("127.0.0.5")).await?;
+    for name in ["a", "b"] {
+        let mut spec = route(
+            &[&format!("{name}.test"), "taken.test", "*.wild.test"],
+            &[rule(&format!("/{name}"), forward("app"))],
+        );
+        // The CA passes these checks.
+        spec["to"][0]["default"] = json!({"allowedAddresses": ["127.0.0.9"]});
+        mesh.control_plane.apply(&resource("MeshHTTPRoute", name, spec)).await?;
+        conf["shutdownDelay"] = json!(if name == "a" { "1s" } else { "2s" });
+        mesh.control_plane.apply(&resource("MeshGateway", "edge", json!({"conf": conf}))).await?;
+        let arguments = format!("https://{name}.test:{secure}/{name} --connect-to ::127.0.0.5: --interface 127.0.0.9");
+        let call = async || curl(&mesh.sandbox, &arguments).await;
+        poll("the name has a certificate", SOON, call, |output| output.contains("app: GET")).await?;
+    }
+    let log = mesh.control_plane.process().log();
+    ensure!(log.matches("could not obtain a certificate").count() == 1, "{log}");
+    Ok(())
 }

@@ -20,7 +20,7 @@ use crate::world::SOON;
 
 /// Debian installs its Python modules only for this interpreter.
 const PYTHON: &str = "/usr/bin/python3";
-const BROWSER_TIMEOUT: Duration = Duration::from_secs(180);
+pub(super) const BROWSER_TIMEOUT: Duration = Duration::from_secs(180);
 const PAGE: &str = "<script type=module>
 const echo = path => new Promise(resolve => {
     const socket = new WebSocket(`wss://${location.host}/${path}`);
@@ -37,15 +37,16 @@ user_pref("network.trr.mode", 5);
 user_pref("network.proxy.type", 0);
 "#;
 
-fn start(sandbox: &Sandbox, program: &str, arguments: &[&str]) -> Result<Process> {
+pub(super) fn start(sandbox: &Sandbox, program: &str, arguments: &[&str]) -> Result<Process> {
     let name = program.rsplit('/').next().unwrap_or(program);
     let home = [("HOME", sandbox.dir().display().to_string())];
     Process::start(name, Path::new(program), arguments, &home, sandbox.dir().join(format!("{name}.log")))
 }
 
-fn start_chromium(sandbox: &Sandbox, url: &str) -> Result<Process> {
+pub(super) fn start_chromium(sandbox: &Sandbox, url: &str) -> Result<Process> {
     let flags = ["--headless", "--no-sandbox", "--no-proxy-server", "--ignore-certificate-errors"];
-    let profile = format!("--user-data-dir={}/chromium", sandbox.dir().display());
+    // Each start gets a profile without cookies.
+    let profile = format!("--user-data-dir={}", tempfile::tempdir_in(sandbox.dir())?.keep().display());
     start(sandbox, "chromium", &[&flags[..], &[&profile, "--host-resolver-rules=MAP * 127.0.0.1", url]].concat())
 }
 

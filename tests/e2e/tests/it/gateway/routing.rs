@@ -45,7 +45,8 @@ async fn hosts_paths_and_filters_decide() -> Result<()> {
     mesh.apply(ROUTE, "shop", route(&["*.shop.test"], &rules)).await?;
     for (host, rest, text) in [
         ("eu.shop.test", "/api/a?b", "shop: GET /v2/a?b "),
-        ("A.B.Shop.test.", "/x/..//api/a", "shop: GET /v2/a "),
+        ("A.B.Shop.test.", "/api/a//b%2Fc", "shop: GET /v2/a//b%2Fc "),
+        ("eu.shop.test", "/x/../api/a", " 400 "),
         ("eu.shop.test", "/blog/a", "blog: GET /blog/a "),
         ("eu.shop.test", "/blog/shop\\;a", "shop: GET /blog/shop;a "),
         ("eu.shop.test", "/old", "location: https://new.test/old"),
@@ -56,9 +57,9 @@ async fn hosts_paths_and_filters_decide() -> Result<()> {
         ),
         ("eu.shop.test", "/typo", " 500 "),
         ("eu.shop.test", "/apis", " 404 "),
-        ("eu.shop.test", "/blog/..%2fsecret", " 307 "),
+        ("eu.shop.test", "/blog/..%2fsecret", " 400 "),
         ("eu.shop.test", "/blog/%2e%2e\\;a", " 400 "),
-        ("eu.shop.test", "/blog\\;a/shop", " 400 "),
+        ("eu.shop.test", "/blog/a\\;b/c", "blog: GET /blog/a;b/c "),
         ("own.test", "/blog -H host:own.test:1:2", " 400 "),
         ("shop.test", "/api", " 404 "),
         ("own.test", "/blog", " 404 "),
@@ -82,12 +83,14 @@ async fn no_client_forges_an_address_or_an_identity() -> Result<()> {
     let application = Application::start("app", None).await?;
     // The sidecar of a TCP port removes nothing.
     let mut mesh = Services::with_protocol("tcp", &[("app", application.port())]).await?;
-    let [direct, behind_proxy, behind_balancer] = free_ports()?;
+    let [direct, behind_proxy, behind_balancer, by_range, only_balancer] = free_ports()?;
     let listeners = json!([{"port": direct, "protocol": "HTTP"}, {"port": behind_proxy, "protocol": "HTTP", "trustedHops": 1},
-        {"port": behind_balancer, "protocol": "HTTP", "proxyProtocol": true}]);
+        {"port": behind_balancer, "protocol": "HTTP", "proxyProtocol": true},
+        {"port": by_range, "protocol": "HTTP", "trustedProxies": ["127.0.0.2/31"]},
+        {"port": only_balancer, "protocol": "HTTP", "proxyProtocol": true, "trustedProxies": ["127.0.0.2"]}]);
     start_gateway(&mut mesh, &listeners).await?;
     mesh.apply(ROUTE, "app", route(&[], &[rule("/", forward("app"))])).await?;
-    let names = "x-forwarded-client-cert x-forwarded-client-subject x-forwarded-host x-forwarded-prefix X.Forwarded.For x-forwarded.for
+    let names = "x-forwarded-client-cert x-forwarded-client-subject x_forwarded_for x-forwarded-prefix proxy X.Forwarded.For x-forwarded.for
         forwarded x-real-ip true-client-ip x-envoy-external-address x-envoy-original-path x-kuma-caller-address x-original-url";
     let forged = String::from_iter(names.split_whitespace().map(|name| format!("{name}: forged\r\n")))
         + "x-forwarded-for: forged, 192.0.2.1\r\nx-forwarded-proto: https\r\n";
@@ -104,7 +107,22 @@ async fn no_client_forges_an_address_or_an_identity() -> Result<()> {
             "{seen}"
         );
     }
-    expect(&mesh, &format!("a:{direct} -H x_forwarded_for:forged"), " 400 ").await?;
+    for (port, peer, expected) in [
+        (direct, 1, ["for: 127.0.0.1", "proto: http", "host: a:8", "port: 8"]),
+        (by_range, 1, ["for: 127.0.0.1", "proto: http", "host: a:8", "port: 8"]),
+        (by_range, 2, ["for: 192.0.2.1", "proto: https", "host: public", "port: 443"]),
+    ] {
+        let headers = ["for:forged,192.0.2.1,127.0.0.3", "proto:https", "host:public", "port:443"];
+        let headers = String::from_iter(headers.map(|header| format!(" -H x-forwarded-{header}")));
+        expect(&mesh, &format!("a:{port} -H host:a:8 --interface 127.0.0.{peer}{headers}"), " 200 ").await?;
+        let seen = application.last_request();
+        ensure!(expected.iter().all(|header| seen.contains(&format!("x-forwarded-{header}\r"))), "{seen}");
+    }
+    for (peer, is_served) in [(1, false), (2, true)] {
+        let output =
+            curl(&mesh.sandbox, &format!("a:{only_balancer} --haproxy-protocol --interface 127.0.0.{peer}")).await?;
+        ensure!(output.contains(" 200 ") == is_served, "{output}");
+    }
     echo(&mut upgrade(direct, "/", "websocket").await?, "hello").await?;
 
     let labels = vec![(model::labels::GATEWAY, "edge")];
@@ -124,7 +142,10 @@ async fn large_bodies_and_trailers_pass() -> Result<()> {
         Services::with_protocol("grpc", &[("app", start_router(Router::new().fallback(with_trailers)).await?)]).await?;
     let [port] = free_ports()?;
     start_gateway(&mut mesh, &json!([{"port": port, "protocol": "HTTP"}])).await?;
-    mesh.apply(ROUTE, "app", route(&[], &[rule("/", forward("app"))])).await?;
+    let mut limited = route(&[], &[rule("/", forward("app"))]);
+    // The limit of a hostname does not apply to gRPC.
+    limited["to"][0]["default"] = json!({"maxBodySize": "1Mi"});
+    mesh.apply(ROUTE, "app", limited).await?;
     let client = sandbox::http_client().http2_prior_knowledge().build()?;
     let response = client.post(format!("http://127.0.0.1:{port}/a.B/C")).body(vec![7; 20 << 20]).send().await?;
     let body = http_body_util::BodyExt::collect(http::Response::from(response)).await?;

@@ -39,6 +39,13 @@ fn a_distant_zone_is_drained_switched_off_and_undrained_without_a_failed_call() 
 
     global.expect_kumactl("drain zone wset --dry-run", 1, r#"did you mean "west"?"#);
     global.expect_kumactl("drain zone west --dry-run", 0, "Yes: zone west can be lost + east + north");
+    let count_moved = |percent: u32| {
+        let text = global.run(&format!("kumactl drain zone west --percent {percent} --dry-run -o json")).text;
+        let assessment: serde_json::Value = serde_json::from_str(&text).unwrap();
+        let loads = assessment["default"]["loads"].as_array().into_iter().flatten();
+        loads.map(|it| it["callsAfter"].as_f64().unwrap() - it["callsBefore"].as_f64().unwrap()).sum::<f64>()
+    };
+    until("a partial drain moves fewer calls", || 3.0 * count_moved(10) < count_moved(100));
     global.expect_kumactl("drain zone west --pause 5s", 0, "No calls or connections remain + undrain zone west");
     await_instances(&from_west[0], SOON, &["east-1", "north-1"]);
     global.expect_kumactl("explain request --from east-client@east --to orders@any", 0, "drained");

@@ -1,14 +1,18 @@
 //! Validation of MeshGateway.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::{GatewayConf, GatewayListener, GatewayProtocol, GatewayTlsMode, MeshGateway, hostname};
 use crate::identifiers::names::dns_1123_subdomain;
+use crate::kinds::address_range;
 use crate::kinds::references::is_reserved_for_tokens;
 use crate::kinds::registered::SpecType;
 use crate::labels;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
+
+const SHUTDOWN_DELAY_MAX: Duration = Duration::from_mins(10);
 
 impl SpecType for MeshGateway {
     derive_schema!(MeshGateway);
@@ -28,6 +32,9 @@ impl GatewayConf {
     /// The invalid fields, with paths that start here.
     pub fn violations(&self) -> Violations {
         let mut violations = Violations::new();
+        if self.shutdown_delay.is_some_and(|delay| delay.is_negative() || delay.to_std() > SHUTDOWN_DELAY_MAX) {
+            violations.add("shutdownDelay", "must be between 0s and 10m");
+        }
         let (mut names, mut hostnames, mut ports) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
         for (index, listener) in self.listeners.iter().enumerate() {
             let (mut own, port) = (listener.violations(), listener.port);
@@ -60,7 +67,6 @@ impl GatewayConf {
                 tls.certificates.first().is_some_and(|it| is_writable(it.name())),
                 "needs a valid name for a new Secret in certificates",
             ),
-            (!listener.hostname().starts_with('*'), "needs a hostname without a wildcard"),
             (
                 self.listeners.iter().any(answers_challenge),
                 "needs an HTTP listener for the hostname, which the CA reaches on port 80",
@@ -84,6 +90,15 @@ impl GatewayListener {
         if self.trusted_hops > 0 && !self.is_http() {
             violations.add("trustedHops", "needs the protocol HTTP or HTTPS: use proxyProtocol");
         }
+        address_range::check(&mut violations, "trustedProxies", &self.trusted_proxies);
+        if !self.forwarding_proxies().is_empty() && !self.is_http() {
+            violations.add("trustedProxies", "needs the protocol HTTP or HTTPS, or proxyProtocol");
+        } else if !self.forwarding_proxies().is_empty() && self.trusted_hops > 0 {
+            violations.add("trustedHops", "must not be combined with trustedProxies: remove it");
+        }
+        if self.tls.iter().flat_map(|tls| &tls.min_version).any(|version| !version.is_known()) {
+            violations.add("tls.minVersion", "must be TLS10, TLS11, TLS12 or TLS13");
+        }
         match &self.tls {
             None if self.uses_tls() => violations.add("tls", "must be defined with the protocols HTTPS and TLS"),
             Some(_) if !self.uses_tls() => violations.add("tls", "needs the protocol HTTPS or TLS"),
@@ -91,8 +106,8 @@ impl GatewayListener {
                 if self.is_http() {
                     violations.add("tls.mode", "PASSTHROUGH needs the protocol TLS");
                 }
-                if !tls.certificates.is_empty() || tls.client_validation.is_some() {
-                    violations.add("tls.mode", "must be TERMINATE with certificates or clientValidation");
+                if !tls.certificates.is_empty() || tls.client_validation.is_some() || tls.min_version.is_some() {
+                    violations.add("tls.mode", "must be TERMINATE with certificates, clientValidation or minVersion");
                 }
             }
             Some(tls) if tls.certificates.is_empty() => {
@@ -110,6 +125,7 @@ impl GatewayListener {
             ("protocol", shares_connections && self.protocol != other.protocol),
             ("proxyProtocol", self.proxy_protocol != other.proxy_protocol),
             ("trustedHops", shares_connections && self.trusted_hops != other.trusted_hops),
+            ("trustedProxies", shares_connections && self.trusted_proxies != other.trusted_proxies),
             ("resources", shares_connections && self.resources != other.resources),
         ];
         differences.into_iter().find_map(|(field, differs)| differs.then_some(field))

@@ -33,6 +33,10 @@ fn contradictory_listeners_are_refused() {
         (json!({"port": 1, "protocol": "TCP", "hostname": "a.b"}), "hostname"),
         (json!({"port": 1, "protocol": "HTTP", "tls": terminate}), "tls"),
         (json!({"port": 1, "protocol": "HTTPS"}), "tls"),
+        (json!({"port": 1, "protocol": "TCP", "trustedProxies": ["10.0.0.0/8"], "proxyProtocol": true}), ""),
+        (json!({"port": 1, "protocol": "TCP", "trustedProxies": ["10.0.0.0/8"]}), "trustedProxies"),
+        (json!({"port": 1, "protocol": "HTTP", "trustedProxies": ["10.0.0.0/8"], "trustedHops": 1}), "trustedHops"),
+        (json!({"port": 1, "protocol": "HTTP", "trustedProxies": ["lb.example.com"]}), "trustedProxies[0]"),
         (json!({"port": 1, "protocol": "HTTPS", "tls": pass}), "tls.mode"),
         (json!({"port": 1, "protocol": "TLS", "tls": {}}), "tls.certificates"),
     ] {

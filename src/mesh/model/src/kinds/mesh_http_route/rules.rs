@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Filter, FilterType, HeaderModifier, HttpBackendRef, HttpRouteRule, MeshHttpRoute, PathMatchType, PathRewrite,
-    QueryParamMatchType, RouteMatch,
+    Filter, FilterType, HeaderModifier, HttpBackendRef, HttpRouteRule, HttpRouteRuleConf, MeshHttpRoute, PathMatchType,
+    PathRewrite, PathRewriteType, QueryParamMatchType, RouteMatch,
 };
 use crate::envoy::size;
 use crate::identifiers::names::{dns_1123_subdomain, is_ip};
@@ -42,6 +42,13 @@ impl SpecType for MeshHttpRoute {
         size::check(violations, &self.to);
         for (i, to) in self.to.iter().enumerate() {
             violations.nest(&format!("spec.to[{i}]"), target_ref::check_route_item(top, &to.target_ref, &to.hostnames));
+            match &to.default {
+                Some(settings) if is_gateway => {
+                    violations.nest(&format!("spec.to[{i}].default"), settings.violations())
+                }
+                Some(_) => violations.add(format!("spec.to[{i}].default"), target_ref::ONLY_FOR_GATEWAYS),
+                None => {}
+            }
             for (j, rule) in to.rules.iter().enumerate() {
                 violations.nest(&format!("spec.to[{i}].rules[{j}]"), rule.violations(is_gateway));
             }
@@ -71,20 +78,50 @@ impl HttpRouteRule {
         for (b, backend) in backends.iter().enumerate() {
             violations.nest(&format!("default.backendRefs[{b}]"), backend.violations(is_gateway));
         }
-        if is_gateway && backends.is_empty() && filters().all(|filter| filter.kind != FilterType::RequestRedirect) {
-            violations.add("default.backendRefs", "must be defined for a MeshGateway, unless the rule redirects");
-        }
-        match &self.default.external_auth {
-            Some(conf) if is_gateway => violations.nest("default.externalAuth", conf.violations()),
-            Some(_) => violations.add("default.externalAuth", "needs a MeshGateway: use a MeshExternalAuthorization"),
-            None => {}
-        }
+        violations.nest(
+            "default",
+            if is_gateway { self.default.check_for_gateway() } else { self.default.check_for_sidecar() },
+        );
         rules::weights(&mut violations, "default.backendRefs", backends.iter().map(|to| to.backend.weight));
         let timeouts = self.default.timeouts.clone().unwrap_or_default();
         rules::not_negative(&mut violations, "default.timeouts.request", timeouts.request);
         rules::not_negative(&mut violations, "default.timeouts.backendRequest", timeouts.backend_request);
         let backoff = self.default.retry.as_ref().and_then(|retry| retry.backoff);
         rules::not_negative(&mut violations, "default.retry.backoff", backoff);
+        violations
+    }
+}
+
+impl HttpRouteRuleConf {
+    /// A gateway has no called service, so each rule must say who answers.
+    fn check_for_gateway(&self) -> Violations {
+        let mut violations = self.gateway.violations();
+        let has_backends = self.backend_refs.as_ref().is_some_and(|backends| !backends.is_empty());
+        let redirects = self.filters.iter().flatten().any(|filter| filter.kind == FilterType::RequestRedirect);
+        match &self.direct_response {
+            Some(_) if has_backends || redirects => {
+                violations.add("directResponse", "must not be combined with backendRefs or a redirect: remove one");
+            }
+            Some(response) => violations.nest("directResponse", response.content.violations()),
+            None if has_backends || redirects => {}
+            None => violations.add(
+                "backendRefs",
+                "must be defined for a MeshGateway, unless the rule redirects or has a directResponse such as {status: 403}",
+            ),
+        }
+        violations
+    }
+
+    fn check_for_sidecar(&self) -> Violations {
+        let mut violations = Violations::new();
+        let has_regex_rewrite = self.list_path_changes().any(|path| path.kind == PathRewriteType::ReplaceRegexMatch);
+        if has_regex_rewrite {
+            violations.add("filters", format!("ReplaceRegexMatch {}", target_ref::ONLY_FOR_GATEWAYS));
+        }
+        for field in self.gateway.list_fields().chain(self.direct_response.as_ref().map(|_| "directResponse")) {
+            let remedy = if field == "externalAuth" { ": use a MeshExternalAuthorization" } else { "" };
+            violations.add(field, format!("needs a MeshGateway{remedy}"));
+        }
         violations
     }
 }
@@ -226,6 +263,12 @@ fn rewrite_violations(path: Option<&PathRewrite>, hostname: Option<&str>, all_pr
         if let Some(text) = text {
             rules::one_line(&mut violations, field, text);
         }
+    }
+    match path.map(|path| (path.kind == PathRewriteType::ReplaceRegexMatch, &path.replace_regex_match)) {
+        Some((true, Some(rewrite))) => violations.nest("path.replaceRegexMatch", rewrite.violations()),
+        Some((true, None)) => violations.add("path.replaceRegexMatch", MUST_BE_DEFINED),
+        Some((false, Some(_))) => violations.add("path.type", "must be ReplaceRegexMatch with replaceRegexMatch"),
+        Some((false, None)) | None => {}
     }
     match hostname {
         Some(hostname) if is_ip(hostname) => violations.add("hostname", "cannot be an IP address"),

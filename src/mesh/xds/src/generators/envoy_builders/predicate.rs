@@ -3,14 +3,17 @@
 use model::kinds::matches::{Match, SniMatchType, SpiffeMatchType};
 
 use crate::envoy::core::CidrRange;
-use crate::envoy::pack;
+use crate::envoy::{Any, matcher, pack};
 use envoy_types::pb::envoy::config::rbac::v3::{Action, rbac::Action as Verdict};
+use envoy_types::pb::envoy::extensions::common::matching::v3::ExtensionWithMatcher;
 use envoy_types::pb::envoy::extensions::filters::common::matcher::action::v3::SkipFilter;
 use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::{
-    DestinationIpInput, DestinationPortInput, ServerNameInput,
+    DestinationIpInput, DestinationPortInput, DirectSourceIpInput, DynamicMetadataInput, ServerNameInput,
+    dynamic_metadata_input,
 };
 use envoy_types::pb::envoy::extensions::matching::common_inputs::ssl::v3::UriSanInput;
 use envoy_types::pb::envoy::extensions::matching::input_matchers::ip::v3::Ip;
+use envoy_types::pb::envoy::extensions::matching::input_matchers::metadata::v3::Metadata;
 use envoy_types::pb::google::protobuf::StringValue;
 use envoy_types::pb::xds::core::v3::TypedExtensionConfig;
 use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
@@ -90,6 +93,13 @@ pub(crate) fn skip_filter_if(predicate: Predicate) -> Matcher {
     first_of(vec![FieldMatcher { predicate: Some(predicate), on_match: Some(skip) }])
 }
 
+/// The configuration of an HTTP filter that does not run if the predicate holds.
+pub(crate) fn run_unless(predicate: Predicate, config: Any) -> Any {
+    let inner = crate::envoy::core::TypedExtensionConfig { name: "conditional".to_owned(), typed_config: Some(config) };
+    let xds_matcher = Some(skip_filter_if(predicate));
+    pack(&ExtensionWithMatcher { extension_config: Some(inner), xds_matcher, ..Default::default() })
+}
+
 /// The matcher of a listener that chooses the first of these filter chains whose predicate holds.
 pub(crate) fn choose_chain<'a>(chains: impl IntoIterator<Item = (Predicate, &'a str)>) -> Matcher {
     let matchers = chains.into_iter().map(|(predicate, name)| {
@@ -126,6 +136,34 @@ pub(crate) fn is_to_port(port: u32) -> Predicate {
 pub(crate) fn is_to_ranges(stat_prefix: &str, cidr_ranges: Vec<CidrRange>) -> Predicate {
     let ranges = Ip { cidr_ranges, stat_prefix: stat_prefix.to_owned() };
     custom(extension("address", &DestinationIpInput {}), extension("services", &ranges))
+}
+
+/// Matches connections whose peer has one of these addresses, whatever its headers say.
+pub(crate) fn is_from_peers(cidr_ranges: Vec<CidrRange>) -> Predicate {
+    let ranges = Ip { cidr_ranges, stat_prefix: "peers".to_owned() };
+    custom(extension("peer", &DirectSourceIpInput {}), extension("peers", &ranges))
+}
+
+/// Matches requests that have a header with any value.
+pub(crate) fn has_request_header(name: &str) -> Predicate {
+    let input = extension("header", &matcher::HttpRequestHeaderMatchInput { header_name: name.to_owned() });
+    single(input, regex_pattern(r"\C*"))
+}
+
+/// Matches streams that have this dynamic metadata, with this value or else with any.
+pub(crate) fn has_metadata(namespace: &str, key: &str, value: Option<&str>) -> Predicate {
+    use matcher::value_matcher::MatchPattern::{PresentMatch, StringMatch};
+    let segment = Some(dynamic_metadata_input::path_segment::Segment::Key(key.to_owned()));
+    let path = vec![dynamic_metadata_input::PathSegment { segment }];
+    let exact = |text: &str| Some(matcher::string_matcher::MatchPattern::Exact(text.to_owned()));
+    let match_pattern = Some(value.map_or(PresentMatch(true), |text| {
+        StringMatch(matcher::StringMatcher { match_pattern: exact(text), ignore_case: false })
+    }));
+    let wanted = Metadata { value: Some(matcher::ValueMatcher { match_pattern }), invert: false };
+    custom(
+        extension("metadata", &DynamicMetadataInput { filter: namespace.to_owned(), path }),
+        extension("value", &wanted),
+    )
 }
 
 /// Matches if an extension accepts the input.

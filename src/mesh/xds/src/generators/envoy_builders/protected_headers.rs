@@ -65,6 +65,13 @@ impl ProtectedHeaders {
         self
     }
 
+    /// The same for a name from a user. One without dashes has no other spellings, and one with other separators is left alone.
+    #[must_use]
+    pub(crate) fn with_other_spellings_of_any(self, name: &str) -> Self {
+        let is_usual = name.contains('-') && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '-');
+        if is_usual { self.with_other_spellings(&name.to_ascii_lowercase()) } else { self }
+    }
+
     /// Adds a regular expression for trailers. Its headers must be removed earlier, with [`remove_matching`].
     #[must_use]
     pub(crate) fn with_trailers(mut self, regex: String) -> Self {

@@ -26,7 +26,7 @@ const HEADERS_KIB: u32 = 1024;
 const HEADERS_COUNT: u32 = 10_000;
 
 /// What a proxy buffers for a slow reader, and what one stream transfers in a round trip.
-const STREAM_WINDOW_BYTES: u32 = 2 << 20;
+pub(crate) const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 /// The largest window and the largest number of streams in HTTP/2 (RFC 9113). Stalled streams keep their part of the window of
 /// their connection. Two of them would use up Envoy's default.
 const HTTP2_MAX: u32 = (1 << 31) - 1;

@@ -2,6 +2,7 @@
 
 use model::kinds::mesh_http_route::BackendTls;
 
+use super::buffers::MemoryBudget;
 use crate::envoy::ads_source;
 use crate::envoy::core::{DataSource, TransportSocket, data_source::Specifier};
 use crate::envoy::tls::common_tls_context::ValidationContextType;
@@ -13,9 +14,13 @@ use crate::generators::tls::{client_params, exact_san, transport_socket};
 use crate::names::BACKEND_CERTIFICATE;
 use crate::protocol::Protocol;
 
-/// A gateway as a TLS client.
+/// A gateway as the client of its backends.
 #[derive(Hash)]
 pub(crate) struct BackendClient<'a> {
+    /// The name of its MeshGateway.
+    pub(crate) gateway: &'a str,
+    pub(crate) has_ipv6_address: bool,
+    pub(crate) budget: MemoryBudget,
     /// The file with the CAs of its system; empty if it has none.
     pub(crate) system_ca_path: &'a str,
     /// Whether it has the secret [`BACKEND_CERTIFICATE`].

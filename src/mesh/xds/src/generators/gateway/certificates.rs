@@ -17,7 +17,7 @@ use crate::envoy::tls::{
 };
 use crate::envoy::{BoolValue, ads_source};
 use crate::generators::identity::certificate_secret;
-use crate::generators::tls::{inline_bytes, transport_socket};
+use crate::generators::tls::{inline_bytes, protocol_version, transport_socket};
 use crate::names::{self, part_of};
 use crate::resource_set::{Origin, ResourceSet};
 
@@ -60,6 +60,9 @@ impl ServerTls<'_> {
                 it.key_pem.as_bytes(),
             );
             common.tls_certificate_sds_secret_configs.push(add(secret));
+        }
+        if let Some(version) = self.listener.tls.as_ref().and_then(|tls| tls.min_version.as_ref()) {
+            common.tls_params.get_or_insert_default().set_tls_minimum_protocol_version(protocol_version(Some(version)));
         }
         if self.listener.is_http() {
             common.alpn_protocols = vec!["h2".to_owned(), "http/1.1".to_owned()];

@@ -2,20 +2,22 @@
 
 use std::net::IpAddr;
 
+use envoy_types::pb::envoy::config::rbac::v3::{principal::Identifier, rbac::Action};
 use envoy_types::pb::envoy::extensions::filters::listener::proxy_protocol::v3::ProxyProtocol;
 use model::kinds::mesh_gateway::{GatewayListener, hostname};
 
+use super::buffers::{CLIENT_BUFFER_BYTES, limit_unsent_bytes};
+use super::settings::match_addresses;
 use crate::envoy::core::{TrafficDirection, address::Address};
 use crate::envoy::listener::{FilterChainMatch, Listener, ListenerFilter, listener_filter::ConfigType};
+use crate::envoy::network::rbac::v3::Rbac;
 use crate::envoy::{UInt32Value, pack, socket_address};
 use crate::generators::envoy_builders::tls_inspector;
 use crate::generators::inbound::InboundListener;
 use crate::names;
 use crate::protocol::Protocol;
-use crate::resource_set::{Chain, ListenerResource, Origin};
+use crate::resource_set::{Chain, ListenerResource, NetworkFilter, Origin};
 
-/// As Envoy recommends for an edge proxy.
-const BUFFER_BYTES: u32 = 32 << 10;
 const ALL_IPV6: &str = "::";
 
 /// A listener as policies see it. They find its rules by its hostname and port.
@@ -55,11 +57,20 @@ pub(crate) fn build_listener(bind_address: &str, first: &GatewayListener, chains
         stat_prefix: names::gateway(first.port),
         address: Some(address),
         traffic_direction: TrafficDirection::Inbound.into(),
-        per_connection_buffer_limit_bytes: Some(UInt32Value { value: BUFFER_BYTES }),
+        per_connection_buffer_limit_bytes: Some(UInt32Value { value: CLIENT_BUFFER_BYTES }),
+        socket_options: vec![limit_unsent_bytes()],
         listener_filters: proxy_protocol.into_iter().chain(first.uses_tls().then(tls_inspector)).collect(),
         ..Default::default()
     };
     ListenerResource::new(Origin::Gateway, as_inbound(first).protocol, listener, chains)
+}
+
+/// The filter that closes the connections of other peers than `trustedProxies`, which could name any client in the PROXY protocol.
+pub(crate) fn admit_trusted_proxies(listener: &GatewayListener) -> Option<NetworkFilter> {
+    let proxies = Some(&listener.trusted_proxies).filter(|it| listener.proxy_protocol && !it.is_empty())?;
+    let rules = Some(match_addresses(Action::Allow, "trusted_proxies", proxies, Identifier::DirectRemoteIp));
+    let config = Rbac { rules, stat_prefix: "trusted_proxies.".to_owned(), ..Default::default() };
+    Some(NetworkFilter::other("envoy.filters.network.rbac", pack(&config)))
 }
 
 /// Gives a chain the connections with this server name, unless another chain has a more specific one.

@@ -1,11 +1,15 @@
-//! Refuses the requests that avoid the `externalAuth` of a rule by another spelling.
+//! Refuses the requests that a server could resolve to another rule than the one that has matched them.
 //!
 //! Routes compare exactly, but servers take `/%61dmin` for `/admin`, and `delete` for `DELETE`. Such a request would miss its rule,
-//! and a later one would forward it without the check. So the rule is followed by a route that refuses all its other spellings.
-//! These are the spellings that a `deny` of a permission matches, and none of them relies on a normalized path.
+//! and a later one would forward it without the check. So a rule with a check is followed by a route that refuses all its other
+//! spellings. These are the spellings that a `deny` of a permission matches, and none of them relies on a normalized path.
+//!
+//! Paths also decide what is published at all: `/public/../admin` must not reach a backend by the rule for `/public`. A hostname that
+//! forwards all paths alike gets no refusals.
 
 use model::kinds::mesh_http_route::{
-    HeaderMatch, HeaderMatchType, PathMatch, PathMatchType, QueryParamMatch, QueryParamMatchType, RouteMatch,
+    HeaderMatch, HeaderMatchType, PathMatch, PathMatchType, PathRewriteType, QueryParamMatch, QueryParamMatchType,
+    RouteMatch,
 };
 use model::kinds::mesh_traffic_permission::PermissionEffect::Deny;
 use model::kinds::mesh_traffic_permission::{
@@ -14,60 +18,79 @@ use model::kinds::mesh_traffic_permission::{
 use percent_encoding::percent_decode_str;
 use regex_syntax::hir::literal::{ExtractKind, Extractor};
 
-use super::http::CHECKS_FILTER;
-use crate::envoy::Any;
+use super::hosts::HostRule;
+use super::responses::GatewayRefusal::{AmbiguousPath, AmbiguousSpelling};
 use crate::envoy::route::header_matcher::HeaderMatchSpecifier;
-use crate::envoy::route::route::Action;
-use crate::envoy::route::{DirectResponseAction, HeaderMatcher, Route, RouteMatch as EnvoyMatch};
+use crate::envoy::route::{HeaderMatcher, Route};
+use crate::generators::envoy_builders::match_header;
 use crate::generators::envoy_builders::protected_headers::ProtectedHeaders;
-use crate::generators::envoy_builders::{match_header, prefix_match};
-use crate::generators::tls::inline_bytes;
 
-/// The name of the routes that refuse other spellings.
-pub const AMBIGUOUS_SPELLING: &str = "ambiguous_spelling";
-
-const BAD_REQUEST: u32 = 400;
-const BODY: &[u8] = b"The spelling of this path, method, query or header is ambiguous.\n";
-
+/// Envoy matches a path up to its first `;`. A servlet container removes the parameters of each segment, and keeps what follows.
+const SEGMENT_AFTER_PARAMETERS: &str = r"[^?]*;[^?]*/";
+/// A class such as `[^/]` matches these spellings of a slash.
+const HIDDEN_SLASH: &str = r"[^?]*(?:%2[fF]|%5[cC]|\\)";
+/// A group can turn these dots into a segment, as in `/static../secret`.
+const TWO_DOTS: &str = r"[^?]*(?:\.|%2[eE]){2}(?:[/;\\?]|%2[fF]|%5[cC]|%3[bB]|$)";
 /// Matches a path that a server may read differently: it has an escaped ASCII character other than a space, `//`, `;` or `\`.
 const UNUSUAL_PATH: &str = r"(?i)[^?]*(?:%2[1-9a-f]|%[3-7][0-9a-f]|%00|//|[;\\]).*";
 /// Matches the path, and the query up to the start of any of its parameters.
 const BEFORE_PARAMETER: &str = r"(?i)[^?]*\?(?:.*[&;])?";
 const AFTER_PARAMETER: &str = "(?:[&;#].*)?";
 
-/// The routes of a host in their order, with the refusals between them. `rules` has the routes of each match.
-///
-/// A host on which all rules have the same authorization gets no refusals.
-pub(crate) fn refuse_other_spellings(rules: &[&(RouteMatch, Vec<Route>)]) -> Vec<Route> {
-    let last_checks = rules.last().and_then(|(_, routes)| find_checks(routes));
-    // The rules after this position all have the same authorization, so it does not matter which of them gets a request.
-    let last_different = rules.iter().rposition(|(_, routes)| find_checks(routes) != last_checks);
+/// The routes of a host in their order, with the refusals between them.
+pub(super) fn refuse_other_spellings(rules: &[&HostRule]) -> Vec<Route> {
+    let last_access = rules.last().and_then(|rule| rule.access);
+    // The rules after this position all have the same checks, so it does not matter which of them gets a request.
+    let last_different = rules.iter().rposition(|rule| rule.access != last_access);
     let mut all = Vec::new();
     let mut header_names = Vec::new();
-    if last_different.is_some() {
-        all.push(build_refusal(vec![match_header(":path", &build_dot_segment_regex())]));
-        all.push(build_refusal(vec![HeaderMatcher { invert_match: true, ..match_header(":path", ANY_PATH) }]));
+    if rules.iter().any(|rule| depends_on_path(rule)) {
+        all.push(AmbiguousPath.build_route(vec![match_header(":path", &build_dot_segment_regex())]));
     }
-    for (position, (matched, routes)) in rules.iter().enumerate() {
+    if last_different.is_some() {
+        all.push(
+            AmbiguousPath.build_route(vec![HeaderMatcher { invert_match: true, ..match_header(":path", ANY_PATH) }]),
+        );
+    }
+    for (position, rule @ HostRule { matched, routes, access, .. }) in rules.iter().enumerate() {
         let decides_access = last_different.is_some_and(|last| position <= last);
         if decides_access {
             all.extend(refuse_repeated_parameters(matched));
         }
+        all.extend(refuse_partial_matches(rule));
         all.extend_from_slice(routes);
-        if decides_access && find_checks(routes).is_some() {
+        if decides_access && access.is_some() {
             all.extend(build_refusal_for(matched, matched.query_params.iter().flatten().map(match_parameter)));
-            header_names.extend(matched.headers.iter().flatten().map(|header| header.name.to_ascii_lowercase()));
+            header_names.extend(matched.headers.iter().flatten().map(|header| &header.name));
         }
     }
     // A route cannot match all spellings of a header's name, such as `x.mode` for `x-mode`. So these headers are removed.
-    header_names.retain(|name| name.contains('-') && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '-'));
-    let protected = header_names.iter().fold(ProtectedHeaders::default(), |all, name| all.with_other_spellings(name));
+    let protected =
+        header_names.iter().fold(ProtectedHeaders::default(), |all, name| all.with_other_spellings_of_any(name));
     all.iter_mut().for_each(|route| protected.add_to_routes(&mut route.typed_per_filter_config));
     all
 }
 
-fn find_checks(routes: &[Route]) -> Option<&Any> {
-    routes.first()?.typed_per_filter_config.get(CHECKS_FILTER)
+fn depends_on_path(rule: &HostRule) -> bool {
+    let is_narrow = |path: &PathMatch| path.kind != PathMatchType::PathPrefix || path.value != "/";
+    rule.path_change.is_some() || rule.matched.path.as_ref().is_some_and(is_narrow)
+}
+
+/// Refuses the paths that a rule matches, although a server reads more segments in them than the rule allows.
+fn refuse_partial_matches(rule: &HostRule) -> Vec<Route> {
+    let path = rule.matched.path.as_ref();
+    let dangers = [
+        (path.is_some_and(|it| it.kind != PathMatchType::PathPrefix), SEGMENT_AFTER_PARAMETERS),
+        (path.is_some_and(|it| it.kind == PathMatchType::RegularExpression && it.value.contains("[^")), HIDDEN_SLASH),
+        (rule.path_change == Some(PathRewriteType::ReplaceRegexMatch), TWO_DOTS),
+    ];
+    let starts = Vec::from_iter(dangers.into_iter().filter_map(|(applies, regex)| applies.then_some(regex)));
+    let matches = rule.routes.iter().filter(|_| !starts.is_empty()).filter_map(|route| route.r#match.clone());
+    let refusals = matches.filter(|it| it.runtime_fraction.is_none()).map(|mut matched| {
+        matched.headers.push(match_header(":path", &format!(r"(?:{})\C*", starts.join("|"))));
+        AmbiguousPath.build_route_for(matched)
+    });
+    refusals.collect()
 }
 
 /// Envoy reads the first value of a parameter, and many servers read the last one.
@@ -93,7 +116,7 @@ fn build_refusal_for(matched: &RouteMatch, of_query: impl IntoIterator<Item = He
             conditions.push(match_header_value(header)?);
         }
     }
-    Some(build_refusal(conditions))
+    Some(AmbiguousSpelling.build_route(conditions))
 }
 
 fn match_path(PathMatch { kind, value }: &PathMatch) -> Option<Vec<HeaderMatcher>> {
@@ -182,16 +205,6 @@ fn spell_in_query(text: &str) -> String {
 fn remove_anchors(regex: &str) -> &str {
     let regex = regex.strip_prefix('^').unwrap_or(regex);
     regex.strip_suffix('$').filter(|rest| !rest.ends_with('\\')).unwrap_or(regex)
-}
-
-fn build_refusal(headers: Vec<HeaderMatcher>) -> Route {
-    let response = DirectResponseAction { status: BAD_REQUEST, body: Some(inline_bytes(BODY)), ..Default::default() };
-    Route {
-        name: AMBIGUOUS_SPELLING.to_owned(),
-        r#match: Some(EnvoyMatch { headers, ..prefix_match("/") }),
-        action: Some(Action::DirectResponse(response)),
-        ..Default::default()
-    }
 }
 
 #[cfg(test)]

@@ -90,8 +90,14 @@ pub fn generate(
 
 fn parts(service: &ExternalDestination, traits: &EgressTraits<'_>) -> Result<(ClusterResource, Chain), EgressError> {
     let server_name = sni::server_name(&service.kri)?;
-    let cluster = cluster(service, traits)?;
     let name = service.kri.to_string();
+    let cluster = ClusterResource {
+        origin: Origin::Egress,
+        destination: Some(service.kri.clone()),
+        protocol: service.protocol,
+        cluster: build_external_cluster(&name, service, traits.ipv6, traits.system_ca_path)?,
+        http_options: workload_http_options(service.protocol),
+    };
     let chain = FilterChain {
         name: name.clone(),
         filter_chain_match: Some(server_name_match(&server_name)),
@@ -113,21 +119,26 @@ fn filter(name: &str, protocol: Protocol, internal: &InternalAddresses) -> Netwo
     NetworkFilter::Hcm(Box::new(workload_connection_manager(name, internal, routes)))
 }
 
-fn cluster(service: &ExternalDestination, traits: &EgressTraits<'_>) -> Result<ClusterResource, ExternalTlsError> {
-    let name = service.kri.to_string();
+/// The cluster that connects to the servers of an external service, from a proxy whose own address is in this family.
+pub(crate) fn build_external_cluster(
+    name: &str,
+    service: &ExternalDestination,
+    is_ipv6: bool,
+    system_ca_path: &str,
+) -> Result<Cluster, ExternalTlsError> {
     let addresses_only = service.endpoints.iter().all(|endpoint| endpoint.address.parse::<IpAddr>().is_ok());
     let first = service.endpoints.first().map_or("", |endpoint| endpoint.address.as_str());
-    let tls = service.tls.as_ref().map(|tls| tls.context(first, traits.system_ca_path)).transpose()?;
+    let tls = service.tls.as_ref().map(|tls| tls.context(first, system_ca_path)).transpose()?;
     let discovery = if addresses_only { DiscoveryType::Static } else { DiscoveryType::StrictDns };
-    let family = match (addresses_only, traits.ipv6) {
+    let family = match (addresses_only, is_ipv6) {
         (true, _) | (false, true) => DnsLookupFamily::Auto,
         (false, false) => DnsLookupFamily::V4Only,
     };
-    let cluster = Cluster {
+    Ok(Cluster {
         connect_timeout: Some(seconds(5)),
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(discovery.into())),
         dns_lookup_family: family.into(),
-        load_assignment: Some(load_assignment(&name, &service.endpoints)),
+        load_assignment: Some(load_assignment(name, &service.endpoints)),
         transport_socket_matches: tls
             .map(|context| TransportSocketMatch {
                 name: first.to_owned(),
@@ -136,14 +147,7 @@ fn cluster(service: &ExternalDestination, traits: &EgressTraits<'_>) -> Result<C
             })
             .into_iter()
             .collect(),
-        name,
+        name: name.to_owned(),
         ..Default::default()
-    };
-    Ok(ClusterResource {
-        origin: Origin::Egress,
-        destination: Some(service.kri.clone()),
-        protocol: service.protocol,
-        cluster,
-        http_options: workload_http_options(service.protocol),
     })
 }

@@ -40,8 +40,9 @@ const PING_TIMEOUT_S: i64 = 300;
 /// servers disconnect clients that ping them.
 pub(crate) fn close_silent(view: &MeshView, set: &mut ResourceSet) {
     for (destination, resource) in set.destination_clusters_mut() {
-        let may_ping =
-            resource.origin == Origin::Outbound && view.port(&destination).is_some_and(|port| port.proxies_serve_http);
+        // A cluster that lists its own endpoints leads to an external server, and not to a zone egress.
+        let leads_to_proxies = resource.origin == Origin::Outbound && resource.cluster.load_assignment.is_none();
+        let may_ping = leads_to_proxies && view.port(&destination).is_some_and(|port| port.proxies_serve_http);
         let is_http = resource.protocol.is_http();
         let options = http2_options(resource).filter(|_| is_http);
         let is_http2 = options.is_some();

@@ -10,7 +10,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
 use ipnet::IpNet;
 
 use crate::envoy::UInt32Value;
-use crate::envoy::core::CidrRange;
+use crate::envoy::cidr_range;
 use crate::envoy::listener::FilterChainMatch;
 use crate::generators::envoy_builders::predicate::{all_of, any_of, choose_chain, is_to_port, is_to_ranges, not};
 use crate::names::passthrough_outbound;
@@ -69,13 +69,6 @@ fn all_except(services: &RangesByPort, own_port: u16) -> Matcher {
     // For its own port the passthrough would connect to itself.
     let is_refused = any_of(is_service.chain([is_port(own_port)]).collect());
     choose_chain(is_refused.map(|is_refused| (not(is_refused), OPEN_CHAIN)))
-}
-
-fn cidr_range(range: &IpNet) -> CidrRange {
-    CidrRange {
-        address_prefix: range.addr().to_string(),
-        prefix_len: Some(UInt32Value { value: range.prefix_len().into() }),
-    }
 }
 
 /// What the chains for one port let through.

@@ -188,6 +188,11 @@ fn path_change(rewrite: &PathRewrite, twin: Twin) -> Option<PathChange> {
                 Twin::None => None,
             }
         }
+        PathRewriteType::ReplaceRegexMatch => {
+            let (regex, substitution) = rewrite.replace_regex_match.as_ref()?.to_re2();
+            let pattern = Some(RegexMatcher { regex, ..Default::default() });
+            Some(PathChange::Full(RegexMatchAndSubstitute { pattern, substitution }))
+        }
         PathRewriteType::Unknown(_) => None,
     }
 }

@@ -29,6 +29,8 @@ pub(crate) enum GatewayBackendError {
     Meshed(Kri),
     #[error("{0} cannot be verified: set tls.caCertificates to valid certificates")]
     NoCa(Kri),
+    #[error("{0} is an external service: remove tls, and set it in the MeshExternalService")]
+    External(Kri),
 }
 
 /// A listener with a virtual host for each match of the rule. Adds the clusters of its backends to `set`.
@@ -83,6 +85,9 @@ fn adapt(
     }
     let mut variant = port.protocol.as_str().to_owned();
     if let Some(tls) = tls {
+        if port.is_external() {
+            return Err(GatewayBackendError::External(port.kri.clone()));
+        }
         if !port.has_plaintext && port.spiffe_ids.as_ref().is_some_and(|ids| !ids.is_empty()) {
             return Err(GatewayBackendError::Meshed(port.kri.clone()));
         }

@@ -13,6 +13,7 @@ use crate::envoy::route::weighted_cluster::ClusterWeight;
 use crate::envoy::route::{DirectResponseAction, Route, RouteAction, RouteMatch as EnvoyMatch, WeightedCluster};
 use crate::envoy::{BoolValue, UInt32Value, seconds};
 use crate::generators::envoy_builders::prefix_match;
+use crate::generators::gateway::respond_directly;
 use crate::generators::outbound::Split;
 use crate::policies::destinations::{Backend, Clusters, Destinations, keep_failover};
 use crate::protocol::Protocol;
@@ -128,6 +129,9 @@ impl Entry<'_> {
             };
             for filter in &self.filters {
                 filter.apply(&mut route, matcher.twin);
+            }
+            if let Some(response) = &self.conf.direct_response {
+                respond_directly(&mut route, response);
             }
             if let Some(conf) = &self.conf.cors {
                 cors::apply(conf, &mut route);

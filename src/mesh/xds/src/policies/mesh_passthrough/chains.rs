@@ -4,13 +4,13 @@ use ipnet::IpNet;
 use model::kinds::mesh_passthrough::PassthroughProtocol;
 
 use super::matchers::{Host, Matcher, Target};
-use crate::envoy::UInt32Value;
-use crate::envoy::core::{CidrRange, DataSource, data_source::Specifier};
+use crate::envoy::core::{DataSource, data_source::Specifier};
 use crate::envoy::listener::{FilterChain, FilterChainMatch};
 use crate::envoy::route::{
     DirectResponseAction, Route, RouteAction, RouteConfiguration, VirtualHost, route::Action,
     route_action::ClusterSpecifier,
 };
+use crate::envoy::{UInt32Value, cidr_range};
 use crate::generators::envoy_builders::{
     host_cluster, original_dst_cluster, prefix_match, tcp_proxy, workload_connection_manager, workload_http_options,
 };
@@ -98,10 +98,7 @@ fn condition(matcher: &Matcher) -> FilterChainMatch {
         Target::Cidr(net, _) => (Some(net.trunc()), None),
         Target::Ip(ip, _) => (Some(IpNet::from(*ip)), None),
     };
-    let range = |net: IpNet| CidrRange {
-        address_prefix: net.addr().to_string(),
-        prefix_len: Some(UInt32Value { value: u32::from(net.prefix_len()) }),
-    };
+    let range = |net: IpNet| cidr_range(&net);
     FilterChainMatch {
         transport_protocol: if is_tls { "tls" } else { "raw_buffer" }.to_owned(),
         application_protocols: spoken.iter().map(|&protocol| protocol.to_owned()).collect(),

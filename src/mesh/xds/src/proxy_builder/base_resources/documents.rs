@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{Key, Labels};
 
@@ -34,7 +35,15 @@ impl ProxyContext<'_> {
         let role = (self.inbounds.is_empty(), &self.zone_origins);
         self.key(
             Part::Documents,
-            (self.records_key(), labels, machine, role, self.announcement(), self.redirected_ranges()),
+            (
+                self.records_key(),
+                labels,
+                machine,
+                role,
+                self.announcement(),
+                self.redirected_ranges(),
+                self.shutdown_delay(),
+            ),
         )
     }
 
@@ -58,7 +67,14 @@ impl ProxyContext<'_> {
         if let Some(announcement) = self.announcement() {
             dynamic_config::add(&mut set, place, "control-plane-ca", announcement.to_string());
         }
+        if let Some(delay) = self.shutdown_delay() {
+            dynamic_config::add(&mut set, place, "shutdown-delay", delay.as_millis().to_string());
+        }
         DocumentsPart { encoded: self.finish(Part::Documents, &traits, set), _records: records }
+    }
+
+    fn shutdown_delay(&self) -> Option<Duration> {
+        self.entry.gateway.as_ref().map(|gateway| gateway.spec.conf.shutdown_delay())
     }
 
     fn announcement(&self) -> Option<&Arc<str>> {

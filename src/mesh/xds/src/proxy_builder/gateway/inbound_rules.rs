@@ -11,7 +11,7 @@ use crate::envoy::accesslog::AccessLog;
 use crate::envoy::hcm::http_connection_manager::Tracing;
 use crate::envoy::hcm::{HttpConnectionManager, HttpFilter, http_filter::ConfigType};
 use crate::envoy::{Any, unpack};
-use crate::generators::gateway::{CHECKS_FILTER, as_inbound, build_checks};
+use crate::generators::gateway::{GatewayFilters, as_inbound};
 use crate::generators::inbound::{self, InboundTraits};
 use crate::generators::outbound::{OutboundListener, http_listener};
 use crate::policies::{self, Part, ProxyTraits, UnappliedPolicies};
@@ -26,6 +26,8 @@ pub(super) struct ListenerRules {
     pub(super) network_filters: Vec<NetworkFilter>,
     /// For each virtual host, by the name of an HTTP filter.
     pub(super) filter_configs: HashMap<String, Any>,
+    /// The checks of tokens and the authorization services.
+    pub(super) filters: GatewayFilters,
     /// Whether a policy closes this TCP listener.
     pub(super) is_closed: bool,
     pub(super) loggers: Vec<AccessLog>,
@@ -81,8 +83,7 @@ impl ListenerRules {
             .extend(routes_mut(&mut hcm).last().into_iter().flat_map(|it| it.typed_per_filter_config.drain()));
         self.filter_configs
             .extend(route_config_mut(&mut hcm).into_iter().flat_map(|it| it.typed_per_filter_config.drain()));
-        let checks = build_checks("host", hcm.http_filters.into_iter().filter_map(take_check));
-        self.filter_configs.extend(checks.map(|checks| (CHECKS_FILTER.to_owned(), checks)));
+        self.filters.checks.extend(hcm.http_filters.into_iter().filter_map(take_check));
         (self.loggers, self.tracing) = (hcm.access_log, hcm.tracing);
     }
 }

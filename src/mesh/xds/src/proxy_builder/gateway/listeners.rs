@@ -5,18 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::mesh_gateway::{ClientValidationMode, GatewayListener, GatewayProtocol, GatewayTls, hostname};
-use model::kinds::mesh_http_route::RouteMatch;
 use model::{Fault, Key};
-use policy::selection::gateway_routes::attach_routes;
+use policy::selection::gateway_routes::GatewayRouteIndex;
 use policy::{Policy, RuleOrigin};
 
 use super::inbound_rules::ListenerRules;
 use super::routes::{GatewayRoute, RouteItem};
 use crate::envoy::accesslog::AccessLog;
-use crate::envoy::route::{Route, VirtualHost};
+use crate::envoy::route::VirtualHost;
 use crate::generators::gateway::{
-    ServerTls, build_challenge_route, build_connection_manager, build_host, build_listener, build_misdirected_host,
-    match_server_name, name_host, refuse_other_spellings,
+    HostRule, MemoryBudget, ServerTls, admit_trusted_proxies, build_challenge_route, build_connection_manager,
+    build_host, build_listener, build_misdirected_host, match_server_name, name_host,
 };
 use crate::generators::identity::certificate_secret;
 use crate::names::{self, BACKEND_CERTIFICATE, part_of};
@@ -53,11 +52,12 @@ impl<'a> GatewayListeners<'a> {
         let (conf, mut unapplied) = (&self.gateway.spec.conf, UnappliedPolicies::default());
         let outbound_loggers = self.proxy.list_outbound_loggers(&mut unapplied);
         let find = |it: &RuleOrigin| self.routes.get(&it.policy.resource.key)?.items.get(it.rule_index);
+        let attachable = GatewayRouteIndex::new(self.policies);
         let mut ports = BTreeMap::<_, Vec<_>>::new();
         for (index, listener) in conf.listeners.iter().enumerate() {
             let mut rules = self.proxy.apply_listener_rules(index, listener, &mut unapplied);
             rules.loggers.extend(outbound_loggers.iter().filter(|_| listener.is_http()).cloned());
-            let hosts = attach_routes(conf, listener, self.policies).into_iter();
+            let hosts = attachable.attach(conf, listener).into_iter();
             let hosts = hosts.map(|(name, items)| (name, items.iter().filter_map(find).collect())).collect();
             ports.entry(listener.port).or_default().push(Section { listener, rules, hosts });
         }
@@ -77,21 +77,22 @@ impl<'a> GatewayListeners<'a> {
 
     /// The filter chains of a port. One without filters closes the connections for its name, so that no other chain gets them.
     fn build_chains(&self, sections: &[Section<'_>], set: &mut ResourceSet) -> Vec<Chain> {
+        let budget = MemoryBudget::for_proxy(&self.proxy.inputs.metadata);
         if sections[0].listener.protocol == GatewayProtocol::Http {
             let mut hosts = Vec::from_iter(sections.iter().flat_map(Section::build_hosts));
             for (token, response) in &self.gateway.status.acme_challenges {
                 hosts.iter_mut().for_each(|host| host.routes.insert(0, build_challenge_route(token, response)));
             }
-            return vec![build_http_chain(sections, hostname::ANY, hosts)];
+            return vec![build_http_chain(sections, hostname::ANY, budget, hosts)];
         }
         let mut by_name = BTreeMap::new();
         for section @ Section { listener, hosts, .. } in sections {
             if listener.is_http() {
-                let others =
-                    sections.iter().map(|it| it.listener).filter(|it| it != listener).map(build_misdirected_host);
+                let others = build_misdirected_host(listener, sections.iter().map(|it| it.listener));
                 let chain = build_http_chain(
                     std::slice::from_ref(section),
                     listener.hostname(),
+                    budget,
                     section.build_hosts().chain(others).collect(),
                 );
                 by_name.insert(listener.hostname(), (*listener, chain));
@@ -160,10 +161,15 @@ fn name_routes(listener: &GatewayListener, server_name: &str) -> String {
 }
 
 /// The chain that these listeners share.
-fn build_http_chain(sections: &[Section<'_>], server_name: &str, hosts: Vec<VirtualHost>) -> Chain {
+fn build_http_chain(
+    sections: &[Section<'_>],
+    server_name: &str,
+    budget: MemoryBudget,
+    hosts: Vec<VirtualHost>,
+) -> Chain {
     // The listeners of a port cannot have their own limits of connections.
     let first = sections.iter().find(|it| !it.rules.network_filters.is_empty()).unwrap_or(&sections[0]);
-    let mut hcm = build_connection_manager(&name_routes(first.listener, server_name), first.listener, hosts);
+    let mut hcm = build_connection_manager(&name_routes(first.listener, server_name), first.listener, budget, hosts);
     let is_common = |logger: &&AccessLog| sections.iter().all(|it| it.rules.loggers.contains(logger));
     hcm.access_log.extend(first.rules.loggers.iter().filter(is_common).cloned());
     for Section { listener, rules, .. } in sections {
@@ -176,18 +182,17 @@ fn build_http_chain(sections: &[Section<'_>], server_name: &str, hosts: Vec<Virt
 }
 
 impl Section<'_> {
-    /// A request that matches no route of its hostname goes on to those of less specific ones.
+    /// A request that matches no route of its hostname goes on to those of less specific ones, whose settings apply too.
     fn build_hosts(&self) -> impl Iterator<Item = VirtualHost> {
         let mut wildcards = Vec::from_iter(self.hosts.iter().filter(|(name, _)| name.starts_with('*')));
         wildcards.sort_by_key(|(name, _)| Reverse(hostname::rank(name)));
         self.hosts.iter().map(move |(name, own)| {
             let covering = wildcards.iter().filter(|(other, _)| *other != name && hostname::covers(other, name));
-            let rules =
-                [own].into_iter().chain(covering.map(|(_, items)| *items)).flat_map(|items| sort_matches(items));
-            VirtualHost {
-                typed_per_filter_config: self.rules.filter_configs.clone(),
-                ..build_host(self.listener, name, refuse_other_spellings(&Vec::from_iter(rules)))
-            }
+            let levels = Vec::from_iter([own].into_iter().chain(covering.map(|(_, items)| *items)));
+            let mut filters = self.rules.filters.clone();
+            levels.iter().copied().flatten().for_each(|item| filters.inherit(&item.host_filters));
+            let rules = Vec::from_iter(levels.iter().flat_map(|items| sort_matches(items)));
+            build_host(self.listener, name, &rules, &filters, self.rules.filter_configs.clone())
         })
     }
 
@@ -199,7 +204,9 @@ impl Section<'_> {
     }
 
     fn build_chain(&self, last: NetworkFilter) -> Chain {
-        let mut chain = Chain::from_filters(self.rules.network_filters.iter().cloned().chain([last]).collect());
+        let filters =
+            admit_trusted_proxies(self.listener).into_iter().chain(self.rules.network_filters.iter().cloned());
+        let mut chain = Chain::from_filters(filters.chain([last]).collect());
         if let Some(limits) = self.listener.resources {
             limit_connections(&mut chain, &names::gateway(self.listener.port), limits.connection_limit.into());
         }
@@ -208,8 +215,8 @@ impl Section<'_> {
 }
 
 /// The most specific match comes first, and of equal ones that of the first item.
-fn sort_matches<'a>(items: &[&'a RouteItem]) -> Vec<&'a (RouteMatch, Vec<Route>)> {
+fn sort_matches<'a>(items: &[&'a RouteItem]) -> Vec<&'a HostRule> {
     let mut matches = Vec::from_iter(items.iter().flat_map(|item| &item.http));
-    matches.sort_by(|(a, _), (b, _)| compare_with_catch_all_last(a, b));
+    matches.sort_by(|a, b| compare_with_catch_all_last(&a.matched, &b.matched));
     matches
 }

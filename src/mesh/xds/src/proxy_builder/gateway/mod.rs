@@ -8,6 +8,7 @@ mod inbound_rules;
 mod listeners;
 mod part;
 mod routes;
+mod rules;
 #[cfg(test)]
 mod tests;
 

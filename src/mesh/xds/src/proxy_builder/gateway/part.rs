@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use model::address::is_ipv6;
 use model::registry::ROUTES;
 use model::{Fault, FaultReason};
 use policy::Policy;
 
 use super::GatewayRoute;
 use super::listeners::GatewayListeners;
-use crate::generators::gateway::{BackendClient, choose_bind_address};
+use crate::generators::gateway::{BackendClient, MemoryBudget, choose_bind_address};
 use crate::policies::Part;
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_builder::outbound_resources::OutboundResources;
@@ -19,7 +20,9 @@ impl ProxyContext<'_> {
     /// What a gateway depends on, besides the inputs of outbounds; `None` for other proxies.
     pub(in crate::proxy_builder) fn hash_gateway_inputs(&self) -> Option<InputsHash> {
         let gateway = self.entry.gateway.as_ref()?;
-        let routes = Vec::from_iter(self.list_gateway_routes().map(|it| (it.cache_key(), it.resource.spec.json())));
+        let routes =
+            self.list_gateway_routes().map(|it| (it.cache_key(), it.resource.spec.json(), self.hash_users(it)));
+        let routes = Vec::from_iter(routes);
         Some(digest((self.hash_listener_inputs(gateway), self.describe_client(gateway), routes)))
     }
 
@@ -62,11 +65,21 @@ impl ProxyContext<'_> {
 
     fn hash_listener_inputs(&self, gateway: &GatewayEntry) -> InputsHash {
         let of_mesh = self.rules_digest(self.destination_rules(), &model::Kri::mesh(self.view.mesh()));
-        self.key(Part::Inbounds, (gateway.hash, self.choose_bind_address(), &self.authorization_checks, of_mesh))
+        let budget = MemoryBudget::for_proxy(&self.inputs.metadata);
+        self.key(
+            Part::Inbounds,
+            (gateway.hash, self.choose_bind_address(), budget, &self.authorization_checks, of_mesh),
+        )
     }
 
-    fn describe_client(&self, gateway: &GatewayEntry) -> BackendClient<'_> {
+    fn describe_client<'a>(&'a self, gateway: &'a GatewayEntry) -> BackendClient<'a> {
         let certificate = gateway.spec.conf.backend_certificate.as_ref().and_then(|secret| gateway.certificate(secret));
-        BackendClient { system_ca_path: &self.inputs.metadata.system_ca_path, has_certificate: certificate.is_some() }
+        BackendClient {
+            gateway: gateway.name(),
+            system_ca_path: &self.inputs.metadata.system_ca_path,
+            has_certificate: certificate.is_some(),
+            has_ipv6_address: is_ipv6(self.entry.spec.address()),
+            budget: MemoryBudget::for_proxy(&self.inputs.metadata),
+        }
     }
 }

@@ -1,23 +1,23 @@
 //! The Envoy routes and clusters of one route of a gateway. They do not depend on its listeners, or on other routes.
 
-use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
 
-use model::kinds::mesh_external_authorization::ExternalAuthorizationConf;
-use model::kinds::mesh_http_route::{MeshHttpRoute, RouteMatch};
+use model::kinds::mesh_http_route::{HttpRouteRule, MeshHttpRoute};
 use model::kinds::mesh_tcp_route::MeshTcpRoute;
 use model::registry::MESH_TIMEOUT;
 use model::{Fault, FaultReason, Kri};
 use policy::Policy;
 use policy::backend::list_in_policy;
 
-use crate::envoy::route::{Route, route::Action};
+use super::rules::{describe_rule, match_verified_address};
+use crate::envoy::route::route::Action;
 use crate::envoy::tcp_proxy::TcpProxy;
-use crate::envoy::{Any, duration, seconds};
-use crate::generators::authorization::{build_failing_filter, build_filters, list_protected_headers};
-use crate::generators::envoy_builders::protected_headers::ProtectedHeaders;
-use crate::generators::gateway::{BackendClient, CHECKS_FILTER, build_checks};
+use crate::envoy::{duration, seconds};
+use crate::generators::envoy_builders::workload_http_options;
+use crate::generators::external_service::external_destination;
+use crate::generators::gateway::{BackendClient, GatewayFilters, HostRule};
+use crate::generators::zone_proxy::egress::build_external_cluster;
 use crate::names::port_of_cluster;
 use crate::policies::destinations::{Destinations, OutboundInputs};
 use crate::policies::mesh_http_route::RuleSource;
@@ -44,24 +44,27 @@ pub(crate) struct GatewayRoute {
 
 #[derive(Debug, Default)]
 pub(super) struct RouteItem {
-    /// The Envoy routes of each match.
-    pub(super) http: Vec<(RouteMatch, Vec<Route>)>,
+    pub(super) http: Vec<HostRule>,
+    /// For all requests to its hostnames.
+    pub(super) host_filters: GatewayFilters,
     pub(super) tcp: Option<Box<TcpProxy>>,
 }
 
 /// The outbounds of the rules of a route.
 #[derive(Default)]
-struct RuleOutbounds<'a> {
-    set: ResourceSet,
-    /// The index of the item, and the matches. The listener has the position in this list as its name.
-    rules: Vec<(usize, &'a [RouteMatch])>,
-    unapplied: Vec<Fault>,
+pub(super) struct RuleOutbounds<'a> {
+    pub(super) set: ResourceSet,
+    /// The index of the item, and the rule unless it is for TCP. The listener has the position in this list as its name.
+    rules: Vec<(usize, Option<&'a HttpRouteRule>)>,
+    /// For each item of a MeshHTTPRoute.
+    host_filters: Vec<GatewayFilters>,
+    pub(super) unapplied: Vec<Fault>,
 }
 
 impl<'a> RuleOutbounds<'a> {
-    fn add(&mut self, item: usize, matches: &'a [RouteMatch], mut listener: ListenerResource) {
+    fn add(&mut self, item: usize, rule: Option<&'a HttpRouteRule>, mut listener: ListenerResource) {
         listener.listener.name = self.rules.len().to_string();
-        self.rules.push((item, matches));
+        self.rules.push((item, rule));
         self.set.add_listener(listener);
     }
 }
@@ -77,6 +80,7 @@ impl ProxyContext<'_> {
         let mut hasher = InputsHasher::default();
         let of_route = self.rules_digest(self.destination_rules(), &policy.kri);
         (inputs, client, policy.cache_key(), policy.resource.spec.json(), of_route).hash(&mut hasher);
+        self.hash_users(policy).hash(&mut hasher);
         for backend in list_in_policy(policy) {
             let port =
                 self.view.resolve(&policy.kri.namespace, &policy.kri, &backend).and_then(|kri| self.view.port(&kri));
@@ -89,19 +93,25 @@ impl ProxyContext<'_> {
 
     fn make_gateway_route(&self, key: InputsHash, policy: &Policy, client: &BackendClient<'_>) -> GatewayRoute {
         self.shared().count(|count| &mut count.generated_outbounds);
-        let RuleOutbounds { mut set, rules, unapplied } = self.generate_rules(policy, client);
+        let RuleOutbounds { mut set, rules, host_filters, mut unapplied } = self.generate_rules(policy, client);
+        unapplied.extend(self.call_external_services_directly(client, &mut set));
+        client.budget.limit_backends(&mut set);
         let mut problems = self.edit(Part::Outbound, &self.traits(), self.patches.as_deref(), &mut set);
         problems.unapplied.extend(unapplied);
         close_unused_connections(&mut set);
         let mut items = Vec::from_iter(policy.spec.to.iter().map(|_| RouteItem::default()));
+        items.iter_mut().zip(host_filters).for_each(|(item, filters)| item.host_filters = filters);
         let mut listeners = std::mem::take(&mut set.listeners);
-        for (position, (item, matches)) in rules.into_iter().enumerate() {
+        for (position, (item, rule)) in rules.into_iter().enumerate() {
             let Some((listener, item)) = listeners.get_mut(&position.to_string()).zip(items.get_mut(item)) else {
                 continue;
             };
             self.end_idle_streams(&policy.kri, listener);
-            let hosts = listener.route_configs_mut().flat_map(|config| config.virtual_hosts.drain(..));
-            item.http.extend(matches.iter().cloned().zip(hosts.map(|host| host.routes)));
+            if let Some(rule) = rule {
+                let hosts = listener.route_configs_mut().flat_map(|config| config.virtual_hosts.drain(..));
+                let matches = rule.matches.iter().zip(hosts);
+                item.http.extend(matches.map(|(matched, host)| describe_rule(&rule.default, matched, host.routes)));
+            }
             item.tcp = listener.tcp_proxies_mut().next().map(|proxy| Box::new(std::mem::take(proxy)));
         }
         GatewayRoute { key, clusters: Arc::new(OutboundResources::without_address(self.encode(set, problems))), items }
@@ -113,6 +123,8 @@ impl ProxyContext<'_> {
         let (mut all, mesh) = (RuleOutbounds::default(), Kri::mesh(self.view.mesh()));
         for (item, to) in policy.resource.spec::<MeshHttpRoute>().into_iter().flat_map(|spec| &spec.to).enumerate() {
             let source = RuleSource::new(policy, item);
+            let host_filters = to.default.as_ref().map(|settings| self.build_filters(policy, settings, &mut all));
+            all.host_filters.push(host_filters.unwrap_or_default());
             for rule in &to.rules {
                 let (mut listener, errors) = generate_rule(&inputs, client, &mesh, (rule, &source), &mut all.set);
                 all.unapplied.extend(errors.iter().map(|why| {
@@ -122,41 +134,46 @@ impl ProxyContext<'_> {
                         format!("spec.to[{item}]: requests fail: {why}"),
                     )
                 }));
-                if let Some(conf) = &rule.default.external_auth {
-                    let checks = build_checks("route", self.authorize(policy, conf, &mut all));
-                    let mut filter_configs = HashMap::from_iter(checks.map(|it| (CHECKS_FILTER.to_owned(), it)));
-                    let protected = ProtectedHeaders::default().with_names(list_protected_headers(conf));
-                    protected.add_to_routes(&mut filter_configs);
-                    listener
-                        .routes_mut()
-                        .for_each(|route| route.typed_per_filter_config.extend(filter_configs.clone()));
-                }
-                all.add(item, &rule.matches, listener);
+                self.add_rule_filters(policy, &rule.default, &mut listener, &mut all);
+                listener.routes_mut().for_each(match_verified_address);
+                all.add(item, Some(rule), listener);
             }
         }
         for (item, to) in policy.resource.spec::<MeshTcpRoute>().into_iter().flat_map(|spec| &spec.to).enumerate() {
             if let Some(rule) = to.rules.first()
                 && let Some(listener) = mesh_tcp_route::generate_for_gateway(&inputs, &policy.kri, rule, &mut all.set)
             {
-                all.add(item, &[], listener);
+                all.add(item, None, listener);
             }
         }
         all
     }
 
-    /// The filters that ask the authorization service of a rule.
-    fn authorize(&self, policy: &Policy, conf: &ExternalAuthorizationConf, all: &mut RuleOutbounds<'_>) -> Vec<Any> {
-        match self.view.resolve_authorizer(&policy.kri.namespace, conf) {
-            Ok(authorizer) => {
-                self.add_authorizer_cluster(&authorizer, &mut all.set);
-                build_filters(&[(Arc::new(conf.clone()), authorizer.name_cluster())], false)
-            }
-            Err(why) => {
-                let message = format!("externalAuth: requests fail: {why}");
-                all.unapplied.push(Fault::new(&policy.resource.key, FaultReason::NoAuthorizationService, message));
-                vec![build_failing_filter()]
+    /// Replaces the clusters that lead to a zone egress, for the external services that name this gateway in `directGateways`.
+    fn call_external_services_directly(&self, client: &BackendClient<'_>, set: &mut ResourceSet) -> Vec<Fault> {
+        let mut faults = Vec::new();
+        for (name, resource) in &mut set.clusters {
+            let destination = resource.destination.as_ref();
+            let Some((stored, spec)) = destination.and_then(|it| self.view.find_direct_service(it, client.gateway))
+            else {
+                continue;
+            };
+            let cluster = external_destination(stored, spec, |name, takes| self.view.secret_material(name, takes))
+                .map_err(|why| why.to_string())
+                .and_then(|it| {
+                    build_external_cluster(name, &it, client.has_ipv6_address, client.system_ca_path)
+                        .map_err(|why| why.to_string())
+                });
+            match cluster {
+                Ok(cluster) => {
+                    resource.cluster = cluster;
+                    resource.http_options = workload_http_options(resource.protocol);
+                    set.endpoints.remove(name);
+                }
+                Err(why) => faults.push(Fault::new(&stored.key, FaultReason::InvalidConfiguration, why)),
             }
         }
+        faults
     }
 
     /// The default MeshTimeout of a mesh turns this timeout off for the sake of sidecars. Any other one decides.

@@ -1,8 +1,13 @@
 //! Which proxies are instances of a gateway, and what its changes cost.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use model::FaultReason;
+use model::kinds::mesh_gateway::{GatewayListener, SHARED_ROUTE_LABEL};
 use model::labels::GATEWAY;
 use serde_json::{Value, json};
 
+use crate::generators::gateway::build_misdirected_host;
 use crate::proxy_builder::tests::{BACKEND, mesh};
 use crate::proxy_config::ResourceType::{Endpoint, Listener};
 use crate::test_mesh::{World, dataplane, in_namespace};
@@ -96,4 +101,82 @@ fn mistakes_in_routes_are_reported() {
         let item = found.iter().find(|it| &*it.key.name == "b" && it.message.contains(expected));
         assert_eq!(item.map(|it| it.reason.is_warning()), Some(is_warning), "{found:?}");
     }
+}
+
+#[test]
+fn a_route_that_takes_requests_from_another_is_reported_until_that_is_shared() {
+    let mut world = start();
+    let mut protected = route("a", "a.test");
+    protected["spec"]["to"][0]["rules"][0]["default"]["allowedAddresses"] = json!(["10.0.0.0/8"]);
+    let mut taker = route("b", "a.test");
+    taker["spec"]["to"][0]["rules"][0]["matches"] = json!([{"path": {"type": "PathPrefix", "value": "/pay"}}]);
+    world.put(&taker);
+    let mut shared = protected.clone();
+    shared["labels"] = json!({SHARED_ROUTE_LABEL: "true"});
+    let taken = r#"spec.to[0]: it takes requests for a.test/pay from the route "a""#;
+    for (loser, expected) in [
+        (route("a", "a.test"), Some(taken.to_owned())),
+        (protected, Some(format!("{taken}, without its allowedAddresses"))),
+        (shared, None),
+        (route("a", "*.test"), None),
+    ] {
+        world.put(&loser);
+        let found = world.view.unapplied().into_iter().find(|it| it.reason == FaultReason::RouteOverlaps);
+        assert_eq!(found.map(|it| it.message), expected, "{loser}");
+    }
+}
+
+#[test]
+fn a_permission_for_the_instances_of_a_gateway_is_reported() {
+    let mut world = start();
+    let target = json!({"kind": "Dataplane", "labels": {"kuma.io/display-name": "edge-1"}});
+    let spec = json!({"targetRef": target, "rules": [{"default": {"deny": [{"method": "GET"}]}}]});
+    world.put(&json!({"type": "MeshTrafficPermission", "name": "a", "spec": spec}));
+    assert!(world.view.unapplied().iter().any(|it| it.message.contains("selects only gateways")));
+}
+
+#[test]
+fn instances_follow_the_users_of_a_route_and_an_external_service_that_they_call_directly() {
+    let users = |line: &str| json!({"type": "Secret", "name": "users", "spec": {"data": STANDARD.encode(line)}});
+    let external = |address: &str, gateways: &[&str]| {
+        let spec = json!({"match": {"port": 80, "protocol": "http"}, "endpoints": [{"address": address, "port": 80}], "directGateways": gateways});
+        json!({"type": "MeshExternalService", "name": "legacy", "spec": spec})
+    };
+    let mut protected = route("b", "b.test");
+    protected["spec"]["to"][0]["rules"][0]["default"] =
+        json!({"basicAuth": {"secret": "users"}, "backendRefs": [named("MeshExternalService", "legacy")]});
+    let mut world = start();
+    world.put(&external("192.0.2.1", &[]));
+    world.put(&protected);
+    for change in [
+        users("ada:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="),
+        users("bob:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="),
+        external("192.0.2.1", &["edge"]),
+        external("192.0.2.2", &["edge"]),
+        external("192.0.2.2", &["other"]),
+    ] {
+        let before = world.config("edge-1");
+        assert!(world.put(&change).contains("edge-1"), "{change}");
+        assert!(world.config("edge-1") != before && world.config("edge-1") == world.config_anew("edge-1"), "{change}");
+    }
+}
+
+#[test]
+fn the_first_route_to_a_service_reaches_its_sidecars() {
+    let mut world = World::new(&[mesh(), vec![instance("edge-1"), gateway("*.test")]].concat());
+    let touched = world.put(&route("a", "a.test"));
+    assert!(touched != Touched::All && touched.contains("backend"), "{touched:?}");
+    assert!(world.view.dataplane("backend").is_some_and(|entry| world.view.is_behind_gateway(entry)));
+}
+
+#[test]
+fn a_listener_lists_only_the_misdirected_names_that_it_would_serve() {
+    let read = |hostname: &str| {
+        serde_json::from_value(json!({"port": 443, "protocol": "HTTPS", "hostname": hostname})).unwrap()
+    };
+    let all: [GatewayListener; 4] = ["a.test", "b.test", "*.test", "c.example"].map(read);
+    for (own, expected) in [(0, "*"), (2, "a.test b.test *")] {
+        assert_eq!(build_misdirected_host(&all[own], all.iter()).unwrap().domains.join(" "), expected);
+    }
+    assert!(build_misdirected_host(&all[0], all[..1].iter()).is_none());
 }

@@ -1,27 +1,33 @@
 //! The MeshGateways of a mesh with their certificates, and their instances.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use identity::gateway_certificate::{GatewayCertificate, GatewayCertificateError, read_certificates};
 use model::kinds::data_source::NamedSecret;
 use model::kinds::dataplane::{Dataplane, ProxyRole};
+use model::kinds::htpasswd::{self, HtpasswdError};
+use model::kinds::mesh_external_service::MeshExternalService;
 use model::kinds::mesh_gateway::{MeshGateway, MeshGatewayStatus};
+use model::kinds::references::Material;
 use model::kri::display_name;
 use model::labels::{GATEWAY, NAMESPACE, ZONE};
-use model::{Labels, Resource, registry};
+use model::{Kri, Labels, Resource, registry};
+use policy::{Policy, PolicyRole};
 
 use super::{DataplaneEntry, UnreadableSpec};
 use crate::generators::dataplane::inbounds;
 use crate::generators::gateway::as_inbound;
 use crate::generators::inbound::InboundListener;
 use crate::proxy_config::digest::{InputsHash, digest};
-use crate::view::MeshView;
+use crate::view::{Destination, MeshView};
 
 /// A parsed MeshGateway.
 #[derive(Debug)]
 pub struct GatewayEntry {
     pub resource: Arc<Resource>,
+    /// See [`MeshGateway::with_route_certificates`].
     pub spec: Arc<MeshGateway>,
     pub status: MeshGatewayStatus,
     /// By the name of the Secret.
@@ -41,6 +47,10 @@ impl GatewayEntry {
     ) -> Result<Self, UnreadableSpec> {
         let spec = resource.spec.shared::<MeshGateway>().ok_or(UnreadableSpec::WrongType(registry::MESH_GATEWAY))?;
         spec.conf.violations().into_result().map_err(UnreadableSpec::Invalid)?;
+        let spec = match MeshGateway::with_route_certificates(resource) {
+            Some(Cow::Owned(resolved)) => Arc::new(resolved),
+            Some(Cow::Borrowed(_)) | None => spec,
+        };
         let read = |name| view.usable_secret(name).map(|secret| secret.bytes()).ok_or(GatewayCertificateError::Missing);
         let certificates = BTreeMap::from_iter(spec.conf.list_certificates().map(NamedSecret::name).map(|name| {
             let previous =
@@ -115,6 +125,40 @@ impl MeshView {
     /// The valid MeshGateways.
     pub fn gateways(&self) -> impl Iterator<Item = &Arc<GatewayEntry>> {
         self.gateways.values()
+    }
+
+    /// The users that the `basicAuth` of a route names, in the format of `htpasswd`.
+    pub(crate) fn read_users(&self, route: &Policy, secret: &NamedSecret) -> Result<&str, HtpasswdError> {
+        // The Secrets of a mesh are in the system namespace, and the authors of other namespaces have no right to them.
+        if route.role != PolicyRole::System {
+            return Err(HtpasswdError::OtherNamespace);
+        }
+        let secret = self.usable_secret(secret.name()).ok_or(HtpasswdError::Missing)?;
+        secret
+            .material(Material::Users)
+            .ok_or_else(|| htpasswd::read(secret.bytes()).err().unwrap_or(HtpasswdError::Empty))
+    }
+
+    /// The external service with this port, if the gateway with this name may call it without a zone egress.
+    pub fn find_direct_service(&self, port: &Kri, gateway: &str) -> Option<(&Resource, &MeshExternalService)> {
+        let resource = self.resource(&self.destination(port)?.key)?;
+        let spec = resource.spec::<MeshExternalService>()?;
+        spec.direct_gateways.iter().any(|name| name == gateway).then_some((resource, spec))
+    }
+
+    /// Whether the route of a gateway names a service that selects this proxy.
+    pub(crate) fn is_behind_gateway(&self, entry: &DataplaneEntry) -> bool {
+        let candidates = self.destinations.candidates(entry.name(), &entry.labels);
+        let mut services = candidates.filter_map(|key| self.destinations.get(key));
+        services.any(|it| it.selects(entry.name(), &entry.labels) && self.is_published(it))
+    }
+
+    /// Whether the route of a gateway names a service, or one of its MeshMultiZoneServices.
+    pub(in crate::view) fn is_published(&self, service: &Destination) -> bool {
+        let parents = self.list_multi_zone_services(&service.kri).map(|parent| &parent.labels);
+        let mut routes =
+            [&service.labels].into_iter().chain(parents).flat_map(|labels| self.policies.routes_to(labels));
+        routes.any(|route| route.spec.is_gateway_route)
     }
 
     /// The proxies that run a gateway.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use identity::gateway_certificate::GatewayCertificateError;
 use model::FaultReason::{AcmeFailed, InvalidCertificate, MissingSecret, UnresolvedReference};
 use model::kinds::dataplane::ProxyRole;
+use model::kinds::mesh_gateway::MeshGateway;
 use model::labels::NAMESPACE;
 use model::registry::{ROUTES, SECRET};
 use model::{Fault, input};
@@ -33,7 +34,9 @@ pub(super) fn check(view: &MeshView, dataplanes: &[&Arc<DataplaneEntry>], found:
 }
 
 fn check_secrets(view: &MeshView, gateway: &GatewayEntry, found: &mut Vec<Fault>) {
-    let (key, ordered) = (&gateway.resource.key, gateway.spec.conf.list_acme_certificates());
+    let key = &gateway.resource.key;
+    let written = gateway.resource.spec::<MeshGateway>();
+    let ordered = written.map(|spec| spec.conf.list_acme_certificates(&gateway.status)).unwrap_or_default();
     let of_certificates = gateway.certificates.iter().filter_map(|(name, it)| Some((name, it.as_ref().err()?)));
     let of_cas = gateway.client_cas.iter().filter_map(|(name, it)| Some((name, it.as_ref().err()?)));
     for (name, why) in of_certificates.chain(of_cas) {

@@ -22,7 +22,8 @@ use policy::backend::{self, Unresolved};
 use policy::outbound::targets::targets_of;
 use policy::selection::{Selection, select};
 use policy::warnings::{
-    KnownTrustDomains, KnownWorkloads, explain_unattached, find_tcp_port, find_unknown_issuer, label_hint, typo_hint,
+    KnownTrustDomains, KnownWorkloads, explain_permission_at_gateway, explain_unattached, find_tcp_port,
+    find_unknown_issuer, label_hint, typo_hint,
 };
 
 use crate::view::identities::has_provider;
@@ -67,6 +68,9 @@ pub(super) fn check(view: &MeshView, policies: &[&Arc<Policy>], found: &mut Vec<
         if [MESH_TRAFFIC_PERMISSION, MESH_TLS].contains(&key.kind) {
             let plaintext = if selected == Touched::All { &*all_plaintext } else { &list_plaintext(&selected) };
             found.extend(without_identity(view, policy, plaintext));
+            let entries = if selected == Touched::All { Vec::new() } else { view.list_touched(&selected) };
+            let at_gateway = explain_permission_at_gateway(policy, entries.into_iter().map(|entry| &entry.resource));
+            found.extend(at_gateway.map(|why| Fault::new(key, NoMatch, why)));
         }
         if policy.is_confined && !view.settings().trusts_producers {
             found.extend(unsafe_producer_field(policy));

@@ -14,7 +14,7 @@ use model::kinds::mesh_identity::{MeshIdentity, Provider};
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneServiceStatus;
 use model::kinds::mesh_service::{EndpointState, GENERATOR, MeshService, MeshServiceStatus};
 use model::kinds::mesh_trust::rollout::TRUST_ZONES;
-use model::labels::MANAGED_BY;
+use model::labels::{GATEWAY, MANAGED_BY};
 use model::spiffe::SpiffeId;
 use model::{Fault, Resource, sni};
 
@@ -48,10 +48,23 @@ pub(super) fn check(view: &MeshView, services: &[&Arc<Destination>], found: &mut
                 for (name, _) in secrets_of(spec).filter(|(name, takes)| view.secret_material(name, *takes).is_none()) {
                     report(MissingSecret, &format!("spec.tls: the Secret {name:?} does not exist or cannot be used"));
                 }
-                if view.zone_egresses.iter().all(|egress| egress.spiffe_id.is_none())
-                    && view.dataplanes().next().is_some()
-                {
-                    report(NoZoneEgress, "it cannot be called: the mesh has no ready zone egress with an identity");
+                let has_egress = view.zone_egresses.iter().any(|egress| egress.spiffe_id.is_some());
+                let is_direct = |gateway: &str| spec.direct_gateways.iter().any(|name| name == gateway);
+                let routes = view.policies.routes_to(&service.labels).filter(|route| route.spec.is_gateway_route);
+                let indirect =
+                    routes.filter_map(|route| route.spec.target_ref.label(GATEWAY)).find(|it| !is_direct(it));
+                match indirect {
+                    _ if has_egress || view.dataplanes().next().is_none() => {}
+                    Some(gateway) => report(
+                        NoZoneEgress,
+                        &format!(
+                            "the gateway {gateway} cannot call it: add the gateway to spec.directGateways, or run a zone egress"
+                        ),
+                    ),
+                    None if spec.direct_gateways.is_empty() => {
+                        report(NoZoneEgress, "it cannot be called: the mesh has no ready zone egress with an identity");
+                    }
+                    None => {}
                 }
             }
             Details::MultiZone(members) if members.is_empty() => {

@@ -4,10 +4,9 @@ use model::kinds::mesh_gateway::hostname;
 use xds::envoy::hcm::http_connection_manager::RouteSpecifier;
 use xds::envoy::listener::{FilterChain, Listener};
 use xds::envoy::route::{RouteConfiguration, VirtualHost};
+use xds::generators::gateway::GatewayRefusal;
 
-use crate::envoy_config::{TerminalFilter, find_response_status, virtual_hosts_mut};
-
-const BAD_REQUEST: u64 = 400;
+use crate::envoy_config::{TerminalFilter, virtual_hosts_mut};
 
 /// The filter chains of a listener, unpacked once for all of its hosts.
 pub(crate) struct ListenerHosts(Vec<Chain>);
@@ -46,7 +45,7 @@ impl ListenerHosts {
     pub(crate) fn read_host(&self, server_name: &str, host: &str) -> Option<TerminalFilter> {
         let mut narrowed = self.read_host_with_refusals(server_name, host)?;
         // `steps` explains the routes that refuse malformed requests.
-        narrowed.retain_routes(|route| find_response_status(route) != Some(BAD_REQUEST));
+        narrowed.retain_routes(|route| GatewayRefusal::from_route(route).is_none());
         Some(narrowed)
     }
 

@@ -1,12 +1,15 @@
 //! Follows a request to a URL through a listener and its routes.
 
+use std::cmp::Reverse;
+
 use api_types::{
     ExplainedRoute, ExplainedService, GatewayStep, PolicyField, RequestExplanation, RequestVerdict, ScopeDecision,
 };
 use model::Timestamp;
-use model::kinds::mesh_gateway::{GatewayListener, hostname};
-use model::registry::MESH_TCP_ROUTE;
+use model::kinds::mesh_gateway::{ADDRESS_HEADERS, GatewayListener, hostname};
+use policy::RuleOrigin;
 use policy::selection::gateway_routes::attach_routes;
+use xds::generators::gateway::ROUTED_ADDRESS_HEADER;
 use xds::names;
 use xds::view::GatewayEntry;
 
@@ -32,7 +35,7 @@ pub(in crate::explain) fn explain(
     now: Timestamp,
 ) -> Result<CallerSide, ExplainError> {
     let (url, conf) = (GatewayUrl::parse(url)?, &gateway.spec.conf);
-    let mut request = normalize(&url, sample)?;
+    let mut request = build_request(&url, sample);
     let host = request.host().and_then(|it| it.split(':').next()).unwrap_or(&url.host).to_ascii_lowercase();
     // Without TLS, only the header names the host.
     let connection = if url.scheme == "http" { GatewayUrl { host: host.clone(), ..url.clone() } } else { url.clone() };
@@ -46,14 +49,16 @@ pub(in crate::explain) fn explain(
         Ok(listener) => {
             steps.push(steps::describe_listener(proxy, listener));
             steps.extend(steps::check_handshake(gateway, listener, &url.host, now));
-            steps.extend(steps::check_syntax(&request).filter(|_| listener.is_http()));
             steps.extend(steps::check_access(proxy, listener, &mut request));
             let hosts = proxy.resource(&names::gateway(url.port))?.narrow(|it| Some(ListenerHosts::new(it)));
             let with_refusals = hosts.actual.as_ref().and_then(|it| it.read_host_with_refusals(&url.host, &host));
-            steps.extend(with_refusals.and_then(|filter| steps::check_spelling(&filter, &request)));
+            steps.extend(with_refusals.and_then(|filter| steps::check_form(&filter, &request)));
             let filter = hosts.narrow(|it| it.read_host(&url.host, &host));
             if filter.is_http() {
                 routes = follow_http(proxy, &filter, &mut backends, &request)?;
+                let is_redirected = routes.iter().all(|route| route.status.is_some_and(|it| (300..400).contains(&it)));
+                let items = list_items(proxy, gateway, listener, &host).into_iter().filter(|_| !is_redirected);
+                steps.extend(steps::describe_hostname(&Vec::from_iter(items), &host));
             } else if let Some(rule) =
                 find_tcp_rule(proxy, gateway, listener, &url.host).filter(|_| !has_failed(&steps))
             {
@@ -68,13 +73,8 @@ pub(in crate::explain) fn explain(
             }
         }
     }
-    if routes.iter().flat_map(|route| &route.values).any(|it| it.field.starts_with("externalAuth")) {
-        steps.push(build_step(
-            "Access",
-            RequestVerdict::Unknown,
-            "the service in externalAuth of the route must allow each request",
-        ));
-    }
+    let values = steps.iter().flat_map(|step| &step.values).chain(routes.iter().flat_map(|route| &route.values));
+    steps.extend(steps::describe_checks(values));
     let explanation = RequestExplanation {
         verdict: RequestVerdict::Unknown,
         partial: false,
@@ -116,16 +116,17 @@ fn explain_closure(listener: &GatewayListener) -> ExplainedRoute {
     refuse(None, format!("the connection is closed: {why}"))
 }
 
-fn normalize(url: &GatewayUrl, sample: &SampleRequest) -> Result<SampleRequest, ExplainError> {
+fn build_request(url: &GatewayUrl, sample: &SampleRequest) -> SampleRequest {
     let mut request = sample.clone();
     if url.target.len() > 1 {
-        request = SampleRequest { headers: request.headers, ..SampleRequest::new("GET", &url.target, [])? };
+        request = request.with_target(&url.target);
     }
-    while request.path.contains("//") {
-        request.path = request.path.replace("//", "/");
+    // A route that matches the address of the client gets the verified one. These headers of the sample stand for it.
+    if let Some(address) = ADDRESS_HEADERS.iter().find_map(|name| request.headers.get(*name)).cloned() {
+        request.headers.insert(ROUTED_ADDRESS_HEADER.to_owned(), address);
     }
     request.headers.insert("x-forwarded-proto".to_owned(), url.scheme.clone());
-    Ok(request)
+    request
 }
 
 fn follow_http(
@@ -134,8 +135,7 @@ fn follow_http(
     backends: &mut Backends<'_>,
     request: &SampleRequest,
 ) -> Result<Vec<ExplainedRoute>, ExplainError> {
-    let path = request.path.split(';').next().unwrap_or_default().to_owned();
-    let without_parameters = SampleRequest { path, ..request.clone() };
+    let without_parameters = request.without_path_parameters();
     let Some(selected) = filter.actual.as_ref().and_then(|it| without_parameters.select(it, &Regexes::default()))
     else {
         return Ok(vec![unknown_route()]);
@@ -161,10 +161,20 @@ fn find_tcp_rule(
     listener: &GatewayListener,
     host: &str,
 ) -> Option<PolicyField> {
-    let routes = proxy.rules(MESH_TCP_ROUTE).policies;
-    let covering = attach_routes(&gateway.spec.conf, listener, &routes)
-        .into_iter()
-        .filter(|(name, _)| hostname::covers(name, host));
-    let (_, items) = covering.max_by_key(|(name, _)| hostname::rank(name))?;
-    items.first().map(|item| policy_field(&item.policy, format!("spec.to[{}]", item.rule_index)))
+    let item = list_items(proxy, gateway, listener, host).into_iter().next()?;
+    Some(policy_field(&item.policy, format!("spec.to[{}]", item.rule_index)))
+}
+
+/// The items of the routes that apply to a host, with the highest precedence first.
+fn list_items(
+    proxy: &Configured<'_>,
+    gateway: &GatewayEntry,
+    listener: &GatewayListener,
+    host: &str,
+) -> Vec<RuleOrigin> {
+    let routes = proxy.rules(listener.route_kind()).policies;
+    let attached = attach_routes(&gateway.spec.conf, listener, &routes).into_iter();
+    let mut covering = Vec::from_iter(attached.filter(|(name, _)| hostname::covers(name, host)));
+    covering.sort_by_key(|(name, _)| Reverse(hostname::rank(name)));
+    covering.into_iter().flat_map(|(_, items)| items).collect()
 }

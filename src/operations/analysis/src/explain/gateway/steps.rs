@@ -1,19 +1,21 @@
 //! What a listener checks before it routes a request.
 
-use api_types::RequestVerdict::{Allowed, Denied, Failed, Redirected, Unknown};
-use api_types::{GatewayStep, RequestVerdict};
+use std::collections::BTreeSet;
+
+use api_types::RequestVerdict::{Allowed, Denied, Failed, Unknown};
+use api_types::{EffectiveValue, GatewayStep, RequestVerdict};
 use model::Timestamp;
 use model::kinds::mesh_gateway::{ClientValidationMode, GatewayListener};
 use model::registry::{MESH_FAULT_INJECTION, MESH_RATE_LIMIT};
-use policy::InboundKey;
-use xds::generators::gateway::{AMBIGUOUS_PATH, AMBIGUOUS_SPELLING};
+use policy::{InboundKey, RuleOrigin};
+use xds::generators::gateway::GatewayRefusal;
 use xds::view::GatewayEntry;
 
 use super::certificates::check_certificates;
 use crate::envoy_config::TerminalFilter;
 use crate::explain::generated::Configured;
 use crate::explain::matching::{Regexes, SampleRequest};
-use crate::explain::values::collect_for_inbound;
+use crate::explain::values::{collect_for_gateway_hostname, collect_for_inbound};
 use crate::permissions::{CallerIdentity, InboundAccess};
 
 pub(in crate::explain) fn build_step(label: &str, verdict: RequestVerdict, message: impl Into<String>) -> GatewayStep {
@@ -61,27 +63,31 @@ pub(super) fn check_handshake(
     [of_server].into_iter().chain(of_client).map(|(verdict, message)| build_step("TLS", verdict, message)).collect()
 }
 
-pub(super) fn check_syntax(request: &SampleRequest) -> Option<GatewayStep> {
-    if let Some(name) = request.headers.keys().find(|name| name.contains('_')) {
-        return Some(build_step(
-            "HTTP",
-            Failed,
-            format!("the gateway answers 400: the header {name} has an underscore"),
-        ));
-    }
-    if regex::Regex::new(AMBIGUOUS_PATH).is_ok_and(|it| it.is_match(&request.path)) {
-        return Some(build_step("HTTP", Failed, "the gateway answers 400: a semicolon makes the path ambiguous"));
-    }
-    let has_escaped_slash = ["%2F", "%5C"].iter().any(|it| request.path.to_ascii_uppercase().contains(it));
-    has_escaped_slash.then(|| build_step("HTTP", Redirected, "the gateway redirects to the path without %2F and %5C"))
+/// Whether the gateway refuses the request for its form. `filter` is the connection manager for its host.
+pub(super) fn check_form(filter: &TerminalFilter, request: &SampleRequest) -> Option<GatewayStep> {
+    let selected = request.without_path_parameters().select(filter, &Regexes::default())?;
+    let refusal = selected.iter().find_map(|(route, _)| GatewayRefusal::from_route(route))?;
+    Some(build_step("HTTP", Failed, format!("the gateway answers 400: {:?}", refusal.describe())))
 }
 
-/// Whether the request is another spelling of one that needs authorization. `filter` is the connection manager for its host.
-pub(super) fn check_spelling(filter: &TerminalFilter, request: &SampleRequest) -> Option<GatewayStep> {
-    let message =
-        "the gateway answers 400: a server could take the request for one whose rule has another externalAuth";
-    let selected = request.select(filter, &Regexes::default())?;
-    selected.iter().any(|(route, _)| route.name == AMBIGUOUS_SPELLING).then(|| build_step("HTTP", Failed, message))
+/// The settings that routes have for all requests to a hostname; `None` if there are none.
+pub(super) fn describe_hostname(items: &[RuleOrigin], host: &str) -> Option<GatewayStep> {
+    let values =
+        Vec::from_iter(items.iter().flat_map(|item| collect_for_gateway_hostname(&item.policy, item.rule_index)));
+    let step = build_step("Hostname", Allowed, format!("these settings apply to all requests for {host}"));
+    (!values.is_empty()).then_some(GatewayStep { values, ..step })
+}
+
+/// What the client must be or send, according to the values of a hostname and a rule.
+pub(super) fn describe_checks<'a>(values: impl Iterator<Item = &'a EffectiveValue>) -> Option<GatewayStep> {
+    let conditions = BTreeSet::from_iter(values.filter_map(|value| match value.field.split('.').next()? {
+        "allowedAddresses" => Some("the address of the client must be in allowedAddresses"),
+        "deniedAddresses" => Some("the address of the client must not be in deniedAddresses"),
+        "basicAuth" => Some("the client needs a password from the Secret in basicAuth"),
+        "externalAuth" => Some("the service in externalAuth of the route must allow each request"),
+        _ => None,
+    }));
+    (!conditions.is_empty()).then(|| build_step("Access", Unknown, Vec::from_iter(conditions).join("; ")))
 }
 
 /// Tokens and authorization services; `None` if the listener has neither. It removes the token that the gateway does not forward.

@@ -12,7 +12,7 @@ use crate::explain::generated::{Configured, MeshFacts};
 use crate::explain::matching::{Regexes, SampleRequest};
 use crate::explain::names::ExplainError;
 use crate::explain::outbound::Outbound;
-use crate::explain::request::{NO_TCP_BACKEND, explain_status};
+use crate::explain::request::{NO_TCP_BACKEND, explain_response};
 use crate::route_match::{self, ALL_REQUESTS, is_retry_copy};
 
 /// Each sample is tried on each route. So many are made for single matches, and so many for combinations of two.
@@ -130,7 +130,9 @@ fn follow<'a>(
         match find_response_status(route) {
             None => shares.extend(split(&list_route_clusters(route), percent)?),
             Some(..400) => shares.push((Action::Redirect, percent)),
-            Some(status) => shares.push((Action::Fail(format!("status {status}{}", explain_status(status))), percent)),
+            Some(status) => {
+                shares.push((Action::Fail(format!("status {status}{}", explain_response(route, status))), percent))
+            }
         }
     }
     shares.extend(selected.is_empty().then_some((Action::NoRoute, 100.0)));

@@ -38,7 +38,8 @@ pub(super) async fn fetch(
     let mut all = Assessments::new();
     let mut unmatched = None;
     for mesh in meshes {
-        let path = format!("{}&lost={}&undrain={is_undrain}", build_path(mesh, "_drain-assessment", drain), drain.lost);
+        let selection = build_path(mesh, "_drain-assessment", drain);
+        let path = format!("{selection}&percent={}&lost={}&undrain={is_undrain}", drain.moved_percent(), drain.lost);
         match client.fetch(&path).await {
             Ok(assessment) => drop(all.insert(mesh.clone(), assessment)),
             Err(error) if is_unknown_path(&error) => {

@@ -22,8 +22,8 @@ use crate::commands::{rollout, wait};
 use crate::pages::{self, List};
 use crate::resources::list_path;
 
-/// How long the command waits for proxies to accept a drain without steps. A zone that is down never answers.
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the command waits for proxies to accept a drain without steps.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize)]
 struct StoredDrain {
@@ -66,7 +66,7 @@ pub(super) async fn drain(selection: DrainConf, flags: &DrainFlags, client: &Cli
     };
     let writes = assessments.keys().map(|mesh| DrainWrite { mesh: mesh.clone(), policy: policy.clone() });
     let strategy = (!moving.skip_stages && !drain.lost).then(|| moving.to_strategy()).transpose()?;
-    if !move_calls(&Vec::from_iter(writes), strategy, moving, &settings, client).await? {
+    if !move_calls(drain.whole_zone(), &Vec::from_iter(writes), strategy, moving, &settings, client).await? {
         return Ok(());
     }
     let is_in_other_zone =
@@ -127,7 +127,7 @@ pub(super) async fn undrain(selection: DrainConf, flags: &MoveFlags, client: &Cl
     }
     assessment::check_standbys(&assessments, flags)?;
     let strategy = (!flags.skip_stages).then(|| flags.to_strategy()).transpose()?;
-    if move_calls(&writes, strategy, flags, &settings, client).await? {
+    if move_calls(None, &writes, strategy, flags, &settings, client).await? {
         println!("\nThe drain of {drain} has ended.");
         others.iter().for_each(|other| println!("Note: {other}."));
     }
@@ -148,7 +148,10 @@ async fn list_meshes(flags: &MoveFlags, client: &Client) -> Result<Vec<String>> 
 }
 
 /// Starts the change in all meshes, and then waits for each. Returns `false` if it has only printed the resources.
+///
+/// A zone is often drained because it is down, so `drained_zone` does not have to confirm the change.
 async fn move_calls(
+    drained_zone: Option<&str>,
     writes: &[DrainWrite],
     strategy: Option<RolloutStrategy>,
     flags: &MoveFlags,
@@ -185,22 +188,20 @@ async fn move_calls(
     let mut result = Ok(true);
     for report in &reports {
         // The rollouts of the other meshes go on, so their results are shown too.
-        result = result.and(wait_for_write(report, client).await.map(|()| true));
+        result = result.and(wait_for_write(report, drained_zone, client).await.map(|()| true));
     }
     result
 }
 
-async fn wait_for_write(report: &ApplyReport, client: &Client) -> Result<()> {
+async fn wait_for_write(report: &ApplyReport, drained_zone: Option<&str>, client: &Client) -> Result<()> {
     if let Some(key) = report.rollout.as_ref().and_then(NamedResource::key) {
         return rollout::follow(&key, None, Format::Table, client).await;
     }
     let Some(revision) = report.revision else { return Ok(()) };
-    match wait::for_revision(revision, DELIVERY_TIMEOUT, client).await {
-        // A zone is often drained because it is down, and then it cannot confirm anything.
-        Err(error) if matches!(error.downcast_ref(), Some(NotEverywhere::Late(_))) => eprintln!("Warning: {error}"),
-        result => result?,
+    match drained_zone {
+        Some(zone) => wait::for_other_zones(revision, zone, DELIVERY_TIMEOUT, client).await,
+        None => wait::for_revision(revision, DELIVERY_TIMEOUT, client).await,
     }
-    Ok(())
 }
 
 /// Without steps, the rollout is promoted from its start, so that one form serves both for writes and for deletions.

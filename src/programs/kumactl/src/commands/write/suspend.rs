@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use api_types::WriteRequest;
 use jiff::Timestamp;
 use model::kinds::duration::GoDuration;
-use model::kinds::mesh_suspension::{MeshSuspension, SuspendedPolicy};
+use model::kinds::mesh_suspension::{DURATION_MAX, MeshSuspension, SuspendedPolicy};
 use model::labels::{MESH, ORIGIN, ORIGIN_ZONE};
 use model::registry::MESH_SUSPENSION;
 use serde::Deserialize;
@@ -41,6 +41,11 @@ pub(crate) async fn suspend(flags: &SuspendFlags, client: &Client, now: Timestam
     // The duration of a suspension counts from its creation.
     let elapsed_s = stored.as_ref().map_or(0, |it| (now.as_second() - it.creation_time.as_second()).max(0));
     let duration = GoDuration { nanos: flags.duration.nanos.saturating_add(GoDuration::from_secs(elapsed_s).nanos) };
+    ensure!(
+        elapsed_s == 0 || duration.to_std() <= DURATION_MAX,
+        "--for: a suspension lasts at most 168h, and this one began {} ago: choose a shorter time, or run `kumactl resume` first",
+        GoDuration::from_secs(elapsed_s)
+    );
     let name = stored.map_or_else(|| name_suspension(&policy), |it| it.name);
     let spec = MeshSuspension { policy, duration, reason: flags.reason.clone() };
     if let Some(namespace) = settings.system_namespace() {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::kinds::mesh_gateway::SERVICE_TYPE;
+use model::kinds::mesh_gateway::{GatewayConf, SERVICE_TYPE};
 use model::labels;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -14,6 +14,9 @@ use super::objects::{GatewayView, InfrastructureSpec};
 use crate::annotations::{IGNORE, SIDECAR_INJECTION};
 use crate::injector::SIDECAR;
 use crate::objects::{ObjectMeta, ServiceView, or_default};
+
+/// The default time for which a proxy drains its connections.
+const DRAIN_TIME_S: u64 = 30;
 
 /// The settings for the Pods of Gateways.
 #[derive(Clone, Debug, Default)]
@@ -72,7 +75,7 @@ pub fn is_owned_by_gateway(object: &ObjectMeta, gateway: &str) -> bool {
 pub(super) fn build(
     gateway: &GatewayView,
     mesh: &str,
-    ports: &BTreeSet<u16>,
+    conf: &GatewayConf,
     pods: &GatewayPodSettings,
     workload_labels: &[String],
 ) -> Result<Vec<(InfrastructureKind, Value)>, ReferenceError> {
@@ -95,6 +98,9 @@ pub(super) fn build(
     }
     let mut template = json!({"metadata": metadata, "spec": build_pod_spec(&name, &pods.image)});
     template["metadata"]["labels"][labels::MESH] = mesh.into();
+    if conf.shutdown_delay.is_some() {
+        template["spec"]["terminationGracePeriodSeconds"] = (conf.shutdown_delay().as_secs() + DRAIN_TIME_S).into();
+    }
     // Only the webhook for gateways is called.
     template["metadata"]["labels"][SIDECAR_INJECTION] = "disabled".into();
     (metadata["name"], metadata["ownerReferences"]) = (name.into(), owners);
@@ -102,7 +108,7 @@ pub(super) fn build(
         "spec": {"selector": {"matchLabels": selector}, "template": template}});
 
     metadata["annotations"][IGNORE] = "true".into();
-    let spec = build_service_spec(gateway, ports, &selector)?;
+    let spec = build_service_spec(gateway, &conf.listeners.iter().map(|it| it.port).collect(), &selector)?;
     let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec});
     Ok(InfrastructureKind::ALL.into_iter().zip([account, service, deployment]).collect())
 }

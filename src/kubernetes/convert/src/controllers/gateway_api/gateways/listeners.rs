@@ -172,6 +172,7 @@ fn convert(spec: &ListenerSpec, section: &str) -> Result<GatewayListener, Refere
         tls: tls.transpose()?,
         proxy_protocol: false,
         trusted_hops: 0,
+        trusted_proxies: Vec::new(),
         resources: None,
     };
     let violations = GatewayConf { listeners: vec![listener.clone()], ..GatewayConf::default() }.violations();

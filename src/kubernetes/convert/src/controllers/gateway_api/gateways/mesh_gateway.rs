@@ -8,20 +8,15 @@ use model::{Labels, labels, registry};
 use serde_json::{Value, json};
 
 use super::super::conditions::{ReferenceError, refuse_fields};
+use super::annotations;
 use super::certificates::{CertificateFacts, PemSource, SecretCopies};
 use super::class::GatewayClassView;
 use super::infrastructure::{self, GatewayPodSettings, InfrastructureKind};
 use super::listeners::{GatewayLayout, Listener};
 use super::names::name_mesh_gateway;
 use super::objects::GatewayView;
-use crate::annotations::Annotations;
 use crate::controllers::dataplane::DataplaneSettings;
 use crate::controllers::derived::{DerivedObject, set_managed};
-
-/// On a Gateway: `proxyProtocol` of all listeners.
-const PROXY_PROTOCOL: &str = "gateways.kuma.io/proxy-protocol";
-/// On a Gateway: `trustedHops` of all HTTP and HTTPS listeners.
-const TRUSTED_HOPS: &str = "gateways.kuma.io/trusted-hops";
 
 /// What should exist for a Gateway.
 pub struct ConvertedGateway {
@@ -63,7 +58,7 @@ pub fn convert_gateway(
         Vec::from_iter(parent.listeners.iter().flatten().map(|it| builder.add_listener(object, it)))
     }));
     let unresolved = builder.add_backend_certificate();
-    let infrastructure = builder.apply_annotations().and_then(|()| {
+    let infrastructure = annotations::apply(&gateway.metadata.annotations, &mut builder.conf).and_then(|()| {
         class.and_then(GatewayClassView::find_error).map_or(Ok(()), Err)?;
         refuse_fields("spec", &gateway.spec.other)?;
         if gateway.spec.default_scope.as_ref().is_some_and(|scope| scope != "None") {
@@ -72,8 +67,7 @@ pub fn convert_gateway(
         if listeners.iter().flatten().all(|it| it.refusal.is_some()) {
             return Err(ReferenceError::new("ListenersNotValid", "no listener is valid"));
         }
-        let ports = builder.conf.listeners.iter().map(|it| it.port).collect();
-        infrastructure::build(gateway, mesh, &ports, pods, &settings.workload_labels)
+        infrastructure::build(gateway, mesh, &builder.conf, pods, &settings.workload_labels)
     });
     let ConfBuilder { conf, secrets: SecretCopies { copies: secrets, used: sources, .. }, .. } = builder;
     let mut labels = Labels::from([(labels::GATEWAY.to_owned(), name.clone())]);
@@ -177,15 +171,5 @@ impl ConfBuilder<'_> {
         let (secret, error) = self.secrets.copy_key_pair(self.gateway, reference, "InvalidClientCertificateRef");
         self.conf.backend_certificate = Some(secret);
         error
-    }
-
-    fn apply_annotations(&mut self) -> Result<(), ReferenceError> {
-        let annotations = Annotations(&self.gateway.metadata.annotations);
-        let (proxy_protocol, hops) = (annotations.enabled(PROXY_PROTOCOL), annotations.number(TRUSTED_HOPS));
-        for listener in &mut self.conf.listeners {
-            listener.proxy_protocol = proxy_protocol == Ok(Some(true));
-            listener.trusted_hops = hops.clone().ok().flatten().filter(|_| listener.is_http()).unwrap_or(0);
-        }
-        proxy_protocol.and(hops).map(drop).map_err(|why| ReferenceError::new("InvalidParameters", why.to_string()))
     }
 }

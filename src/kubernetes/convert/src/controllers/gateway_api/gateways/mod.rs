@@ -5,6 +5,7 @@
 //! 3. `infrastructure.rs` describes the objects that run it.
 //! 4. `status.rs` reports on all of these.
 
+mod annotations;
 mod backend_tls;
 mod certificates;
 mod class;

@@ -4,11 +4,18 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::envoy::matcher::string_matcher::MatchPattern;
+use crate::generators::envoy_builders::prefix_match;
+use crate::generators::gateway::GatewayRefusal;
+use crate::proxy_config::digest::digest;
 
-fn build_rule(matched: Value, authorizer: Option<&str>) -> (RouteMatch, Vec<Route>) {
-    let checks = authorizer.map(|name| (CHECKS_FILTER.to_owned(), Any { type_url: name.into(), value: Vec::new() }));
-    let route = Route { typed_per_filter_config: checks.into_iter().collect(), ..Default::default() };
-    (serde_json::from_value(matched).unwrap(), vec![route])
+fn build_rule(matched: Value, authorizer: Option<&str>) -> HostRule {
+    let routes = vec![Route { r#match: Some(prefix_match("/")), ..Default::default() }];
+    HostRule {
+        matched: serde_json::from_value(matched).unwrap(),
+        routes,
+        access: authorizer.map(digest),
+        path_change: None,
+    }
 }
 
 fn match_path_by(kind: &str, value: &str) -> Value {
@@ -29,7 +36,7 @@ fn is_refused(routes: &[Route], request: &str) -> bool {
         let regex = regex::Regex::new(&format!("^(?:{})$", pattern.regex.replace(r"\C*", ".*"))).unwrap();
         value.is_some_and(|value| regex.is_match(value) != condition.invert_match)
     };
-    let mut refusals = routes.iter().filter(|route| route.name == AMBIGUOUS_SPELLING);
+    let mut refusals = routes.iter().filter(|route| GatewayRefusal::from_route(route).is_some());
     refusals.any(|route| route.r#match.as_ref().unwrap().headers.iter().all(holds))
 }
 
@@ -81,10 +88,10 @@ fn other_spellings_of_a_protected_rule_are_refused() {
 }
 
 #[test]
-fn nothing_is_refused_unless_a_later_rule_has_another_authorization() {
+fn other_spellings_pass_unless_a_later_rule_has_another_authorization() {
     for (of_admin, of_others, refused) in [
-        (None, None, [false, false]),
-        (Some("a"), Some("a"), [false, false]),
+        (None, None, [false, true]),
+        (Some("a"), Some("a"), [false, true]),
         (Some("a"), Some("b"), [true, true]),
         (None, Some("b"), [false, true]),
     ] {
@@ -92,5 +99,33 @@ fn nothing_is_refused_unless_a_later_rule_has_another_authorization() {
         let routes = refuse_other_spellings(&[&admin, &build_rule(json!({}), of_others)]);
         let requests = ["GET /%61dmin", "GET /admin/%2e%2e/a"];
         assert_eq!(requests.map(|it| is_refused(&routes, it)), refused, "{of_admin:?} {of_others:?}");
+    }
+}
+
+#[test]
+fn a_path_is_refused_only_where_it_could_leave_its_rule() {
+    let rewriting = HostRule { path_change: Some(PathRewriteType::ReplaceRegexMatch), ..build_rule(json!({}), None) };
+    let cases: [(HostRule, &[&str], &[&str]); 6] = [
+        (build_rule(match_path_by("PathPrefix", "/"), Some("a")), &[], &["/a/../b", "/a%2F..%2Fb", "/a;b/c", "//a"]),
+        (
+            build_rule(match_path_by("PathPrefix", "/a"), None),
+            &["/a/../b", "/a/..;/b"],
+            &["/a/b%2Fc", "/a/b;c/d", "/a//b"],
+        ),
+        (build_rule(match_path_by("Exact", "/a"), None), &["/a;b/c"], &["/a;jsessionid=1", "/a?b;c/d"]),
+        (build_rule(match_path_by("RegularExpression", "/a/[^/]+"), None), &["/a/b%2Fc", r"/a/b\c"], &["/a/b?c=%2F"]),
+        (build_rule(match_path_by("RegularExpression", "/a/.+"), None), &["/a/b;c/d"], &["/a/b%2Fc"]),
+        (rewriting, &["/static../a", "/static%2e.", "/static..?a"], &["/compare/v1...v2", "/a?b=../c"]),
+    ];
+    for (rule, refused, forwarded) in cases {
+        let routes = refuse_other_spellings(&[&rule]);
+        for path in refused.iter().chain(forwarded) {
+            assert_eq!(
+                is_refused(&routes, &format!("GET {path}")),
+                refused.contains(path),
+                "{:?}: {path}",
+                rule.matched
+            );
+        }
     }
 }
