@@ -48,8 +48,7 @@ pub(crate) fn explain_unsupported(resource: &Resource, zone: &str, features: &Fe
         );
     }
     if [MESH_HTTP_ROUTE, ACCESS_ROLE].contains(&kind) {
-        let message =
-            "it runs an earlier release that lacks some of these fields, so it does not get this resource; upgrade it";
+        let message = "it runs an earlier release that lacks some of these fields, so it does not get this resource, and its checks protect nothing there; upgrade it";
         return has_unsupported_rules(resource, features).then(|| message.to_owned());
     }
     let may_select =

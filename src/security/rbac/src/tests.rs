@@ -222,3 +222,20 @@ fn http_to_a_local_port_needs_the_right_to_patch_proxies() {
         assert_eq!(checked.is_ok(), is_allowed, "{user} {protocol}");
     }
 }
+
+#[test]
+fn a_rollout_needs_the_right_to_the_secrets_of_its_routes() {
+    let rules =
+        "{access: [CREATE], types: [MeshHTTPRoute, MeshRollout]}, {access: [READ], types: [Secret], names: [own]}";
+    let state = store(&[role("blog", rules), binding("ada", "roles: [blog]")]);
+    let permissions = load("ada", &Site::universal_zone("east"), &state);
+    for (secret, is_allowed) in [("own", true), ("other", false)] {
+        let item = format!("{{targetRef: {{kind: Mesh}}, default: {{basicAuth: {{secret: {secret}}}}}, rules: []}}");
+        let route =
+            format!("{{targetRef: {{kind: MeshGateway, labels: {{kuma.io/display-name: edge}}}}, to: [{item}]}}");
+        let policy = format!("{{type: MeshHTTPRoute, name: a, spec: {route}}}");
+        let (key, rollout) =
+            admit(&format!("{{type: MeshRollout, mesh: m, name: a, spec: {{policies: [{policy}]}}}}")).unwrap();
+        assert_eq!(permissions.check_write(&state, &key, Some(&rollout.spec), None).is_ok(), is_allowed, "{secret}");
+    }
+}

@@ -5,7 +5,7 @@ use model::kinds::mesh_external_authorization::{AuthorizationProtocol, MeshExter
 use model::kinds::mesh_http_route::MeshHttpRoute;
 use model::kinds::mesh_identity;
 use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy, RolloutStatus};
-use model::kinds::references::{is_reserved_for_tokens, is_stored_secret};
+use model::kinds::references::{is_reserved_for_tokens, is_stored_secret, source_fields};
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, ZONE_MEMBERSHIP};
 use model::kri::display_name;
 use model::labels::{GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, WORKLOAD};
@@ -156,7 +156,7 @@ impl Permissions {
         Ok(())
     }
 
-    /// Checks the write that a rollout will make for one of its policies.
+    /// Checks the write that a rollout will make for one of its policies, and the right to the Secrets that this names.
     pub fn check_staged(
         &self,
         state: &State,
@@ -168,7 +168,12 @@ impl Permissions {
             return self.check_administrator();
         };
         match policy.spec.clone().map(|spec| key.kind.codec.admit(spec)).transpose() {
-            Ok(spec) => self.check_write(state, &key, spec.as_ref(), system_namespace),
+            Ok(spec) => {
+                for name in spec.iter().flat_map(source_fields).filter_map(|field| field.source.secret_name()) {
+                    self.check(&Right::on(AccessVerb::Read, SECRET, mesh, name))?;
+                }
+                self.check_write(state, &key, spec.as_ref(), system_namespace)
+            }
             Err(_) => self.check_administrator(),
         }
     }

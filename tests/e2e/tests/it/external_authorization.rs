@@ -115,6 +115,7 @@ async fn a_service_in_the_mesh_decides_for_the_whole_mesh() -> Result<()> {
         expect(&mesh, 200, "GET", "/slow", "").await?;
         expect(&mesh, 403, "GET", "/deny", "").await?;
         expect(&mesh, 503, "GET", "/fail", "").await?;
+        expect(&mesh, 400, "GET", "/deny/..%2f..%2fhealth", "").await?;
         for path in ["/", "/user"].repeat(5) {
             expect(&mesh, 200, "GET", path, "x-user: root\r\nx_user: root\r\nx-kuma-caller-id: root\r\n").await?;
             let seen = application.last_request();

@@ -42,7 +42,9 @@ pub fn read(text: &[u8]) -> Result<String, HtpasswdError> {
                 .is_some_and(|it| it.len() == SHA1_LEN)
         };
         let is_name = |name: &str| !name.is_empty() && name == name.trim() && !name.contains(char::is_control);
-        let entry = line.split_once(':').filter(|(name, hash)| is_name(name) && is_sha1(hash));
+        // A comment may follow the hash.
+        let mut fields = line.split(':');
+        let entry = fields.next().zip(fields.next()).filter(|(name, hash)| is_name(name) && is_sha1(hash));
         let (name, hash) = entry.ok_or(HtpasswdError::Unsupported(number))?;
         if users.insert(name, hash).is_some() {
             return Err(HtpasswdError::Repeated(number));
@@ -60,7 +62,7 @@ mod tests {
     fn a_list_is_read_completely_or_refused() {
         let ada = "ada:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=";
         for (text, expected) in [
-            (format!("# admins\r\n{ada}\r\n\r\n"), Ok(format!("{ada}\n"))),
+            (format!("# admins\r\n{ada}:Ada\r\n\r\n"), Ok(format!("{ada}\n"))),
             (format!("{ada}\nbob:$apr1$salt$hash"), Err(HtpasswdError::Unsupported(2))),
             ("bob:{SHA}c2hvcnQ=".to_owned(), Err(HtpasswdError::Unsupported(1))),
             (format!("{ada}\n{ada}"), Err(HtpasswdError::Repeated(2))),

@@ -183,12 +183,11 @@ impl HttpRouteRuleConf {
         self.gateway.list_access_fields().chain(is_closed.then_some("directResponse"))
     }
 
-    /// A text that is equal for rules that admit the same clients; `None` if the rule admits all.
+    /// A text that is equal for rules that admit the same clients at the same rate; `None` if the rule admits all.
     pub fn describe_access(&self) -> Option<String> {
-        let GatewaySettings { allowed_addresses, denied_addresses, basic_auth, external_auth, .. } = &self.gateway;
+        let checks = GatewaySettings { max_body_size: None, compress: None, error_pages: None, ..self.gateway.clone() };
         let fields = Vec::from_iter(self.list_access_fields());
-        (!fields.is_empty())
-            .then(|| format!("{:?}", (fields, allowed_addresses, denied_addresses, basic_auth, external_auth)))
+        (!fields.is_empty() || checks.client_rate_limit.is_some()).then(|| format!("{:?}", (fields, checks)))
     }
 
     /// How its redirects and rewrites change the path.

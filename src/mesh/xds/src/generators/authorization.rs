@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use envoy_types::pb::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
 use model::kinds::mesh_external_authorization::{AuthorizationProtocol, ExternalAuthorizationConf};
+use model::kinds::mesh_traffic_permission::build_dot_segment_regex;
 
 use super::envoy_builders::{match_header, static_cluster, workload_http_options};
 use crate::envoy::core::grpc_service::{EnvoyGrpc, TargetSpecifier};
@@ -18,6 +19,7 @@ use crate::envoy::http::ext_authz::v3::{
 use crate::envoy::http::fault::v3::{FaultAbort, HttpFault, fault_abort::ErrorType};
 use crate::envoy::matcher::string_matcher::MatchPattern;
 use crate::envoy::matcher::{ListStringMatcher, StringMatcher};
+use crate::envoy::route::HeaderMatcher;
 use crate::envoy::types::{FractionalPercent, HttpStatus, StatusCode};
 use crate::envoy::{Any, UInt32Value, duration, pack, socket_address};
 use crate::protocol::Protocol;
@@ -35,12 +37,16 @@ const SET_COOKIE: &str = "set-cookie";
 const MISSING_CLUSTER: &str = "system_authorization_missing";
 /// An HTTP service cannot use `x-forwarded-client-cert`, which its own proxy replaces. Envoy leaves out an empty value.
 const CALLER_HEADER: (&str, &str) = ("x-kuma-caller-id", "%DOWNSTREAM_PEER_URI_SAN%");
+/// The path and query without the prefix of the service. A sign-in service returns a browser there.
+const TARGET_HEADER: (&str, &str) = ("x-forwarded-uri", "%REQ(:PATH)%");
 
 /// The HTTP filters, in order, that ask the service in each of these clusters. `names_caller` must be false where client
 /// certificates are not those of the mesh.
 pub(crate) fn build_filters(services: &[(Arc<ExternalAuthorizationConf>, String)], names_caller: bool) -> Vec<Any> {
     let forwards_body = services.iter().any(|(conf, _)| conf.forward_body.is_some());
     let mut filters = Vec::from_iter(forwards_body.then(refuse_upgrades_with_body));
+    // A gateway refuses these paths in its routes.
+    filters.extend((names_caller && !services.is_empty()).then(refuse_dot_segments));
     filters.extend(services.iter().map(|(conf, cluster)| pack(&build_check(conf, cluster, names_caller))));
     filters
 }
@@ -52,9 +58,19 @@ pub(crate) fn list_protected_headers(conf: &ExternalAuthorizationConf) -> impl I
 
 /// Envoy sends no body of such a request to the service, but the application would read it.
 fn refuse_upgrades_with_body() -> Any {
+    refuse(vec![match_header("upgrade", r"\C*"), match_header("content-length", r"0*[^0]\C*")])
+}
+
+/// The service and the application may resolve `/../health` differently, and it would leave the prefix of an HTTP service.
+fn refuse_dot_segments() -> Any {
+    refuse(vec![match_header(":path", &build_dot_segment_regex())])
+}
+
+/// Answers 400 to the requests with all these headers.
+fn refuse(headers: Vec<HeaderMatcher>) -> Any {
     let percentage = Some(FractionalPercent { numerator: 100, ..Default::default() });
     pack(&HttpFault {
-        headers: vec![match_header("upgrade", r"\C*"), match_header("content-length", r"0*[^0]\C*")],
+        headers,
         abort: Some(FaultAbort { percentage, error_type: Some(ErrorType::HttpStatus(400)), ..Default::default() }),
         ..Default::default()
     })
@@ -123,9 +139,10 @@ fn build_http_service(
     timeout: Duration,
     names_caller: bool,
 ) -> Services {
-    let (http, (key, value)) = (conf.http.clone().unwrap_or_default(), CALLER_HEADER);
+    let http = conf.http.clone().unwrap_or_default();
+    let (key, value) = if names_caller { CALLER_HEADER } else { TARGET_HEADER };
     let is_cookie = |name: &str| name.eq_ignore_ascii_case(SET_COOKIE);
-    let caller = HeaderValue { key: key.to_owned(), value: value.to_owned(), ..Default::default() };
+    let added = HeaderValue { key: key.to_owned(), value: value.to_owned(), ..Default::default() };
     Services::HttpService(HttpService {
         server_uri: Some(HttpUri {
             uri: cluster.to_owned(),
@@ -133,10 +150,7 @@ fn build_http_service(
             http_upstream_type: Some(HttpUpstreamType::Cluster(cluster.to_owned())),
         }),
         path_prefix: http.path.unwrap_or_default(),
-        authorization_request: Some(AuthorizationRequest {
-            headers_to_add: Vec::from_iter(names_caller.then_some(caller)),
-            ..Default::default()
-        }),
+        authorization_request: Some(AuthorizationRequest { headers_to_add: vec![added], ..Default::default() }),
         authorization_response: Some(AuthorizationResponse {
             allowed_upstream_headers: match_names(http.allowed_response_headers.iter().filter(|it| !is_cookie(it))),
             allowed_client_headers_on_success: match_names([SET_COOKIE.to_owned()].iter()),

@@ -23,7 +23,7 @@ const PAGE: &str = include_str!("../../../../../docs/tasks/gateway/nginx.md");
 const USERS: &str = "ada:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=\n";
 
 /// The arguments of `curl` after the start of the URL, and a text in its output.
-const SHOP_REQUESTS: [(&str, &str); 18] = [
+const SHOP_REQUESTS: [(&str, &str); 20] = [
     ("/", "strict-transport-security: max-age=31536000"),
     ("/", "set-cookie: sticky="),
     ("/ --tls-max 1.2", "alert protocol version"),
@@ -33,9 +33,11 @@ const SHOP_REQUESTS: [(&str, &str); 18] = [
     ("/page --compressed", "content-encoding: gzip"),
     ("/cookies", "set-cookie: large=x"),
     ("/broken", "<h1>We will be back soon</h1>"),
-    ("/api/a?b --data-binary @2mib", "/a?b with 2097152 bytes"),
+    ("/api/a?b --data-binary @2mib", "/v2/a?b with 2097152 bytes"),
     ("/api -H origin:https://app.example.com", "access-control-allow-origin: https://app.example.com"),
-    ("/api/never", " 504 "),
+    ("/api/never -H origin:https://app.example.com", "access-control-allow-origin: https://app.example.com"),
+    ("/admin -H x-forwarded-for:192.0.2.9:4711", "without a port"),
+    ("/%6cogin", " 400 "),
     ("/users/7/avatar?size=2", "/avatars/7.png?size=2 with"),
     ("/admin/a -H x-forwarded-for:192.0.2.9", " 200 "),
     ("/admin/a -H x-forwarded-for:192.0.2.9 --interface 127.0.0.2", " 403 "),
@@ -51,7 +53,7 @@ fn build_shop() -> Router {
         .route("/page", get(Html("a".repeat(2000))))
         .route("/cookies", get(AppendHeaders([("set-cookie", format!("large={}", "x".repeat(16_000)))])))
         .route("/broken", get((StatusCode::BAD_GATEWAY, "a stack trace")))
-        .route("/never", get(std::future::pending::<()>))
+        .route("/v2/never", get(std::future::pending::<()>))
         .fallback(describe)
         .layer(DefaultBodyLimit::disable())
 }
@@ -62,7 +64,8 @@ fn build_sign_in() -> Router {
         if headers.contains_key("cookie") {
             AppendHeaders([("x-auth-request-user", "ada"), ("set-cookie", "session=renewed")]).into_response()
         } else {
-            Redirect::to("https://provider.test/").into_response()
+            Redirect::to(&format!("https://provider.test{}", headers["x-forwarded-uri"].to_str().unwrap_or_default()))
+                .into_response()
         }
     }))
 }
@@ -98,7 +101,7 @@ async fn the_examples_of_the_manual_work_together() -> Result<()> {
         ("staging", "/a/b", r#"www-authenticate: Basic realm="Restricted""#),
         ("staging", "/ -u ada:wrong", " 401 "),
         ("staging", "/ -u ada:secret -H x-forwarded-user:root", r#""x-forwarded-user": "ada""#),
-        ("reports", "/", "location: https://provider.test/"),
+        ("reports", "/a?b", "location: https://provider.test/a?b"),
         ("reports", "/ -b session=old", "< set-cookie: session=renewed"),
         ("reports", "/ -b session=old -H x_auth_request_user:root", r#""x-auth-request-user": "ada""#),
         ("old", "/a", "legacy: GET /a "),

@@ -190,6 +190,10 @@ impl RegexRewrite {
     pub(super) fn violations(&self) -> Violations {
         let mut violations = Violations::new();
         rules::expression(&mut violations, "pattern", &self.pattern);
+        if violations.is_empty() {
+            // An open `\Q` would swallow the anchor.
+            rules::expression(&mut violations, "pattern", &self.to_re2().0);
+        }
         let groups = regex::bytes::RegexBuilder::new(&self.pattern).build().map(|regex| regex.captures_len() - 1);
         let references = self.substitution.split('$').skip(1).map(|part| part.chars().next()?.to_digit(10));
         let references = references.collect::<Option<Vec<_>>>();

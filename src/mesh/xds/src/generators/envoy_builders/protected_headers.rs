@@ -23,6 +23,9 @@ const OTHER_SEPARATOR: &str = "[^a-z0-9-]";
 /// The separators that known servers confuse.
 const KNOWN_SEPARATORS: [&str; 3] = ["-", "_", "."];
 
+/// Envoy rejects a regular expression that is too large.
+const SPELLINGS_IN_REGEX_MAX: usize = 64;
+
 /// Names that are removed from the headers and trailers of requests.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ProtectedHeaders {
@@ -124,7 +127,8 @@ impl ProtectedHeaders {
                 .map(|name| HeaderMutation { action: Some(Action::Remove(name.clone())) })
                 .collect();
         }
-        Vec::from_iter(spellings.iter().cloned().reduce(|all, next| format!("{all}|{next}")).map(remove_matching))
+        let all = Vec::from_iter(spellings.iter().map(String::as_str));
+        all.chunks(SPELLINGS_IN_REGEX_MAX).map(|some| remove_matching(some.join("|"))).collect()
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Anybody can download slowly from a gateway. Each proxy on the way then holds one HTTP/2 window of the response, because Envoy uses
 //! its own window also as the limit of what it buffers for sending. A window is also all that a stream transfers in one round trip,
-//! so a proxy with more memory gets larger ones. With the shares below, a thousand slow downloads take less than half of the memory.
+//! so a proxy with more memory gets larger ones. With the shares below, a thousand slow downloads take about half of the memory.
 
 use crate::bootstrap::ProxyMetadata;
 use crate::envoy::UInt32Value;
@@ -49,7 +49,7 @@ impl MemoryBudget {
     /// The window for uploads from clients, whose round trips are the longest. A slow network fills the buffer of the connection
     /// first, so only a client that stops reading one stream makes the gateway hold this much.
     pub(super) fn client_window(self) -> u32 {
-        self.share_window(1024, 4 << 20)
+        self.share_window(680, 4 << 20)
     }
 
     /// Applies the budget to the clusters of a gateway's route.
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn windows_grow_with_the_memory_between_their_limits() {
-        for (memory_mib, window_kib) in [(32, 64), (512, 512), (1000, 512), (1024, 1024), (1 << 20, 4096)] {
+        for (memory_mib, window_kib) in [(32, 64), (512, 771), (1000, 771), (1024, 1542), (1 << 20, 4096)] {
             assert_eq!(MemoryBudget::new(memory_mib << 20).client_window() >> 10, window_kib, "{memory_mib} MiB");
         }
     }

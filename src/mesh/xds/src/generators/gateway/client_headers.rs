@@ -11,7 +11,7 @@ use crate::envoy::core::TypedExtensionConfig;
 use crate::envoy::core::header_value_option::HeaderAppendAction::{self, AddIfAbsent, OverwriteIfExistsOrAdd};
 use crate::envoy::hcm::{HttpConnectionManager, HttpFilter};
 use crate::envoy::http::header_mutation::v3::{HeaderMutation as MutationFilter, Mutations};
-use crate::envoy::http::header_to_metadata::v3::{Config as HeaderToMetadata, config as to_metadata};
+use crate::envoy::http::header_to_metadata::v3::config as to_metadata;
 use crate::envoy::matcher::{RegexMatchAndSubstitute, RegexMatcher};
 use crate::envoy::{Any, BoolValue, pack, parse_cidr_ranges};
 use crate::generators::envoy_builders::header_option;
@@ -60,15 +60,17 @@ pub(super) fn detect_client(hcm: &mut HttpConnectionManager, listener: &GatewayL
         vec![name_extension("untrusted_headers", pack(&EarlyMutation { mutations }))];
 }
 
-/// The first filters of a connection manager.
+/// The first filter of a connection manager.
+pub(super) fn remove_untrusted_trailers() -> HttpFilter {
+    ProtectedHeaders::default().with_trailers(match_untrusted_names(false)).build_filter()
+}
+
+/// The filters that set these headers. They follow [`read_requested_port`].
 pub(super) fn build_filters(listener: &GatewayListener) -> Vec<HttpFilter> {
     let address = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%";
     let mut mutations = Vec::from(ADDRESS_HEADERS.map(|name| set_header(name, address, OverwriteIfExistsOrAdd)));
     mutations.push(set_header("x-forwarded-host", "%REQ(:AUTHORITY)%", AddIfAbsent));
-    let mut filters = vec![
-        ProtectedHeaders::default().with_trailers(match_untrusted_names(false)).build_filter(),
-        name_filter("kuma.filters.http.requested_port", read_requested_port()),
-    ];
+    let mut filters = Vec::new();
     let proxies = parse_cidr_ranges(listener.forwarding_proxies());
     if !proxies.is_empty() {
         let config = run_unless(is_from_peers(proxies), mutate_requests(describe_direct_request(listener)));
@@ -94,7 +96,8 @@ fn describe_direct_request(listener: &GatewayListener) -> Vec<HeaderMutation> {
     headers.map(|(name, value)| set_header(name, value, OverwriteIfExistsOrAdd)).into()
 }
 
-fn read_requested_port() -> Any {
+/// The rule that copies the port in `Host` to the dynamic metadata.
+pub(super) fn read_requested_port() -> to_metadata::Rule {
     let pattern = Some(RegexMatcher { regex: r"^(?:.*:(\d+)|.*)$".to_owned(), ..Default::default() });
     let port = to_metadata::KeyValuePair {
         metadata_namespace: FAILURE_NAMESPACE.to_owned(),
@@ -102,9 +105,7 @@ fn read_requested_port() -> Any {
         regex_value_rewrite: Some(RegexMatchAndSubstitute { pattern, substitution: r"\1".to_owned() }),
         ..Default::default()
     };
-    let rule =
-        to_metadata::Rule { header: ":authority".to_owned(), on_header_present: Some(port), ..Default::default() };
-    pack(&HeaderToMetadata { request_rules: vec![rule], ..Default::default() })
+    to_metadata::Rule { header: ":authority".to_owned(), on_header_present: Some(port), ..Default::default() }
 }
 
 /// A regular expression for the names that a client must not send.

@@ -24,6 +24,8 @@ use crate::resource_set::FilterStage;
 
 /// Applications may take other spellings, such as `a.com:1:2`, for a name whose own listener or routes they have escaped.
 const HOST: &str = r"(?:[\w-]+(?:\.[\w-]+)*|\[[0-9a-fA-F:.]+\])(?::\d+)?";
+/// Envoy takes the address of the trusted proxy instead of one with a port, and does not find a mapped one in IPv4 ranges.
+const UNREADABLE_ADDRESS: &str = r"(?i)\C*(?:\.\d+:|\]|::ffff:)\C*";
 /// Asks the client for another connection (RFC 9110, section 15.5.20).
 const MISDIRECTED_REQUEST: u32 = 421;
 
@@ -34,6 +36,10 @@ pub(crate) struct HostRule {
     pub(crate) routes: Vec<Route>,
     /// A hash of the fields that decide who may call; `None` if everybody may.
     pub(crate) access: Option<InputsHash>,
+    /// Whether the rule has an address list or a rate limit for each client.
+    pub(crate) reads_address: bool,
+    /// Whether the rule asks an authorization service.
+    pub(crate) is_authorized: bool,
     /// How the rule changes the path.
     pub(crate) path_change: Option<PathRewriteType>,
 }
@@ -61,7 +67,13 @@ pub(crate) fn build_host(
         let other_method = HeaderMatcher { invert_match: true, ..match_header(":method", "GET") };
         routes.push(GatewayRefusal::UpgradeWithoutGet.build_route(vec![match_header("upgrade", r"\C*"), other_method]));
     }
-    routes.extend(refuse_other_spellings(rules));
+    let trusts_proxies = listener.trusted_hops > 0 || !listener.forwarding_proxies().is_empty();
+    if trusts_proxies && (filters.reads_address() || rules.iter().any(|rule| rule.reads_address)) {
+        routes.push(
+            GatewayRefusal::UnreadableAddress.build_route(vec![match_header("x-forwarded-for", UNREADABLE_ADDRESS)]),
+        );
+    }
+    routes.extend(refuse_other_spellings(rules, !filters.checks.is_empty()));
     routes.iter_mut().for_each(|route| adapt_redirect(route, listener));
     filters.add_to("host", &mut filter_configs);
     VirtualHost {

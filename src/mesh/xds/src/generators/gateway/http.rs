@@ -7,14 +7,14 @@ use model::kinds::mesh_gateway::GatewayListener;
 use model::kinds::mesh_http_route::RESPONSE_BODY_MAX;
 
 use super::buffers::MemoryBudget;
-use super::client_headers;
-use super::responses::hide_internal_errors;
-use super::settings::{BODY_LIMIT_FILTER, CHECKS_FILTER};
+use super::client_headers::{self, name_extension};
+use super::responses::{KEPT_HEADERS, hide_internal_errors};
+use super::settings::{BODY_LIMIT_FILTER, CHECKS_FILTER, PAGES_FILTER};
 use crate::envoy::core::{Http2ProtocolOptions, HttpProtocolOptions};
 use crate::envoy::hcm::http_connection_manager::{PathWithEscapedSlashesAction, UpgradeConfig};
 use crate::envoy::hcm::{HttpConnectionManager, HttpFilter, http_filter::ConfigType};
 use crate::envoy::http::cors::v3::Cors;
-use crate::envoy::http::filter_chain::v3::FilterChainConfig;
+use crate::envoy::http::filter_chain::v3::{FilterChain, FilterChainConfig};
 use crate::envoy::http::header_to_metadata::v3::{Config as HeaderToMetadata, config as to_metadata};
 use crate::envoy::http::local_ratelimit::v3::LocalRateLimit;
 use crate::envoy::http::router::v3::Router;
@@ -26,7 +26,7 @@ use crate::generators::internal_addresses::InternalAddresses;
 use crate::names;
 use crate::resource_set::FilterStage;
 
-/// The dynamic metadata that takes the place of [`PROXY_FAILURE_HEADER`], which clients must not see.
+/// The dynamic metadata that takes the place of [`PROXY_FAILURE_HEADER`], which clients must not see. It has other headers too.
 pub(crate) const FAILURE_NAMESPACE: &str = "kuma.gateway";
 
 /// The upgrades of servers that are commonly published, besides those that every proxy passes. Envoy needs a list of them.
@@ -75,7 +75,7 @@ pub(crate) fn build_connection_manager(
             initial_connection_window_size: number(budget.client_window() * PARALLEL_UPLOADS),
             ..Default::default()
         }),
-        http_filters: [client_headers::build_filters(listener), build_filters()].concat(),
+        http_filters: build_filters(listener),
         ..workload_connection_manager(&names::gateway(listener.port), &InternalAddresses::none(), routes)
     };
     client_headers::detect_client(&mut hcm, listener);
@@ -96,18 +96,22 @@ pub(super) fn name_filter(name: &str, config: Any) -> HttpFilter {
 }
 
 /// A CORS preflight request has no token, and a limited request should cost no check. Responses pass the filters in reverse order.
-fn build_filters() -> Vec<HttpFilter> {
-    let key = PROXY_FAILURE_HEADER.to_owned();
-    let mark = to_metadata::KeyValuePair {
-        metadata_namespace: FAILURE_NAMESPACE.to_owned(),
-        key: key.clone(),
+fn build_filters(listener: &GatewayListener) -> Vec<HttpFilter> {
+    let default_filter_chain =
+        Some(FilterChain { filters: vec![name_extension("internal_errors", hide_internal_errors())] });
+    let copied_headers = HeaderToMetadata {
+        request_rules: vec![client_headers::read_requested_port()],
+        response_rules: KEPT_HEADERS.map(copy_to_metadata).into(),
         ..Default::default()
     };
-    let hide_mark =
-        to_metadata::Rule { header: key, on_header_present: Some(mark), remove: true, ..Default::default() };
+    let first = vec![
+        client_headers::remove_untrusted_trailers(),
+        name_filter(PAGES_FILTER, pack(&FilterChainConfig { default_filter_chain })),
+        name_filter("kuma.filters.http.copied_headers", pack(&copied_headers)),
+    ];
+    let hide_mark = to_metadata::Rule { remove: true, ..copy_to_metadata(PROXY_FAILURE_HEADER) };
     let is_upgrade = all_of(vec![has_request_header("upgrade"), not(has_request_header("content-length"))]);
-    vec![
-        name_filter("kuma.filters.http.internal_errors", hide_internal_errors()),
+    let last = vec![
         FilterStage::Cors.filter(pack(&Cors {})),
         FilterStage::RateLimit
             .filter(pack(&LocalRateLimit { stat_prefix: "rate_limit".to_owned(), ..Default::default() })),
@@ -118,5 +122,12 @@ fn build_filters() -> Vec<HttpFilter> {
             pack(&HeaderToMetadata { response_rules: vec![hide_mark], ..Default::default() }),
         ),
         FilterStage::Router.filter(pack(&Router { suppress_envoy_headers: true, ..Default::default() })),
-    ]
+    ];
+    [first, client_headers::build_filters(listener), last].concat()
+}
+
+fn copy_to_metadata(header: &str) -> to_metadata::Rule {
+    let metadata_namespace = FAILURE_NAMESPACE.to_owned();
+    let entry = to_metadata::KeyValuePair { metadata_namespace, key: header.to_owned(), ..Default::default() };
+    to_metadata::Rule { header: header.to_owned(), on_header_present: Some(entry), ..Default::default() }
 }

@@ -21,6 +21,9 @@ use crate::generators::tls::inline_bytes;
 const BAD_REQUEST: u32 = 400;
 /// The statuses with which proxies report that they got no response from a backend.
 const GATEWAY_ERRORS: [u32; 3] = [502, 503, 504];
+/// The headers of a response that its replacement keeps. Without the first two, a script could not read the status.
+pub(super) const KEPT_HEADERS: [&str; 3] =
+    ["access-control-allow-origin", "access-control-allow-credentials", "retry-after"];
 const UNAVAILABLE_TEXT: &str = "The service is not available. Try again later.\n";
 
 /// Why a gateway answers 400 instead of forwarding a request.
@@ -30,10 +33,17 @@ pub enum GatewayRefusal {
     AmbiguousPath,
     AmbiguousSpelling,
     UpgradeWithoutGet,
+    UnreadableAddress,
 }
 
 impl GatewayRefusal {
-    const ALL: [Self; 4] = [Self::MalformedHost, Self::AmbiguousPath, Self::AmbiguousSpelling, Self::UpgradeWithoutGet];
+    const ALL: [Self; 5] = [
+        Self::MalformedHost,
+        Self::AmbiguousPath,
+        Self::AmbiguousSpelling,
+        Self::UpgradeWithoutGet,
+        Self::UnreadableAddress,
+    ];
 
     /// The refusal that a generated route stands for.
     pub fn from_route(route: &Route) -> Option<Self> {
@@ -47,6 +57,7 @@ impl GatewayRefusal {
             Self::AmbiguousPath => "ambiguous_path",
             Self::AmbiguousSpelling => "ambiguous_spelling",
             Self::UpgradeWithoutGet => "upgrade_without_GET",
+            Self::UnreadableAddress => "port_or_mapped_address_in_x-forwarded-for",
         }
     }
 
@@ -57,6 +68,9 @@ impl GatewayRefusal {
             Self::AmbiguousPath => "The path is ambiguous: a server could resolve it to one that has another route",
             Self::AmbiguousSpelling => "The spelling of this path, method, query or header is ambiguous",
             Self::UpgradeWithoutGet => "An upgrade needs the method GET",
+            Self::UnreadableAddress => {
+                "X-Forwarded-For must have plain IP addresses, without a port or the prefix ::ffff:"
+            }
         }
     }
 
@@ -111,13 +125,13 @@ fn has_status(statuses: &[u32]) -> Option<Predicate> {
 
 fn replace_responses<'a>(pages: impl IntoIterator<Item = (Predicate, &'a ResponseContent)>) -> Any {
     let matchers = pages.into_iter().map(|(predicate, content)| {
+        let kept = KEPT_HEADERS.map(|name| (name, format!("%DYNAMIC_METADATA({FAILURE_NAMESPACE}:{name})%")));
+        let headers = kept.into_iter().chain([("content-type", content.content_type().to_owned())]);
         let policy = LocalResponsePolicy {
             body: Some(inline_bytes(content.body.as_bytes())),
-            response_headers_to_add: vec![header_option(
-                "content-type",
-                content.content_type(),
-                OverwriteIfExistsOrAdd,
-            )],
+            response_headers_to_add: headers
+                .map(|(name, value)| header_option(name, &value, OverwriteIfExistsOrAdd))
+                .collect(),
             response_code_details_action: Some(ResponseCodeDetailsAction::PreserveResponseCodeDetails(true)),
             ..Default::default()
         };

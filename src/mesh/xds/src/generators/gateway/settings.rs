@@ -1,6 +1,6 @@
 //! The HTTP filters for the settings of a hostname or a rule.
 //!
-//! The connection manager has two filters that run whatever the host and the route of a request list for them. The filters of both
+//! The connection manager has three filters that run whatever the host and the route of a request list for them. The filters of both
 //! levels run, except that one of a route replaces the one of the host with the same name.
 
 use std::collections::HashMap;
@@ -32,10 +32,13 @@ use crate::generators::envoy_builders::build_bucket;
 use crate::generators::envoy_builders::protected_headers::ProtectedHeaders;
 use crate::generators::tls::inline_bytes;
 
-/// Runs the checks, the compression and the error pages.
+/// Runs the checks and the compression.
 pub(super) const CHECKS_FILTER: &str = "kuma.filters.http.checks";
 /// Runs the limit of the body, except for upgraded connections.
 pub(super) const BODY_LIMIT_FILTER: &str = "kuma.filters.http.body_limit";
+
+/// Runs the error pages. It gets a response after the CORS filter.
+pub(super) const PAGES_FILTER: &str = "kuma.filters.http.error_pages";
 
 /// The application learns the name of the user from this header.
 const USER_HEADER: &str = "x-forwarded-user";
@@ -126,10 +129,12 @@ impl GatewayFilters {
     pub(crate) fn add_to(&self, level: &str, filter_configs: &mut HashMap<String, Any>) {
         let checks =
             self.limits.iter().chain(&self.checks).enumerate().map(|(index, it)| (format!("{level}.{index}"), it));
-        let replaceable = [("compression", &self.compression), ("error_pages", &self.error_pages)];
-        let replaceable = replaceable.into_iter().filter_map(|(name, it)| Some((name.to_owned(), it.as_ref()?)));
-        if let Some(config) = list_filters(checks.chain(replaceable)) {
-            filter_configs.insert(CHECKS_FILTER.to_owned(), config);
+        let compression = self.compression.iter().map(|it| ("compression".to_owned(), it));
+        let pages = self.error_pages.iter().map(|it| ("pages".to_owned(), it));
+        for (name, config) in
+            [(CHECKS_FILTER, list_filters(checks.chain(compression))), (PAGES_FILTER, list_filters(pages))]
+        {
+            filter_configs.extend(config.map(|config| (name.to_owned(), config)));
         }
         let body_limit = self.max_body_bytes.and_then(|value| match value {
             0 => Some(disable_filter()),
@@ -143,9 +148,14 @@ impl GatewayFilters {
         protected.add_to_routes(filter_configs);
     }
 
+    /// Whether any filter decides by the address of the client.
+    pub(crate) fn reads_address(&self) -> bool {
+        !self.limits.is_empty()
+    }
+
     /// Whether any filter can refuse a request for who sends it.
     pub(crate) fn has_checks(&self) -> bool {
-        !self.limits.is_empty() || !self.checks.is_empty()
+        self.reads_address() || !self.checks.is_empty()
     }
 }
 

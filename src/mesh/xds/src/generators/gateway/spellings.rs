@@ -7,6 +7,7 @@
 //! Paths also decide what is published at all: `/public/../admin` must not reach a backend by the rule for `/public`. A hostname that
 //! forwards all paths alike gets no refusals.
 
+use model::envoy::re2;
 use model::kinds::mesh_http_route::{
     HeaderMatch, HeaderMatchType, PathMatch, PathMatchType, PathRewriteType, QueryParamMatch, QueryParamMatchType,
     RouteMatch,
@@ -37,14 +38,15 @@ const UNUSUAL_PATH: &str = r"(?i)[^?]*(?:%2[1-9a-f]|%[3-7][0-9a-f]|%00|//|[;\\])
 const BEFORE_PARAMETER: &str = r"(?i)[^?]*\?(?:.*[&;])?";
 const AFTER_PARAMETER: &str = "(?:[&;#].*)?";
 
-/// The routes of a host in their order, with the refusals between them.
-pub(super) fn refuse_other_spellings(rules: &[&HostRule]) -> Vec<Route> {
+/// The routes of a host in their order, with the refusals between them. `host_has_checks` if a check applies to all its rules.
+pub(super) fn refuse_other_spellings(rules: &[&HostRule], host_has_checks: bool) -> Vec<Route> {
     let last_access = rules.last().and_then(|rule| rule.access);
     // The rules after this position all have the same checks, so it does not matter which of them gets a request.
     let last_different = rules.iter().rposition(|rule| rule.access != last_access);
     let mut all = Vec::new();
     let mut header_names = Vec::new();
-    if rules.iter().any(|rule| depends_on_path(rule)) {
+    // An authorization service gets the path after its own prefix, so `/../health` would reach another of its pages.
+    if host_has_checks || rules.iter().any(|rule| rule.is_authorized || depends_on_path(rule)) {
         all.push(AmbiguousPath.build_route(vec![match_header(":path", &build_dot_segment_regex())]));
     }
     if last_different.is_some() {
@@ -98,7 +100,7 @@ fn refuse_repeated_parameters(matched: &RouteMatch) -> impl Iterator<Item = Rout
     matched.query_params.iter().flatten().filter_map(|parameter| {
         let name = spell_parameter_name(&parameter.name);
         let regex = format!("{BEFORE_PARAMETER}{name}(?:=.*)?[&;]{name}(?:[=&;#].*)?");
-        build_refusal_for(matched, [match_header(":path", &regex)])
+        build_refusal_for(matched, [match_composed(":path", &regex)])
     })
 }
 
@@ -135,7 +137,7 @@ fn match_path(PathMatch { kind, value }: &PathMatch) -> Option<Vec<HeaderMatcher
         ],
         PathMatchType::Unknown(_) => return None,
     };
-    Some(regexes.iter().map(|regex| match_header(":path", regex)).collect())
+    Some(regexes.iter().map(|regex| match_composed(":path", regex)).collect())
 }
 
 /// The whole segments with which all paths of a regular expression start.
@@ -175,7 +177,7 @@ fn match_header_value(header: &HeaderMatch) -> Option<HeaderMatcher> {
         HeaderMatchType::RegularExpression => remove_anchors(&header.value).to_owned(),
         HeaderMatchType::Unknown(_) => return None,
     };
-    Some(match_header(&header.name, &format!(r"(?i)(?:\C*,\s*)?(?:{value})\.?(?:\s*[,;:]\C*)?")))
+    Some(match_composed(&header.name, &format!(r"(?i)(?:\C*,\s*)?(?:{value})\.?(?:\s*[,;:]\C*)?")))
 }
 
 fn match_parameter(parameter: &QueryParamMatch) -> HeaderMatcher {
@@ -184,7 +186,7 @@ fn match_parameter(parameter: &QueryParamMatch) -> HeaderMatcher {
         QueryParamMatchType::Exact | QueryParamMatchType::Unknown(_) => spell_in_query(&parameter.value),
     };
     let name = spell_parameter_name(&parameter.name);
-    match_header(":path", &format!("{BEFORE_PARAMETER}{name}=(?:{value}){AFTER_PARAMETER}"))
+    match_composed(":path", &format!("{BEFORE_PARAMETER}{name}=(?:{value}){AFTER_PARAMETER}"))
 }
 
 /// PHP reads `.`, `[` and a space in a name as `_`. It ignores spaces before the name, and what follows a null byte.
@@ -199,6 +201,12 @@ fn spell_in_query(text: &str) -> String {
     let decoded = percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned();
     let space = format!(r"(?:\+|{})", build_escaped_text_regex(" "));
     Vec::from_iter(decoded.split(' ').map(build_escaped_text_regex)).join(&space)
+}
+
+/// Matches an expression that contains one of a user. That can be invalid although its parts are valid, as with `^*` or an open `\Q`.
+/// Envoy would then reject the routes of all hostnames, so every value is matched instead.
+fn match_composed(name: &str, regex: &str) -> HeaderMatcher {
+    match_header(name, if re2::check(regex).is_ok() { regex } else { r"\C*" })
 }
 
 /// A route matches a whole value anyway. Within a longer expression, these anchors would never match.

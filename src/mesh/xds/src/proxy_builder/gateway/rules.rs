@@ -107,6 +107,8 @@ pub(super) fn describe_rule(rule: &HttpRouteRuleConf, matched: &RouteMatch, rout
         matched: matched.clone(),
         routes,
         access: rule.describe_access().map(digest),
+        reads_address: GatewayFilters::new(&rule.gateway).reads_address(),
+        is_authorized: rule.gateway.external_auth.is_some(),
         path_change: rule.list_path_changes().last().map(|change| change.kind.clone()),
     }
 }

@@ -1,5 +1,7 @@
 //! The annotations of a Gateway, for the fields of a MeshGateway that the Gateway API does not have.
 
+use std::net::Ipv4Addr;
+
 use model::Labels;
 use model::kinds::address_range;
 use model::kinds::mesh_gateway::{GatewayConf, GatewayListener};
@@ -47,9 +49,14 @@ fn refuse(why: impl ToString) -> ReferenceError {
     ReferenceError::new("InvalidParameters", why.to_string())
 }
 
-/// A typo in one range leaves the others in effect. Without any, all peers could use the PROXY protocol.
+/// A typo in one range leaves the others in effect. If none is left, no peer is trusted, because an empty list
+/// would let all peers use the PROXY protocol.
 fn trust_proxies(conf: &mut GatewayConf, proxies: &[String]) -> Result<(), ReferenceError> {
-    let (valid, invalid): (Vec<_>, Vec<_>) = proxies.iter().cloned().partition(|it| address_range::parse(it).is_some());
+    let (mut valid, invalid): (Vec<_>, Vec<_>) =
+        proxies.iter().cloned().partition(|it| address_range::parse(it).is_some());
+    if valid.is_empty() && !invalid.is_empty() {
+        valid.push(Ipv4Addr::UNSPECIFIED.to_string());
+    }
     edit_listeners(conf, TRUSTED_PROXIES, |listener| {
         if listener.is_http() || listener.proxy_protocol {
             listener.trusted_proxies.clone_from(&valid);
@@ -86,6 +93,13 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn nobody_is_trusted_if_no_range_is_valid() {
+        let mut conf = serde_json::from_value(json!({"listeners": [{"port": 80, "protocol": "HTTP"}]})).unwrap();
+        assert!(trust_proxies(&mut conf, &["10.0.0.0/33".to_owned()]).is_err());
+        assert_eq!(conf.listeners[0].trusted_proxies, ["0.0.0.0"]);
+    }
 
     #[test]
     fn a_mistake_in_one_annotation_is_reported_and_leaves_the_others_in_effect() {

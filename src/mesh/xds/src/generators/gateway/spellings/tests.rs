@@ -14,7 +14,7 @@ fn build_rule(matched: Value, authorizer: Option<&str>) -> HostRule {
         matched: serde_json::from_value(matched).unwrap(),
         routes,
         access: authorizer.map(digest),
-        path_change: None,
+        ..HostRule::default()
     }
 }
 
@@ -80,7 +80,8 @@ fn other_spellings_of_a_protected_rule_are_refused() {
         (header("Prefix", "v2"), &["GET / x-version: v1, V2.1"], &["GET /", "GET / x-version: v1"]),
     ];
     for (matched, refused, forwarded) in cases {
-        let routes = refuse_other_spellings(&[&build_rule(matched.clone(), Some("a")), &build_rule(json!({}), None)]);
+        let routes =
+            refuse_other_spellings(&[&build_rule(matched.clone(), Some("a")), &build_rule(json!({}), None)], false);
         for request in refused.iter().chain(forwarded) {
             assert_eq!(is_refused(&routes, request), refused.contains(request), "{matched}: {request}");
         }
@@ -96,7 +97,7 @@ fn other_spellings_pass_unless_a_later_rule_has_another_authorization() {
         (None, Some("b"), [false, true]),
     ] {
         let admin = build_rule(match_path_by("PathPrefix", "/admin"), of_admin);
-        let routes = refuse_other_spellings(&[&admin, &build_rule(json!({}), of_others)]);
+        let routes = refuse_other_spellings(&[&admin, &build_rule(json!({}), of_others)], false);
         let requests = ["GET /%61dmin", "GET /admin/%2e%2e/a"];
         assert_eq!(requests.map(|it| is_refused(&routes, it)), refused, "{of_admin:?} {of_others:?}");
     }
@@ -118,7 +119,7 @@ fn a_path_is_refused_only_where_it_could_leave_its_rule() {
         (rewriting, &["/static../a", "/static%2e.", "/static..?a"], &["/compare/v1...v2", "/a?b=../c"]),
     ];
     for (rule, refused, forwarded) in cases {
-        let routes = refuse_other_spellings(&[&rule]);
+        let routes = refuse_other_spellings(&[&rule], false);
         for path in refused.iter().chain(forwarded) {
             assert_eq!(
                 is_refused(&routes, &format!("GET {path}")),
@@ -126,6 +127,33 @@ fn a_path_is_refused_only_where_it_could_leave_its_rule() {
                 "{:?}: {path}",
                 rule.matched
             );
+        }
+    }
+}
+
+#[test]
+fn no_dot_segment_reaches_an_authorization_service() {
+    for (is_authorized, host_has_checks) in [(true, false), (false, true)] {
+        let rule = HostRule { is_authorized, ..build_rule(json!({}), None) };
+        assert!(is_refused(&refuse_other_spellings(&[&rule], host_has_checks), "GET /a/..%2f..%2fhealth"));
+    }
+}
+
+#[test]
+fn no_expression_of_a_rule_makes_a_refusal_invalid() {
+    for value in ["^*/a", r"/\Qa", r"/a\\$"] {
+        let kind = "RegularExpression";
+        let named = json!([{"type": kind, "name": "a", "value": value}]);
+        let rule = build_rule(
+            json!({"path": {"type": kind, "value": value}, "headers": named, "queryParams": named}),
+            Some("a"),
+        );
+        for route in refuse_other_spellings(&[&rule, &build_rule(json!({}), None)], false) {
+            for header in route.r#match.unwrap().headers {
+                let Some(HeaderMatchSpecifier::StringMatch(text)) = header.header_match_specifier else { panic!() };
+                let Some(MatchPattern::SafeRegex(pattern)) = text.match_pattern else { panic!() };
+                assert_eq!(re2::check(&pattern.regex), Ok(()), "{}", pattern.regex);
+            }
         }
     }
 }
