@@ -60,7 +60,7 @@ pub(crate) fn list_route_hostnames(gateway: &Resource, state: &State) -> BTreeMa
 }
 
 impl WantedCertificate<'_> {
-    /// What an order depends on, as far as the MeshGateway decides it. An order that has failed is repeated at once if this changes.
+    /// Describes the settings of the MeshGateway that an order depends on. A failed order is repeated at once if they change.
     pub(crate) fn describe_order(&self) -> String {
         let listeners = self.gateway.spec::<MeshGateway>().into_iter().flat_map(|spec| &spec.conf.listeners);
         let answering = listeners.filter(|listener| listener.is_http() && !listener.uses_tls());

@@ -34,7 +34,7 @@ pub const SERVICE_TYPE: &str = "gateways.kuma.io/service-type";
 pub const SHARED_ROUTE_LABEL: &str = "gateways.kuma.io/shared";
 /// The headers in which a gateway passes on the verified address of a client.
 pub const ADDRESS_HEADERS: [&str; 2] = ["x-forwarded-for", "x-real-ip"];
-/// It covers three failed probes at the common interval of three seconds.
+/// The default shutdown delay covers three failed probes at the common interval of three seconds.
 pub const DEFAULT_SHUTDOWN_DELAY: Duration = Duration::from_secs(10);
 
 /// Accepts clients from outside the mesh. Its instances are the proxies whose label `gateways.kuma.io/name` has its name.

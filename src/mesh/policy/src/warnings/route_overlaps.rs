@@ -46,7 +46,8 @@ pub(super) fn list_overlaps<'a>(hostname: &str, items: &'a [RuleOrigin]) -> Vec<
         let lost_check = loser.conf.gateway.list_access_fields().find(|field| {
             taker.conf.backend_refs.is_some() && taker.conf.gateway.list_access_fields().all(|own| own != *field)
         });
-        let (taking, losing) = (&taker.item.policy, &loser.item.policy);
+        let taking = &taker.item.policy;
+        let losing = &loser.item.policy;
         // A redirect or a fixed response for the remaining paths is meant to lose requests.
         let is_intended = Arc::ptr_eq(taking, losing)
             || loser.conf.backend_refs.is_none()

@@ -19,7 +19,7 @@ const DEFAULT_CONTENT_TYPE: &str = "text/plain; charset=utf-8";
 const HTML_CONTENT_TYPE: &str = "text/html; charset=utf-8";
 const SIZE_UNITS: [(&str, u64); 3] = [("Ki", 1 << 10), ("Mi", 1 << 20), ("Gi", 1 << 30)];
 
-/// What a gateway does with the requests for a hostname, or with those of a rule. A request must pass the checks of both.
+/// A gateway's settings for the requests of a hostname or of a rule. A request must pass the checks of both.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -66,7 +66,7 @@ pub struct DirectResponse {
     pub content: ResponseContent,
 }
 
-/// What clients get instead of some error responses. The status stays.
+/// A page that replaces the body of some error responses. The status stays.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ErrorPage {
     /// The HTTP statuses.

@@ -20,9 +20,9 @@ const AMPLE_MEMORY_BYTES: usize = 8 << 30;
 /// The smallest window that Envoy accepts.
 const WINDOW_MIN_BYTES: u32 = 64 << 10;
 
-/// What a gateway reads ahead from a client, as Envoy recommends for an edge proxy.
+/// The number of bytes that a gateway reads ahead from a client, as Envoy recommends for an edge proxy.
 pub(super) const CLIENT_BUFFER_BYTES: u32 = 32 << 10;
-/// What a proxy reads ahead from a backend. Envoy's default is 1 MiB.
+/// The number of bytes that a proxy reads ahead from a backend. Envoy's default is 1 MiB.
 const BACKEND_BUFFER_BYTES: u32 = 64 << 10;
 /// The largest request that is kept for a retry, as in a sidecar.
 pub(super) const RETRY_BUFFER_BYTES: u64 = 1 << 20;

@@ -78,7 +78,7 @@ pub(super) fn describe_hostname(items: &[RuleOrigin], host: &str) -> Option<Gate
     (!values.is_empty()).then_some(GatewayStep { values, ..step })
 }
 
-/// What the client must be or send, according to the values of a hostname and a rule.
+/// Describes the checks that a client must pass, according to the values of a hostname and a rule.
 pub(super) fn describe_checks<'a>(values: impl Iterator<Item = &'a EffectiveValue>) -> Option<GatewayStep> {
     let conditions = BTreeSet::from_iter(values.filter_map(|value| match value.field.split('.').next()? {
         "allowedAddresses" => Some("the address of the client must be in allowedAddresses"),
