@@ -1544,6 +1544,11 @@ spec:
           spec:
             description: Makes a server outside the mesh a destination for workloads and policies.
             properties:
+              directGateways:
+                description: The MeshGateways that call the endpoints themselves, without a zone egress. They get the keys in `tls`. Not in Kuma.
+                items:
+                  type: string
+                type: array
               endpoints:
                 description: The real addresses of the service.
                 items:
@@ -2284,7 +2289,7 @@ spec:
                           description: Required for `HTTPS` and `TLS`.
                           properties:
                             acme:
-                              description: The control plane obtains and renews a certificate for the hostname, and stores it in the first Secret of `certificates`.
+                              description: The control plane obtains and renews a certificate for the hostname, and stores it in the first Secret of `certificates`. Without an exact hostname, each hostname of the routes gets a certificate, in a Secret named `SECRET.HOSTNAME`.
                               type: boolean
                             certificates:
                               description: Secrets with a certificate chain and its key in PEM. A client gets the one for its server name, or else the first.
@@ -2325,6 +2330,15 @@ spec:
                               - ca
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            minVersion:
+                              description: 'The oldest version that clients may use: `TLS10`, `TLS11`, `TLS12` or `TLS13`. Default: `TLS12`.'
+                              enum:
+                              - TLSAuto
+                              - TLS10
+                              - TLS11
+                              - TLS12
+                              - TLS13
+                              type: string
                             mode:
                               description: 'With `PASSTHROUGH`, the application decrypts the connection; this needs the protocol `TLS`. Default: `TERMINATE`.'
                               enum:
@@ -2337,12 +2351,20 @@ spec:
                           description: 'The number of HTTP proxies before the gateway that append to `X-Forwarded-For`. Default: 0, and the header is replaced.'
                           format: int32
                           type: integer
+                        trustedProxies:
+                          description: The addresses or ranges of the proxies before the gateway. Only they may set `X-Forwarded-For` or, with `proxyProtocol`, connect.
+                          items:
+                            type: string
+                          type: array
                       required:
                       - port
                       - protocol
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
+                  shutdownDelay:
+                    description: 'How long a stopping instance accepts connections after its health check has begun to fail. Default: `10s`.'
+                    type: string
                 required:
                 - listeners
                 type: object
@@ -2681,6 +2703,177 @@ spec:
                 items:
                   description: Routes of a destination.
                   properties:
+                    default:
+                      description: 'For a MeshGateway: settings for all requests to these hostnames, whichever route serves them. Not in Kuma.'
+                      properties:
+                        allowedAddresses:
+                          description: 'For a MeshGateway: only clients with these IP addresses, or in these ranges, may call. Others get 403. Not in Kuma.'
+                          items:
+                            type: string
+                          type: array
+                        basicAuth:
+                          description: 'For a MeshGateway: asks for a password. The Secret has the users, as `htpasswd -s` writes them. Not in Kuma.'
+                          properties:
+                            secret:
+                              description: The name of the Secret.
+                              minLength: 1
+                              type: string
+                          required:
+                          - secret
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        clientRateLimit:
+                          description: 'For a MeshGateway: the requests that each client address may send to each instance. Further ones get 429. Not in Kuma.'
+                          properties:
+                            interval:
+                              description: The length of the interval.
+                              type: string
+                            num:
+                              description: The number that is allowed in each interval.
+                              format: int32
+                              type: integer
+                          required:
+                          - num
+                          - interval
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        compress:
+                          description: 'For a MeshGateway: compresses text responses with gzip. Default: false. Not in Kuma.'
+                          type: boolean
+                        deniedAddresses:
+                          description: 'For a MeshGateway: clients with these IP addresses, or in these ranges, get 403, even if they are allowed. Not in Kuma.'
+                          items:
+                            type: string
+                          type: array
+                        errorPages:
+                          description: 'For a MeshGateway: replaces the responses with these statuses, also those of the backend. Not in Kuma.'
+                          items:
+                            description: A page that replaces the body of some error responses. The status stays.
+                            properties:
+                              body:
+                                description: 'The text, up to 16 KiB. Default: none.'
+                                type: string
+                              contentType:
+                                description: 'Default: `text/html` for a body that starts with `<`, and `text/plain` for others.'
+                                type: string
+                              statuses:
+                                description: The HTTP statuses.
+                                items:
+                                  format: int32
+                                  maximum: 599
+                                  minimum: 400
+                                  type: integer
+                                minItems: 1
+                                type: array
+                            required:
+                            - statuses
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          type: array
+                        externalAuth:
+                          description: 'For a MeshGateway: a service that must allow each request, as in a MeshExternalAuthorization. Not in Kuma.'
+                          properties:
+                            backendRef:
+                              description: A MeshService, MeshMultiZoneService or MeshExternalService. The selected proxies need a permission to call it.
+                              properties:
+                                kind:
+                                  description: The kind of the target.
+                                  enum:
+                                  - Mesh
+                                  - MeshService
+                                  - MeshExternalService
+                                  - MeshMultiZoneService
+                                  - MeshHTTPRoute
+                                  - Dataplane
+                                  type: string
+                                labels:
+                                  additionalProperties:
+                                    type: string
+                                  description: The labels that the target must have, such as `kuma.io/display-name` for its name.
+                                  type: object
+                                port:
+                                  description: Its port. Required if it has several, and for a MeshMultiZoneService.
+                                  format: int32
+                                  type: integer
+                                sectionName:
+                                  description: The name of one inbound, listener or port of the target.
+                                  type: string
+                              required:
+                              - kind
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            failOpen:
+                              description: 'Allows requests while the service fails or does not answer. Default: false, and they get the status 503.'
+                              type: boolean
+                            forwardBody:
+                              description: 'Sends the start of the body. A request waits for it, so do not use this for gRPC streams of a client. Default: no body.'
+                              properties:
+                                maxSize:
+                                  description: 'In bytes, up to 65535. With the start of a longer body, the service gets `x-envoy-auth-partial-body: true`.'
+                                  format: int32
+                                  type: integer
+                              required:
+                              - maxSize
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            grpc:
+                              description: Settings for the protocol `GRPC`.
+                              properties:
+                                allowedHeaders:
+                                  description: 'The headers that the service gets. Default: all.'
+                                  items:
+                                    type: string
+                                  type: array
+                                protectedHeaders:
+                                  description: 'The headers that only the service may set: those of the caller are removed. The service can also set others.'
+                                  items:
+                                    type: string
+                                  type: array
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            http:
+                              description: Settings for the protocol `HTTP`.
+                              properties:
+                                allowedHeaders:
+                                  description: The headers that the service gets besides `Host` and `Authorization`.
+                                  items:
+                                    type: string
+                                  type: array
+                                allowedResponseHeaders:
+                                  description: 'The headers of its response that the application gets. Those of the caller are removed. Default: none.'
+                                  items:
+                                    type: string
+                                  type: array
+                                path:
+                                  description: A prefix for the path of the request, such as `/check`.
+                                  type: string
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            localPort:
+                              description: 'Instead of `backendRef`: the port of an agent at `127.0.0.1`, in the Pod or on the machine of each proxy.'
+                              format: int32
+                              type: integer
+                            protocol:
+                              description: '`GRPC` for Envoy''s `envoy.service.auth.v3.Authorization`, or `HTTP` for a service that allows with the status 200.'
+                              enum:
+                              - GRPC
+                              - HTTP
+                              type: string
+                            timeout:
+                              description: 'How long a request waits for the decision. Default: 2s.'
+                              type: string
+                          required:
+                          - protocol
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        maxBodySize:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          description: 'For a MeshGateway: a larger request body gets 413. Bytes, or a size such as `10Mi`. Default: `0`, which is no limit. Not in Kuma.'
+                          x-kubernetes-int-or-string: true
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     hostnames:
                       description: 'For a MeshGateway: names such as `shop.example.com` or `*.example.com`. Default: all names of its listeners.'
                       items:
@@ -2694,6 +2887,11 @@ spec:
                           default:
                             description: What to do with matching requests.
                             properties:
+                              allowedAddresses:
+                                description: 'For a MeshGateway: only clients with these IP addresses, or in these ranges, may call. Others get 403. Not in Kuma.'
+                                items:
+                                  type: string
+                                type: array
                               backendRefs:
                                 description: 'The services that get the requests, by weight. Default: the called service.'
                                 items:
@@ -2859,6 +3057,35 @@ spec:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 type: array
+                              basicAuth:
+                                description: 'For a MeshGateway: asks for a password. The Secret has the users, as `htpasswd -s` writes them. Not in Kuma.'
+                                properties:
+                                  secret:
+                                    description: The name of the Secret.
+                                    minLength: 1
+                                    type: string
+                                required:
+                                - secret
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              clientRateLimit:
+                                description: 'For a MeshGateway: the requests that each client address may send to each instance. Further ones get 429. Not in Kuma.'
+                                properties:
+                                  interval:
+                                    description: The length of the interval.
+                                    type: string
+                                  num:
+                                    description: The number that is allowed in each interval.
+                                    format: int32
+                                    type: integer
+                                required:
+                                - num
+                                - interval
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              compress:
+                                description: 'For a MeshGateway: compresses text responses with gzip. Default: false. Not in Kuma.'
+                                type: boolean
                               cors:
                                 description: Answers CORS preflight requests, and adds CORS headers to responses. Not in Kuma.
                                 properties:
@@ -2897,6 +3124,55 @@ spec:
                                     type: integer
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
+                              deniedAddresses:
+                                description: 'For a MeshGateway: clients with these IP addresses, or in these ranges, get 403, even if they are allowed. Not in Kuma.'
+                                items:
+                                  type: string
+                                type: array
+                              directResponse:
+                                description: 'For a MeshGateway: answers without a backend. Not in Kuma.'
+                                properties:
+                                  body:
+                                    description: 'The text, up to 16 KiB. Default: none.'
+                                    type: string
+                                  contentType:
+                                    description: 'Default: `text/html` for a body that starts with `<`, and `text/plain` for others.'
+                                    type: string
+                                  status:
+                                    description: The HTTP status.
+                                    format: int32
+                                    maximum: 599
+                                    minimum: 200
+                                    type: integer
+                                required:
+                                - status
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              errorPages:
+                                description: 'For a MeshGateway: replaces the responses with these statuses, also those of the backend. Not in Kuma.'
+                                items:
+                                  description: A page that replaces the body of some error responses. The status stays.
+                                  properties:
+                                    body:
+                                      description: 'The text, up to 16 KiB. Default: none.'
+                                      type: string
+                                    contentType:
+                                      description: 'Default: `text/html` for a body that starts with `<`, and `text/plain` for others.'
+                                      type: string
+                                    statuses:
+                                      description: The HTTP statuses.
+                                      items:
+                                        format: int32
+                                        maximum: 599
+                                        minimum: 400
+                                        type: integer
+                                      minItems: 1
+                                      type: array
+                                  required:
+                                  - statuses
+                                  type: object
+                                  x-kubernetes-preserve-unknown-fields: true
+                                type: array
                               externalAuth:
                                 description: 'For a MeshGateway: a service that must allow each request, as in a MeshExternalAuthorization. Not in Kuma.'
                                 properties:
@@ -3117,11 +3393,26 @@ spec:
                                             replacePrefixMatch:
                                               description: Replaces the prefix that a `PathPrefix` has matched.
                                               type: string
+                                            replaceRegexMatch:
+                                              description: 'For a MeshGateway: builds the new path from the groups of a regular expression. Not in Kuma.'
+                                              properties:
+                                                pattern:
+                                                  description: An RE2 regular expression for the whole path, without the query. Other paths stay as they are.
+                                                  type: string
+                                                substitution:
+                                                  description: The new path, in which `$1` to `$9` stand for the groups of the pattern.
+                                                  type: string
+                                              required:
+                                              - pattern
+                                              - substitution
+                                              type: object
+                                              x-kubernetes-preserve-unknown-fields: true
                                             type:
                                               description: The type. Set the field of the same name.
                                               enum:
                                               - ReplaceFullPath
                                               - ReplacePrefixMatch
+                                              - ReplaceRegexMatch
                                               type: string
                                           required:
                                           - type
@@ -3234,11 +3525,26 @@ spec:
                                             replacePrefixMatch:
                                               description: Replaces the prefix that a `PathPrefix` has matched.
                                               type: string
+                                            replaceRegexMatch:
+                                              description: 'For a MeshGateway: builds the new path from the groups of a regular expression. Not in Kuma.'
+                                              properties:
+                                                pattern:
+                                                  description: An RE2 regular expression for the whole path, without the query. Other paths stay as they are.
+                                                  type: string
+                                                substitution:
+                                                  description: The new path, in which `$1` to `$9` stand for the groups of the pattern.
+                                                  type: string
+                                              required:
+                                              - pattern
+                                              - substitution
+                                              type: object
+                                              x-kubernetes-preserve-unknown-fields: true
                                             type:
                                               description: The type. Set the field of the same name.
                                               enum:
                                               - ReplaceFullPath
                                               - ReplacePrefixMatch
+                                              - ReplaceRegexMatch
                                               type: string
                                           required:
                                           - type
@@ -3251,6 +3557,12 @@ spec:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 type: array
+                              maxBodySize:
+                                anyOf:
+                                - type: integer
+                                - type: string
+                                description: 'For a MeshGateway: a larger request body gets 413. Bytes, or a size such as `10Mi`. Default: `0`, which is no limit. Not in Kuma.'
+                                x-kubernetes-int-or-string: true
                               retry:
                                 description: Replaces the retries of a MeshRetry, for all methods. Not in Kuma.
                                 properties:

@@ -133,14 +133,14 @@ pub fn list_drain_paths(view: &MeshView, seen: &SeenCalls, change: &DrainChange)
         for (cluster, weight) in &clusters {
             let [old, new] = [view, &after].map(|view| view.plan_zones(caller, cluster));
             let is_excluding = new.iter().any(|zone| zone.role == ZoneRole::Excluded);
-            for PlannedZone { name, share, drained_share, .. } in &new {
+            for PlannedZone { name, share, has_stranded_calls, .. } in &new {
                 let previous = old.iter().find(|zone| zone.name == *name).map_or(0.0, |zone| zone.share);
                 if *share > previous + CHANGE_MIN {
                     paths.needed.insert(CallPath::new(view, caller, port, name));
                 }
                 // The calls of a lost zone can only move to another drained one.
                 let drained_zone = change.drain.zone.as_ref().unwrap_or(name);
-                if *drained_share > CHANGE_MIN && (drained_zone == name || *share > previous + CHANGE_MIN) {
+                if *has_stranded_calls && (drained_zone == name || *share > previous + CHANGE_MIN) {
                     paths.stranded.insert((CallPath::new(view, caller, port, drained_zone), is_excluding));
                 }
                 let rates = paths.rates.entry(name_member(view, &port.port.kri, name)).or_default();

@@ -90,6 +90,8 @@ fn an_assessment_names_the_calls_that_cannot_leave() {
             &format!("orders@any needs west; {last_zone}"),
         ),
         (vec![drained("east")], json!({"zone": "east", "percent": 30}), "orders@any needs east"),
+        (vec![], json!({"zone": "east", "service": "orders", "percent": 30}), "orders@any needs west"),
+        (vec![drained("west")], json!({"zone": "east", "service": "orders", "percent": 30}), last_zone),
         (vec![], json!({"zone": "west"}), r#"OnlyThere ledger@west []; NamedByCallers orders@west ["web@east"]"#),
         (vec![], json!({"zone": "west", "service": "ledger"}), "OnlyThere ledger@west []"),
         (vec![], json!({"zone": "east"}), "orders@any needs west"),

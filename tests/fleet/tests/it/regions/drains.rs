@@ -40,7 +40,7 @@ fn a_distant_zone_is_drained_switched_off_and_undrained_without_a_failed_call() 
     global.expect_kumactl("drain zone wset --dry-run", 1, r#"did you mean "west"?"#);
     global.expect_kumactl("drain zone west --dry-run", 0, "Yes: zone west can be lost + east + north");
     let count_moved = |percent: u32| {
-        let text = global.run(&format!("kumactl drain zone west --percent {percent} --dry-run -o json")).text;
+        let text = global.sh(&format!("kumactl drain zone west --percent {percent} --dry-run -o json"));
         let assessment: serde_json::Value = serde_json::from_str(&text).unwrap();
         let loads = assessment["default"]["loads"].as_array().into_iter().flatten();
         loads.map(|it| it["callsAfter"].as_f64().unwrap() - it["callsBefore"].as_f64().unwrap()).sum::<f64>()

@@ -38,8 +38,8 @@ pub struct PlannedZone {
     pub role: ZoneRole,
     /// The zone's share of the calls while no endpoint fails, from 0 to 1.
     pub share: f64,
-    /// The part of `share` that goes to drained instances.
-    pub drained_share: f64,
+    /// Whether its drained instances keep calls because no other instance takes any. A partial drain keeps some by design.
+    pub has_stranded_calls: bool,
     /// The zone's best priority in Envoy; `None` if the caller has none of its endpoints.
     pub priority: Option<u32>,
     /// `None` if the zone does not publish it, or the service is no MeshMultiZoneService.
@@ -55,7 +55,7 @@ impl LocalityPlan<'_> {
             name: name.to_owned(),
             role: self.find_role(&members),
             share: members.iter().fold(0.0, |sum, it| sum + it.share),
-            drained_share: members.iter().filter(|it| it.drained_percent > 0).fold(0.0, |sum, it| sum + it.share),
+            has_stranded_calls: self.has_stranded_calls(&members),
             priority: members.iter().filter_map(|it| it.priority).min(),
             capacity: self.capacities.get(name).copied(),
         }));
@@ -63,13 +63,17 @@ impl LocalityPlan<'_> {
         zones
     }
 
+    fn has_stranded_calls(&self, members: &[&PlannedEndpoint<'_>]) -> bool {
+        let is_replaced = self.endpoints.iter().any(|it| it.share > 0.0 && it.drained_percent == 0);
+        !is_replaced && members.iter().any(|it| it.share > 0.0)
+    }
+
     fn find_role(&self, members: &[&PlannedEndpoint<'_>]) -> ZoneRole {
         let Some(tier) = members.iter().find_map(|it| it.tier) else { return ZoneRole::Excluded };
         let has_calls = members.iter().any(|it| it.share > 0.0);
-        let is_replaced = self.endpoints.iter().any(|it| it.share > 0.0 && it.drained_percent == 0);
         let mut available = self.endpoints.iter().filter(|it| !it.endpoint.is_last_resort);
         match members.iter().map(|it| it.drained_percent).min().unwrap_or_default() {
-            1.. if has_calls && !is_replaced => ZoneRole::Irreplaceable,
+            1.. if self.has_stranded_calls(members) => ZoneRole::Irreplaceable,
             percent @ 1.. => ZoneRole::Drained(percent),
             0 if members.iter().all(|it| it.endpoint.is_last_resort) => ZoneRole::Unavailable,
             0 if !has_calls => ZoneRole::Standby,
