@@ -76,7 +76,7 @@ pub(super) async fn for_other_zones(revision: u64, zone: &str, timeout: Duration
     Ok(())
 }
 
-/// Who does not have to confirm a write.
+/// The proxy or zone that does not have to confirm a write.
 #[derive(Clone, Copy)]
 enum Excused<'a> {
     Nobody,
