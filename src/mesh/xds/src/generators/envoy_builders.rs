@@ -24,8 +24,8 @@ use crate::envoy::core::{Address, HeaderValue, HeaderValueOption, Metadata, addr
 use crate::envoy::endpoint::{
     ClusterLoadAssignment, Endpoint, LbEndpoint, LocalityLbEndpoints, lb_endpoint::HostIdentifier,
 };
-use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::hcm::http_connection_manager::RouteSpecifier;
+use crate::envoy::hcm::{HttpConnectionManager, HttpFilter, http_filter::ConfigType};
 use crate::envoy::http::grpc_stats::v3::FilterConfig as GrpcStats;
 use crate::envoy::http::lua::v3::Lua;
 use crate::envoy::http::router::v3::Router;
@@ -180,6 +180,16 @@ pub(crate) fn match_header(name: &str, regex: &str) -> HeaderMatcher {
     let match_pattern = Some(matcher::string_matcher::MatchPattern::SafeRegex(regex));
     let specifier = HeaderMatchSpecifier::StringMatch(matcher::StringMatcher { match_pattern, ..Default::default() });
     HeaderMatcher { name: name.to_owned(), header_match_specifier: Some(specifier), ..Default::default() }
+}
+
+/// An extension with its packed configuration.
+pub(crate) fn name_extension(name: &str, config: Any) -> core::TypedExtensionConfig {
+    core::TypedExtensionConfig { name: name.to_owned(), typed_config: Some(config) }
+}
+
+/// An HTTP filter with its packed configuration.
+pub(crate) fn name_filter(name: &str, config: Any) -> HttpFilter {
+    HttpFilter { name: name.to_owned(), config_type: Some(ConfigType::TypedConfig(config)), ..Default::default() }
 }
 
 /// The token bucket for a rate. It allows all requests of an interval at once.

@@ -95,7 +95,7 @@ pub(crate) fn skip_filter_if(predicate: Predicate) -> Matcher {
 
 /// The configuration of an HTTP filter that does not run if the predicate holds.
 pub(crate) fn run_unless(predicate: Predicate, config: Any) -> Any {
-    let inner = crate::envoy::core::TypedExtensionConfig { name: "conditional".to_owned(), typed_config: Some(config) };
+    let inner = super::name_extension("conditional", config);
     let xds_matcher = Some(skip_filter_if(predicate));
     pack(&ExtensionWithMatcher { extension_config: Some(inner), xds_matcher, ..Default::default() })
 }

@@ -6,17 +6,16 @@ use envoy_types::pb::envoy::extensions::http::early_header_mutation::header_muta
 use envoy_types::pb::envoy::extensions::http::original_ip_detection::xff::v3::{XffConfig, XffTrustedCidrs};
 use model::kinds::mesh_gateway::{ADDRESS_HEADERS, ClientValidationMode, GatewayListener};
 
-use super::http::{FAILURE_NAMESPACE, name_filter};
-use crate::envoy::core::TypedExtensionConfig;
+use super::http::FAILURE_NAMESPACE;
 use crate::envoy::core::header_value_option::HeaderAppendAction::{self, AddIfAbsent, OverwriteIfExistsOrAdd};
 use crate::envoy::hcm::{HttpConnectionManager, HttpFilter};
 use crate::envoy::http::header_mutation::v3::{HeaderMutation as MutationFilter, Mutations};
 use crate::envoy::http::header_to_metadata::v3::config as to_metadata;
 use crate::envoy::matcher::{RegexMatchAndSubstitute, RegexMatcher};
 use crate::envoy::{Any, BoolValue, pack, parse_cidr_ranges};
-use crate::generators::envoy_builders::header_option;
 use crate::generators::envoy_builders::predicate::{is_from_peers, run_unless};
 use crate::generators::envoy_builders::protected_headers::{ProtectedHeaders, match_any_separator, remove_matching};
+use crate::generators::envoy_builders::{header_option, name_extension, name_filter};
 
 /// Unlike [`ADDRESS_HEADERS`], it has the verified address already while Envoy chooses the route, except on a listener with `trustedProxies`.
 pub const ROUTED_ADDRESS_HEADER: &str = "x-envoy-external-address";
@@ -41,17 +40,21 @@ const CERTIFICATE_HEADERS: [(&str, &str); 3] = [
 /// The key of the dynamic metadata with the port in `Host`.
 const PORT_KEY: &str = "port";
 
+/// Whether a proxy before the gateway may name the client in `X-Forwarded-For`.
+pub(super) fn trusts_proxies(listener: &GatewayListener) -> bool {
+    listener.trusted_hops > 0 || !listener.forwarding_proxies().is_empty()
+}
+
 /// Sets how Envoy finds the address of the client, and removes the untrusted headers before Envoy reads any of them.
 pub(super) fn detect_client(hcm: &mut HttpConnectionManager, listener: &GatewayListener) {
     let proxies = parse_cidr_ranges(listener.forwarding_proxies());
     hcm.use_remote_address = Some(BoolValue { value: proxies.is_empty() });
     hcm.xff_num_trusted_hops = listener.trusted_hops;
-    let has_trusted_proxy = listener.trusted_hops > 0 || !proxies.is_empty();
     if !proxies.is_empty() {
         let config = XffConfig { xff_trusted_cidrs: Some(XffTrustedCidrs { cidrs: proxies }), ..Default::default() };
         hcm.original_ip_detection_extensions = vec![name_extension("trusted_proxies", pack(&config))];
     }
-    let mut mutations = vec![remove_matching(match_untrusted_names(has_trusted_proxy))];
+    let mut mutations = vec![remove_matching(match_untrusted_names(trusts_proxies(listener)))];
     let validation = listener.tls.as_ref().and_then(|tls| tls.client_validation.as_ref());
     if validation.is_some_and(|it| it.mode != Some(ClientValidationMode::InsecureAllowAny)) {
         mutations.extend(CERTIFICATE_HEADERS.map(|(name, value)| set_header(name, value, OverwriteIfExistsOrAdd)));
@@ -140,10 +143,6 @@ fn mutate_requests(request_mutations: Vec<HeaderMutation>) -> Any {
 
 pub(super) fn set_header(name: &str, value: &str, action: HeaderAppendAction) -> HeaderMutation {
     HeaderMutation { action: Some(Action::Append(header_option(name, value, action))) }
-}
-
-pub(super) fn name_extension(name: &str, config: Any) -> TypedExtensionConfig {
-    TypedExtensionConfig { name: name.to_owned(), typed_config: Some(config) }
 }
 
 #[cfg(test)]

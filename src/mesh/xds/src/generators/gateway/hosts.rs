@@ -7,6 +7,7 @@ use model::kinds::mesh_gateway::{GatewayListener, hostname};
 use model::kinds::mesh_http_route::{PathRewriteType, RouteMatch as RuleMatch};
 
 use super::buffers::RETRY_BUFFER_BYTES;
+use super::client_headers::trusts_proxies;
 use super::responses::{GatewayRefusal, respond};
 use super::settings::{CHECKS_FILTER, GatewayFilters, disable_filter};
 use super::spellings::refuse_other_spellings;
@@ -67,8 +68,7 @@ pub(crate) fn build_host(
         let other_method = HeaderMatcher { invert_match: true, ..match_header(":method", "GET") };
         routes.push(GatewayRefusal::UpgradeWithoutGet.build_route(vec![match_header("upgrade", r"\C*"), other_method]));
     }
-    let trusts_proxies = listener.trusted_hops > 0 || !listener.forwarding_proxies().is_empty();
-    if trusts_proxies && (filters.reads_address() || rules.iter().any(|rule| rule.reads_address)) {
+    if trusts_proxies(listener) && (filters.reads_address() || rules.iter().any(|rule| rule.reads_address)) {
         routes.push(
             GatewayRefusal::UnreadableAddress.build_route(vec![match_header("x-forwarded-for", UNREADABLE_ADDRESS)]),
         );

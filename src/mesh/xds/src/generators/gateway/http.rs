@@ -7,21 +7,23 @@ use model::kinds::mesh_gateway::GatewayListener;
 use model::kinds::mesh_http_route::RESPONSE_BODY_MAX;
 
 use super::buffers::MemoryBudget;
-use super::client_headers::{self, name_extension};
+use super::client_headers;
 use super::responses::{KEPT_HEADERS, hide_internal_errors};
 use super::settings::{BODY_LIMIT_FILTER, CHECKS_FILTER, PAGES_FILTER};
 use crate::envoy::core::{Http2ProtocolOptions, HttpProtocolOptions};
 use crate::envoy::hcm::http_connection_manager::{PathWithEscapedSlashesAction, UpgradeConfig};
-use crate::envoy::hcm::{HttpConnectionManager, HttpFilter, http_filter::ConfigType};
+use crate::envoy::hcm::{HttpConnectionManager, HttpFilter};
 use crate::envoy::http::cors::v3::Cors;
 use crate::envoy::http::filter_chain::v3::{FilterChain, FilterChainConfig};
 use crate::envoy::http::header_to_metadata::v3::{Config as HeaderToMetadata, config as to_metadata};
 use crate::envoy::http::local_ratelimit::v3::LocalRateLimit;
 use crate::envoy::http::router::v3::Router;
 use crate::envoy::route::{RouteConfiguration, VirtualHost};
-use crate::envoy::{Any, UInt32Value, pack, seconds};
+use crate::envoy::{UInt32Value, pack, seconds};
 use crate::generators::envoy_builders::predicate::{all_of, has_request_header, not, run_unless};
-use crate::generators::envoy_builders::{route_configuration, workload_connection_manager};
+use crate::generators::envoy_builders::{
+    name_extension, name_filter, route_configuration, workload_connection_manager,
+};
 use crate::generators::internal_addresses::InternalAddresses;
 use crate::names;
 use crate::resource_set::FilterStage;
@@ -89,10 +91,6 @@ pub(crate) fn build_connection_manager(
 pub(crate) fn allow_published_upgrades(hcm: &mut HttpConnectionManager) {
     let upgrades = PUBLISHED_UPGRADES.map(|name| UpgradeConfig { upgrade_type: name.to_owned(), ..Default::default() });
     hcm.upgrade_configs.extend(upgrades);
-}
-
-pub(super) fn name_filter(name: &str, config: Any) -> HttpFilter {
-    HttpFilter { name: name.to_owned(), config_type: Some(ConfigType::TypedConfig(config)), ..Default::default() }
 }
 
 /// A CORS preflight request has no token, and a limited request should cost no check. Responses pass the filters in reverse order.

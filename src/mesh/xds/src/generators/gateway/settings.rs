@@ -12,7 +12,7 @@ use envoy_types::pb::google::protobuf::UInt64Value;
 use model::kinds::mesh_http_route::GatewaySettings;
 use model::kinds::mesh_rate_limit::Rate;
 
-use super::client_headers::{name_extension, set_header};
+use super::client_headers::set_header;
 use super::responses::build_error_pages;
 use crate::envoy::core::RuntimeFractionalPercent;
 use crate::envoy::core::header_value_option::HeaderAppendAction::OverwriteIfExists;
@@ -28,8 +28,8 @@ use crate::envoy::matcher::string_matcher::MatchPattern;
 use crate::envoy::route::{FilterConfig, RateLimit, rate_limit};
 use crate::envoy::types::FractionalPercent;
 use crate::envoy::{Any, UInt32Value, pack, parse_cidr_ranges};
-use crate::generators::envoy_builders::build_bucket;
 use crate::generators::envoy_builders::protected_headers::ProtectedHeaders;
+use crate::generators::envoy_builders::{build_bucket, name_extension};
 use crate::generators::tls::inline_bytes;
 
 /// Runs the checks and the compression.

@@ -10,14 +10,13 @@ use envoy_types::pb::envoy::config::common::matcher::v3::{HttpHeadersMatch, Matc
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{HeaderMutation, header_mutation::Action};
 
 use crate::envoy::core::header_value_option::HeaderAppendAction;
-use crate::envoy::hcm::{HttpFilter, http_filter::ConfigType};
 use crate::envoy::http::header_mutation::v3::{HeaderMutation as MutationFilter, Mutations};
 use crate::envoy::http::upstream_codec::v3::UpstreamCodec;
+use crate::envoy::pack;
 use crate::envoy::route::header_matcher::HeaderMatchSpecifier;
 use crate::envoy::types::Int64Range;
 use crate::envoy::upstream_http::http_protocol_options::OutlierDetection;
-use crate::envoy::{Any, pack};
-use crate::generators::envoy_builders::header_option;
+use crate::generators::envoy_builders::{header_option, name_filter};
 use crate::policies::mesh_http_route::matches::header;
 use crate::resource_set::{ClusterResource, Origin, ResourceSet};
 
@@ -35,8 +34,8 @@ pub(super) fn count_as_errors(cluster: &mut ClusterResource, threshold: Duration
     };
     let options = cluster.http_options_mut();
     options.http_filters = vec![
-        build_filter("envoy.filters.http.header_mutation", pack(&mutation)),
-        build_filter("envoy.filters.http.upstream_codec", pack(&UpstreamCodec {})),
+        name_filter("envoy.filters.http.header_mutation", pack(&mutation)),
+        name_filter("envoy.filters.http.upstream_codec", pack(&UpstreamCodec {})),
     ];
     let slow_ms = i64::try_from(threshold.as_millis()).unwrap_or(i64::MAX).clamp(1, i64::MAX - 1);
     // The matcher replaces Envoy's own rule, which counts 5xx and the gRPC codes that it maps to 5xx: 2, 4 and 12 to 15.
@@ -63,8 +62,4 @@ pub(super) fn hide_header(set: &mut ResourceSet) {
     for route in listeners.flat_map(|listener| listener.routes_mut()) {
         route.response_headers_to_remove.push(RESPONSE_TIME_HEADER.to_owned());
     }
-}
-
-fn build_filter(name: &str, config: Any) -> HttpFilter {
-    HttpFilter { name: name.to_owned(), config_type: Some(ConfigType::TypedConfig(config)), ..Default::default() }
 }

@@ -98,12 +98,11 @@ fn condition(matcher: &Matcher) -> FilterChainMatch {
         Target::Cidr(net, _) => (Some(net.trunc()), None),
         Target::Ip(ip, _) => (Some(IpNet::from(*ip)), None),
     };
-    let range = |net: IpNet| cidr_range(&net);
     FilterChainMatch {
         transport_protocol: if is_tls { "tls" } else { "raw_buffer" }.to_owned(),
         application_protocols: spoken.iter().map(|&protocol| protocol.to_owned()).collect(),
         destination_port: matcher.port.map(|port| UInt32Value { value: u32::from(port) }),
-        prefix_ranges: net.map(range).into_iter().collect(),
+        prefix_ranges: net.iter().map(cidr_range).collect(),
         server_names: server.into_iter().collect(),
         ..Default::default()
     }
