@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use identity::token::PublicKeyEntry;
+use identity::token::{JoinedMember, PublicKeyEntry, token_id};
 use model::labels::SERVICE_ACCOUNT;
 use model::{Labels, Timestamp};
 
@@ -23,8 +23,23 @@ pub enum Authentication {
         /// Whether the store is lost when the process ends. This only adds a hint to error messages.
         in_memory: bool,
     },
-    /// With the service account token of the proxy's Pod, which the Kubernetes API server verifies.
+    /// With the service account token of the proxy's Pod, which the Kubernetes API server verifies. A machine that has joined the
+    /// cluster authenticates with the token that it got then.
     ServiceAccount(Arc<dyn TokenReviewer>),
+}
+
+impl Authentication {
+    /// The method for one token. It depends on unverified claims, which is safe because each method then verifies the token.
+    ///
+    /// A cluster accepts no other dataplane tokens than those of its members, because others need not name their Dataplane.
+    pub(crate) fn choose_for(&self, token: &str) -> &Self {
+        static FOR_MEMBERS: Authentication =
+            Authentication::Token { public_keys: Vec::new(), use_secrets: true, in_memory: false };
+        match self {
+            Self::ServiceAccount(_) if JoinedMember::key_of_token(&token_id(token)).is_some() => &FOR_MEMBERS,
+            configured => configured,
+        }
+    }
 }
 
 /// The service account that a token belongs to.

@@ -12,6 +12,7 @@ use xds::health::HealthSettings;
 
 use crate::authentication::Authentication;
 use crate::dns_resolver::{DnsResolver, SystemResolver};
+use crate::proxy_id::ProxyId;
 
 /// Settings of the actors that serve proxies. `Default` returns the control plane's default settings.
 #[derive(Clone, Debug)]
@@ -94,7 +95,9 @@ impl ActorSettings {
             resumes_tls12_sessions: view.resumes_tls12_sessions,
             spire_socket_path: view.spire_socket_path,
             authentication: Authentication::Token { public_keys: Vec::new(), use_secrets, in_memory: false },
-            trust_inline_dataplanes: tree.get(keys::DP_TOKEN_TRUST_INLINE_DATAPLANES),
+            // A machine must never give itself the labels of a Pod.
+            trust_inline_dataplanes: tree.get(keys::DP_TOKEN_TRUST_INLINE_DATAPLANES)
+                && tree.get(keys::DP_AUTHN_TYPE) != "serviceAccountToken",
             expired_token_grace_period: Some(tree.get(keys::DP_AUTHN_EXPIRED_TOKEN_GRACE_PERIOD))
                 .filter(|period| !period.is_zero()),
             deregistration_delay: tree.get(keys::XDS_DATAPLANE_DEREGISTRATION_DELAY),
@@ -113,9 +116,14 @@ impl ActorSettings {
         }
     }
 
-    /// Describes this control plane as a zone. The [`Site`] is needed to compute the labels of a resource.
-    pub(crate) fn site(&self) -> Site {
-        Site::Zone { name: self.zone.to_string(), federated: false, kubernetes: self.kubernetes }
+    /// Whether Kubernetes decides about the life and the readiness of a proxy. It does not for a machine that has joined a cluster.
+    pub(crate) fn is_pod(&self, id: &ProxyId) -> bool {
+        self.kubernetes && model::crd::has_namespace(&id.name)
+    }
+
+    /// Describes this control plane as the zone of a proxy. The [`Site`] is needed to compute the labels of its Dataplane.
+    pub(crate) fn site_of(&self, id: &ProxyId) -> Site {
+        Site::Zone { name: self.zone.to_string(), federated: false, kubernetes: self.is_pod(id) }
     }
 }
 

@@ -155,7 +155,7 @@ fn check_standby(
         state.spec::<DataplaneInsight>(&id.insight()).and_then(|insight| Some(insight.metadata.as_ref()?.parse()));
     let expected =
         metadata.as_ref().and_then(|metadata| metadata.get("dynamicMetadata")?.get(STANDBY_KEY_HASH)?.as_str());
-    if expected != Some(key_hash) || matches!(settings.authentication, Authentication::ServiceAccount(_)) {
+    if expected != Some(key_hash) || grants.is_of_pod() {
         return Err(AdmissionError::ForeignStandby(id.clone()));
     }
     grants.check_stored(state, settings, id, stored)?;
@@ -201,7 +201,9 @@ async fn review_account(
     token: &str,
     id: &ProxyId,
 ) -> Result<Option<ReviewedAccount>, AdmissionError> {
-    let Authentication::ServiceAccount(reviewer) = &shared.settings.authentication else { return Ok(None) };
+    let Authentication::ServiceAccount(reviewer) = shared.settings.authentication.choose_for(token) else {
+        return Ok(None);
+    };
     let created = state.get(&id.dataplane()).map_or(Timestamp::MIN, |dataplane| dataplane.meta.creation_time);
     let since = created.saturating_add(CREATION_TIME_STEP).unwrap_or(created);
     Ok(Some(reviewer.review(token, since).await?))

@@ -36,7 +36,7 @@ fn prove(
     credential: &Credential<'_>,
     claimant: Claimant<'_>,
 ) -> Result<Proof, AdmissionError> {
-    if let Authentication::ServiceAccount(_) = settings.authentication {
+    if let Authentication::ServiceAccount(_) = credential.token.authentication(settings) {
         let account = credential.account.ok_or(NotGranted::Account);
         let account = account.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
         return Ok(Proof::Account(account.clone(), claimant.created));

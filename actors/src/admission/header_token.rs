@@ -13,6 +13,9 @@ use crate::credentials::{AdmissionError, PresentedToken};
 /// Maximum number of meshes whose signing keys are tried to verify a token that names no mesh.
 const MESHES_TRIED: usize = 8;
 
+const NOT_A_MEMBER: &str = "a zone on Kubernetes accepts a machine only if it has joined: run `kumactl generate join-token`, and \
+    then `kuma-dp join`";
+
 /// Counts a stream against the stream limit of the proxy `mesh/name`, until the returned guard is dropped. Each token has its
 /// own count. Otherwise an attacker could use up the limit with a stolen token, and lock the proxy out even after the proxy
 /// gets a new token.
@@ -41,7 +44,10 @@ impl HeaderToken {
     /// # Errors
     /// Kubernetes does not accept the token, or the proxy has too many streams.
     pub(crate) async fn check(shared: &SharedContext, token: &PresentedToken) -> Result<Self, AdmissionError> {
-        if let Authentication::ServiceAccount(reviewer) = &shared.settings.authentication {
+        if let Authentication::ServiceAccount(reviewer) = token.authentication(&shared.settings) {
+            if claimed_mesh(&token.text).is_some_and(|mesh| !mesh.is_empty()) {
+                return Err(AdmissionError::Authentication(NOT_A_MEMBER.to_owned()));
+            }
             return Ok(Self::Account(reviewer.review(&token.text, Timestamp::MIN).await?));
         }
         match find_mesh(shared, token) {
@@ -87,7 +93,7 @@ pub(super) fn require_token_of_mesh(
     mesh: &str,
 ) -> Result<Option<OpenCall>, AdmissionError> {
     let settings = &shared.settings;
-    if let Authentication::ServiceAccount(_) = settings.authentication {
+    if let Authentication::ServiceAccount(_) = token.authentication(settings) {
         return Err(AdmissionError::Authentication("a dataplane token is required".to_owned()));
     }
     let claims = token.claims(settings, &shared.store.snapshot(), mesh);

@@ -134,7 +134,7 @@ impl InlineDataplane {
     fn compute_labels(&self, given: &Labels, settings: &ActorSettings) -> Labels {
         let subject = LabelSubject::new(DATAPLANE, &self.spec, &self.id.mesh, &self.id.name);
         // Computing labels fails only for a policy that mixes roles, and never for a Dataplane.
-        labels::compute(given, &subject, &settings.site()).unwrap_or_else(|_| given.clone())
+        labels::compute(given, &subject, &settings.site_of(&self.id)).unwrap_or_else(|_| given.clone())
     }
 }
 

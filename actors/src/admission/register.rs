@@ -70,10 +70,11 @@ pub(super) async fn register(
         let takes_over = stored.is_some_and(|stored| stored.meta.owner.is_none() && stored.meta.labels != labels);
         let claimed_labels = grants.claimed_labels(&state, settings, claimant);
         check_name_at_global(&inline.id, &grants, &claimed_labels)?;
-        let presence = if settings.kubernetes { Presence::Serving } else { presence(stored, &spec, agent_id) };
+        let is_pod = settings.is_pod(&inline.id);
+        let presence = if is_pod { Presence::Serving } else { presence(stored, &spec, agent_id) };
         let registration =
             Registration { presence, claimed_labels, token_id: credential.id(), agent_id: agent_id.to_owned() };
-        let deferred = stored.filter(|_| !settings.kubernetes).and_then(|it| defer(it, &labels, &spec, &registration));
+        let deferred = stored.filter(|_| !is_pod).and_then(|it| defer(it, &labels, &spec, &registration));
         let replaced = stored.map(Arc::as_ref).filter(|_| !takes_over);
         let has_no_status = replaced.is_some_and(|stored| is_unchanged_user_dataplane(stored, &spec));
         let status = if has_no_status { StatusChange::Keep } else { status_change(replaced, registration)? };
@@ -228,7 +229,7 @@ pub(crate) fn precheck(
 }
 
 /// Deletes the Dataplane after a delay. The Dataplane is kept if its proxy has reconnected to any replica, or if another proxy
-/// has taken the Dataplane over. Outside Kubernetes, the Dataplane is also kept if the proxy may still be answering calls and
+/// has taken the Dataplane over. The Dataplane of a machine is also kept if the proxy may still be answering calls and
 /// its token has not been revoked. The leader is then responsible for the cleanup.
 pub(crate) async fn deregister_later(
     shared: Arc<SharedContext>,
@@ -252,7 +253,7 @@ pub(crate) async fn deregister_later(
     // another replica.
     for _ in 0..ATTEMPTS_MAX {
         let state = shared.store.caught_up().await.unwrap_or_else(|_| shared.store.snapshot());
-        let is_final = shared.settings.kubernetes || token.find_error(&shared.settings, &state, &id.mesh).is_some();
+        let is_final = shared.settings.is_pod(&id) || token.find_error(&shared.settings, &state, &id.mesh).is_some();
         let Some(dataplane) = state.get(&id.dataplane()).and_then(|stored| stored.spec::<Dataplane>()) else { return };
         if !is_final && !departure.has_stopped(dataplane).await {
             return;

@@ -41,7 +41,7 @@ impl StreamToken {
     /// Reports the expiry time of a dataplane token in the control plane's status, until the returned guard is dropped. The
     /// tokens of Pods are not reported, because Kubernetes renews them.
     pub(crate) fn track_expiry(&self, shared: &SharedContext) -> Option<Arc<()>> {
-        let is_dataplane_token = matches!(shared.settings.authentication, Authentication::Token { .. });
+        let is_dataplane_token = matches!(self.token.authentication(&shared.settings), Authentication::Token { .. });
         is_dataplane_token.then(|| shared.token_lifetimes.track(&self.id, &self.token.text))
     }
 
@@ -84,7 +84,7 @@ impl StreamToken {
     async fn wait_for_failed_review(&self, shared: &SharedContext) -> String {
         let settings = &shared.settings;
         let (Authentication::ServiceAccount(reviewer), Some(_)) =
-            (&settings.authentication, settings.expired_token_grace_period)
+            (self.token.authentication(settings), settings.expired_token_grace_period)
         else {
             return std::future::pending().await;
         };

@@ -28,11 +28,11 @@ pub enum TokenCheck {
 }
 
 pub(crate) fn check_token(shared: &SharedContext, headers: &HeaderMap, id: &ProxyId) -> TokenCheck {
-    let Authentication::Token { .. } = shared.settings.authentication else { return TokenCheck::Accepted };
     let token = match PresentedToken::from_headers(headers, Timestamp::now()) {
         Ok(token) => token,
         Err(error) => return TokenCheck::Refused(error.to_string()),
     };
+    let Authentication::Token { .. } = token.authentication(&shared.settings) else { return TokenCheck::Accepted };
     if let Some(lockout) = find_lockout(shared, &token, id) {
         return TokenCheck::Refused(lockout.to_string());
     }
@@ -57,7 +57,7 @@ pub(crate) fn record_refusal(shared: &SharedContext, token: &PresentedToken, nod
             | AdmissionError::ChangedStandby(_)
             | AdmissionError::Registration(RegistrationError::Contended | RegistrationError::Store(_))
     );
-    let has_token = matches!(shared.settings.authentication, Authentication::Token { .. });
+    let has_token = matches!(token.authentication(&shared.settings), Authentication::Token { .. });
     if has_token
         && !is_transient
         && let Ok(id) = ProxyId::parse(node)

@@ -139,7 +139,7 @@ async fn check_token(
     presented: &PresentedToken,
     closed: impl Future<Output = ()>,
 ) -> Result<HeaderToken, AdmissionError> {
-    let Authentication::ServiceAccount(_) = shared.settings.authentication else {
+    let Authentication::ServiceAccount(_) = presented.authentication(&shared.settings) else {
         return HeaderToken::check(shared, presented).await;
     };
     let address = client.address().to_string();

@@ -187,6 +187,11 @@ impl Grants {
         self.token().is_some()
     }
 
+    /// Whether the credential is the token of a service account.
+    pub(crate) fn is_of_pod(&self) -> bool {
+        matches!(self.proof, Proof::Account(..))
+    }
+
     /// Whether the credential was issued to a machine in exchange for a join token.
     pub(crate) fn is_from_joining(&self) -> bool {
         matches!(&self.proof, Proof::Token(token) if token.is_from_joining)
@@ -409,7 +414,7 @@ fn may_use_workload(identity: &Resource) -> bool {
 /// Dataplane.
 fn find_granted_labels(token: &TokenProof, state: &State, settings: &ActorSettings, claimant: Claimant<'_>) -> Labels {
     let subject = LabelSubject::new(DATAPLANE, claimant.spec, &claimant.id.mesh, &claimant.id.name);
-    let mut granted = labels::compute(&Labels::new(), &subject, &settings.site()).unwrap_or_default();
+    let mut granted = labels::compute(&Labels::new(), &subject, &settings.site_of(claimant.id)).unwrap_or_default();
     granted.retain(|label, _| ROLES.iter().all(|(role, _)| label != role));
     let claims = &token.claims;
     if claims.name.is_empty() || token.is_from_joining {

@@ -72,6 +72,11 @@ impl PresentedToken {
         }
     }
 
+    /// How this token is checked.
+    pub(crate) fn authentication<'a>(&self, settings: &'a ActorSettings) -> &'a Authentication {
+        settings.authentication.choose_for(&self.text)
+    }
+
     pub(crate) fn hash(&self) -> TokenHash {
         TokenHash(blake3::hash(self.text.as_bytes()).into())
     }
@@ -119,7 +124,7 @@ impl PresentedToken {
         state: &State,
         mesh: &str,
     ) -> Result<Option<Arc<DataplaneClaims>>, TokenError> {
-        let &Authentication::Token { ref public_keys, use_secrets, in_memory } = &settings.authentication else {
+        let &Authentication::Token { ref public_keys, use_secrets, in_memory } = self.authentication(settings) else {
             return Ok(None);
         };
         let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);

@@ -166,10 +166,10 @@ impl CallReports {
         let mesh = &self.id.mesh;
         let served = view.list_served_ports(own);
         report.previous_table.into_iter().for_each(|id| self.table.add_previous_table(now, mesh, id));
-        // Outside Kubernetes, the Dataplane is deleted when its proxy goes away, so an unexpected disappearance is detected
+        // The Dataplane of a machine is deleted when its proxy goes away, so an unexpected disappearance is detected
         // from the time of the last report. The Dataplane of a Pod stays in the store, and shows that the proxy is offline.
         if !report.targets.is_empty() {
-            self.last_report = (!view.settings().kubernetes).then_some(now);
+            self.last_report = (!view.is_pod(own)).then_some(now);
         }
         self.record_callers(now, view, own, &report);
         self.is_end_announced |= report.is_stopping;

@@ -25,9 +25,6 @@ pub enum MachineDrainError {
          `kumactl undrain instance`"
     )]
     NotRegistered(ProxyId),
-    /// The store of a zone on Kubernetes does not keep the drain of a stopped proxy.
-    #[error("a control plane on Kubernetes cannot drain instances: stop the proxy instead")]
-    Kubernetes,
     /// The action is not possible for this instance.
     #[error(transparent)]
     Refused(#[from] DrainRefusal),
@@ -58,9 +55,6 @@ pub(crate) async fn handle_drain_request(
     let token = PresentedToken::from_headers(headers, Timestamp::now())?;
     // The first check keeps anonymous clients from causing consistent reads.
     admit_reporter(shared, Arc::clone(&token), id)?;
-    if shared.settings.kubernetes {
-        return Err(MachineDrainError::Kubernetes);
-    }
     let key = id.dataplane();
     let mut retries = 1..ATTEMPTS_MAX;
     loop {
@@ -70,7 +64,8 @@ pub(crate) async fn handle_drain_request(
         if let Some(stored) = state.get(&key) {
             reporter.check(shared, &state, stored)?;
         }
-        let planned = plan_drain(&state, &shared.settings.site(), &key, action, DrainAuthor::Machine, Timestamp::now());
+        let planned =
+            plan_drain(&state, &shared.settings.site_of(id), &key, action, DrainAuthor::Machine, Timestamp::now());
         let Some(txn) = planned? else { return Ok(()) };
         match shared.store.commit(token.guard(txn, &state)).await {
             Ok(committed) => {

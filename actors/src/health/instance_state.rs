@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use http::HeaderMap;
 use model::Timestamp;
+use model::address::is_remote;
 use model::kinds::dataplane::{Dataplane, Inbound, InboundState, Presence};
 use store::State;
 use tokio::net::TcpStream;
@@ -94,11 +95,14 @@ pub enum InboundReachability {
     Reachable,
     /// The connection to this socket has failed with this error.
     Unreachable(SocketAddr, String),
+    /// The same for a machine in a zone on Kubernetes, whose network may not be routed to that of the Pods.
+    UnreachableFromCluster(SocketAddr, String),
     /// The Dataplane has another address than the request has come from, so no connection was attempted.
     NotChecked,
 }
 
 /// Connects to the inbounds of a proxy, but only at `peer`, so that a proxy cannot make the control plane connect to other machines.
+/// A Kubernetes Service hides the peer. There, the address of the Dataplane counts: its machine can reach all Pods anyway.
 pub(crate) async fn check_inbounds(
     shared: &SharedContext,
     headers: &HeaderMap,
@@ -107,15 +111,21 @@ pub(crate) async fn check_inbounds(
 ) -> Result<InboundReachability, AdmissionError> {
     admit_reporter(shared, PresentedToken::from_headers(headers, Timestamp::now())?, id)?;
     let stored = shared.store.snapshot().spec::<Dataplane>(&id.dataplane()).cloned();
-    let Some(dataplane) = stored.filter(|it| it.address().parse() == Ok(peer) && !peer.is_loopback()) else {
+    let is_in_cluster = shared.settings.kubernetes;
+    let may_connect =
+        |address: &IpAddr| *address == peer && !peer.is_loopback() || is_in_cluster && is_remote(*address);
+    let address = stored.as_ref().and_then(|dataplane| dataplane.address().parse().ok()).filter(may_connect);
+    let Some((dataplane, address)) = stored.zip(address) else {
         return Ok(InboundReachability::NotChecked);
     };
     let ports = dataplane.inbounds().iter().filter_map(|inbound| u16::try_from(inbound.port).ok());
     let attempts = ports.map(async |port| {
-        let socket = SocketAddr::new(peer, port);
+        let socket = SocketAddr::new(address, port);
         let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(socket)).await;
         let error = connected.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())).err()?;
-        Some(InboundReachability::Unreachable(socket, error.kind().to_string()))
+        let outcome =
+            if is_in_cluster { InboundReachability::UnreachableFromCluster } else { InboundReachability::Unreachable };
+        Some(outcome(socket, error.kind().to_string()))
     });
     Ok(join_all(attempts).await.into_iter().flatten().next().unwrap_or(InboundReachability::Reachable))
 }

@@ -18,7 +18,7 @@ pub(super) fn change(
     stream: &StreamInsight,
     insight: &DataplaneInsight,
 ) -> Option<Op> {
-    let stored = state.get(&stream.id.dataplane()).filter(|_| !settings.kubernetes)?;
+    let stored = state.get(&stream.id.dataplane()).filter(|_| !settings.is_pod(&stream.id))?;
     let written = state.get(&stream.id.insight()).and_then(|it| it.spec::<DataplaneInsight>());
     // A write whose result was unknown may have been committed.
     let was_committed = !stream.is_resumed && written.is_some_and(|it| stream.find_in(it).is_some());

@@ -62,7 +62,8 @@ async fn commit(call: &Call, action: DrainAction<'_>, title: &str) -> Answer {
         let Some(txn) = planned.map_err(|refusal| to_problem(title, &refusal))? else {
             return Ok(json::response(&DrainOutcome { revision: None }));
         };
-        if is_read_only(DATAPLANE, call.settings()) {
+        // The API of a cluster is read-only because kubectl writes its resources, but not those of machines.
+        if is_read_only(DATAPLANE, call.settings()) && call.api.store.namespace_of_copies().is_none() {
             return Err(Problem::read_only(elsewhere(site)));
         }
         match call.commit(txn).await? {

@@ -17,7 +17,7 @@ use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_service::{MeshServiceStatus, ServiceEndpoints};
 use model::labels::{MANAGED_BY, SERVICE_ACCOUNT};
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_TLS, MESH_ZONE_ADDRESS, WORKLOAD};
-use model::{Key, Kind, Resource};
+use model::{FaultReason, Key, Kind, Resource};
 use policy::PolicySet;
 use policy::selection::plaintext::forbidding_policy;
 use store::State;
@@ -73,6 +73,8 @@ pub(crate) struct Plan {
     pub(crate) sidecar_failure: Option<String>,
     /// The callers that its sidecars refuse. They are also among the `warnings`.
     pub(crate) refusals: Refusals,
+    /// What else `kumactl check` says about the Service.
+    pub(crate) findings: Vec<(FaultReason, String)>,
     /// Why a resource that follows from the object cannot be stored.
     pub(crate) invalid: Option<String>,
     /// The object that the work is about, for messages.
@@ -161,6 +163,10 @@ impl Planner<'_> {
         self.named(object.kind, &format!("{}.{}", object.name, object.namespace)).find(|stored| is_managed(stored))
     }
 
+    fn find_mesh_service(&self, namespace: &str, name: &str) -> Option<&Resource> {
+        self.named(MESH_SERVICE, &format!("{name}.{namespace}")).map(Arc::as_ref).find(|stored| is_managed(stored))
+    }
+
     /// Deletes the MeshServices that are not wanted, and plans the first one. If that cannot be stored, neither can the
     /// others: they have the same labels and ports.
     fn mesh_services(&self, mut wanted: MeshServices, stored: &[&Arc<Resource>]) -> Plan {
@@ -233,6 +239,7 @@ impl Planner<'_> {
         let node = self.view.node(&pod.spec.node_name);
         let former = stored.first().filter(|_| !is_outdated).and_then(|own| own.spec::<Dataplane>());
         let facts = DataplaneFacts {
+            find_mesh_service: &|name| self.find_mesh_service(namespace, name),
             former_inbounds: former.map_or(&[], Dataplane::inbounds),
             namespace: metadata,
             meshes: &self.meshes(),
@@ -288,7 +295,10 @@ impl Planner<'_> {
         let stored = services.iter().find(|it| short_name(&it.key) == name && it.label(GATEWAY_BACKEND).is_none());
         let (slices, stored_endpoints) =
             (space.find_slices(name), stored.and_then(|it| ServiceEndpoints::from_service(it)));
+        let machines = service.machine_workload().into_iter().flat_map(|it| self.view.members.list(DATAPLANE, "", it));
         let facts = MeshServiceFacts {
+            find_mesh_service: &|name| self.find_mesh_service(namespace, name),
+            machines: &Vec::from_iter(machines.filter_map(|key| self.state.get(key).map(Arc::as_ref))),
             retained_in: stored.and_then(|it| self.retained_in(namespace, it)),
             stored_endpoints,
             namespace: metadata,
@@ -299,13 +309,17 @@ impl Planner<'_> {
         let mut wanted = mesh_services(service, &facts);
         let newest = self.newest_meshed_pod(space, &slices);
         let warnings = self.service_warnings(space, service, &wanted, newest);
-        if let Some(mesh) =
-            self.view.gateway_backends.find_mesh(namespace, name, services.first().map(|it| &*it.key.mesh))
-        {
-            wanted.add_gateway_backend(service, &facts, mesh);
+        let findings = self.list_service_findings(service, &wanted);
+        // Other zones have no DNS of this cluster, so they need a service for the name of a headless Service.
+        let for_zones = wanted.find_stateful_set_mesh().filter(|_| self.settings.site.is_federated_zone());
+        let for_gateways =
+            self.view.gateway_backends.find_mesh(namespace, name, services.first().map(|it| &*it.key.mesh));
+        if let Some(mesh) = for_gateways.or(for_zones.as_deref()) {
+            wanted.add_aggregate(service, &facts, mesh);
         }
         let mut plan = Plan {
             warnings,
+            findings,
             refusals: self.service_refusals(service, newest),
             ..self.mesh_services(wanted, &services)
         };

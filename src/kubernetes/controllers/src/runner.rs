@@ -33,9 +33,10 @@ use crate::actions::Sidecars;
 use crate::events::SentWarnings;
 use crate::objects::ClusterNews;
 use crate::plan::{Plan, Planner, is_generated};
+use crate::port_names::PortNames;
 use crate::task::{Outcome, TaskContext, measured};
 use crate::view::ClusterView;
-use crate::work::{Work, source_of};
+use crate::work::{Work, follow_protocol_change, source_of};
 use crate::{gateway_api, network_definitions, staged_namespaces};
 
 /// At most this many changes of the cluster wait; then the API server waits with others.
@@ -52,6 +53,8 @@ pub struct KubernetesControllerSettings {
     pub dataplane: DataplaneSettings,
     /// The only namespaces whose Pods and Services get resources, beside that of the control plane. Empty means all.
     pub allowed_namespaces: Vec<String>,
+    /// `runtime.kubernetes.protocolFromPortName`, if it is set.
+    pub protocol_from_port_name: Option<bool>,
     /// Name of the zone.
     pub zone: String,
     /// At most this many objects are written at the same time, and one more for each namespace that would have to wait.
@@ -76,7 +79,8 @@ pub async fn run(
     settings: KubernetesControllerSettings,
 ) {
     let (store, settings) = (&store, &settings);
-    let view = ClusterView::new(settings.dataplane.ignored_selector_labels.clone(), settings.cni_pods.clone());
+    let mut view = ClusterView::new(settings.dataplane.ignored_selector_labels.clone(), settings.cni_pods.clone());
+    view.port_names = PortNames::decide(store, settings.protocol_from_port_name).await;
     let (work, queue, running, unfinished, later, faults, warnings) = Default::default();
     let context = TaskContext { api: api.clone(), sidecars, instance: settings.instance.clone() };
     tokio::join!(
@@ -246,7 +250,7 @@ impl Runner<'_> {
         }
         let mut plan = planner.plan(work);
         self.settings.errors.set_sidecar_failure(work, plan.sidecar_failure.as_deref());
-        self.settings.errors.set_refusals(work, &plan.refusals);
+        self.settings.errors.set_findings(work, &plan.refusals, &plan.findings);
         self.warnings.keep_new(work, &mut plan.warnings);
         let note = plan.fault.as_ref().map(|fault| fault.note.clone());
         // Users are told once, until it changes.
@@ -354,7 +358,10 @@ impl Runner<'_> {
         }
         // A resource can arrive after its Pod or Service has ended.
         self.work.extend(self.view.addresses.take_stored(before, after));
-        let Some((_, namespace)) = change.key.name.rsplit_once('.') else { return };
+        let Some((_, namespace)) = change.key.name.rsplit_once('.') else {
+            let workloads = [before, after].into_iter().filter_map(|machine| machine?.label(WORKLOAD_LABEL));
+            return workloads.for_each(|workload| self.view.machines_changed(workload, &mut self.work));
+        };
         let workload = |name: &str| Work::Workload { namespace: namespace.to_owned(), name: name.to_owned() };
         if change.key.kind == DATAPLANE {
             let name_of = |resource: &Resource| resource.label(WORKLOAD_LABEL).map(str::to_owned);
@@ -372,6 +379,9 @@ impl Runner<'_> {
             {
                 self.work.extend(source_of(after));
             }
+        }
+        if let Some((before, after)) = before.zip(after).filter(|(_, after)| is_generated(after)) {
+            self.work.extend(follow_protocol_change(before, after));
         }
         // Somebody deleted what may still be needed.
         self.work.extend(before.filter(|_| after.is_none()).and_then(source_of));

@@ -20,6 +20,7 @@ use self::indexed::{HasTerms, Indexed};
 use self::members::StoredMembers;
 use crate::addresses::Addresses;
 use crate::objects::{Arriving, ClusterNews};
+use crate::port_names::PortNames;
 use crate::work::{self, Unsearched, Work};
 
 /// The objects of a namespace.
@@ -71,6 +72,7 @@ pub(crate) struct ClusterView {
     pub(crate) gateway_backends: GatewayBackends,
     /// `injector.ignoredServiceSelectorLabels`.
     ignored_selector_labels: Vec<String>,
+    pub(crate) port_names: PortNames,
     /// Without them, nodes have no taint.
     pub(crate) cni_pods: Option<CniPods>,
     /// The last result of [`CniPods::are_in_use`].
@@ -123,6 +125,14 @@ impl ClusterView {
         }
     }
 
+    /// Queues the Services that include the machines of a workload.
+    pub(crate) fn machines_changed(&self, workload: &str, work: &mut BTreeSet<Work>) {
+        for (namespace, space) in &self.namespaces {
+            let services = space.services.iter().filter(|service| service.machine_workload() == Some(workload));
+            work.extend(services.map(|service| Work::service(namespace, &service.metadata.name)));
+        }
+    }
+
     /// Queues all nodes when the first one gets the CNI plugin, or the last one loses it.
     fn note_cni_use(&mut self, work: &mut BTreeSet<Work>) {
         let Some(cni_pods) = &self.cni_pods else { return };
@@ -161,7 +171,14 @@ impl ClusterView {
                     self.note_cni_use(work);
                 }
             }
-            ClusterNews::Services(event) => {
+            ClusterNews::Services(mut event) => {
+                let arrived = match &mut event {
+                    WatchEvent::Applied(service) | WatchEvent::Deleted(service) => std::slice::from_mut(service),
+                    WatchEvent::Relisted(all) => &mut all.items,
+                };
+                for port in arrived.iter_mut().flat_map(|Arriving(service)| &mut service.spec.ports) {
+                    port.takes_protocol_from_name = self.port_names == PortNames::Used;
+                }
                 let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
                     work::queue_for_service(space, old, new, work);
                     addresses.take_service(old, new);

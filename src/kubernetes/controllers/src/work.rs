@@ -7,6 +7,7 @@ use kubernetes_convert::annotations::ZONE_PROXY_TYPE;
 use kubernetes_convert::controllers::CniPods;
 use kubernetes_convert::objects::{EndpointSliceView, PodView, ServiceView};
 use model::Resource;
+use model::kinds::mesh_service::{MeshService, ServiceEndpoints};
 use model::labels::SERVICE_NAME;
 use model::registry::{DATAPLANE, WORKLOAD};
 use server::limits::QueueItem;
@@ -80,6 +81,22 @@ pub(crate) fn source_of(resource: &Resource) -> Option<Work> {
         kind if kind == WORKLOAD => Work::Workload { namespace: namespace.to_owned(), name: name.to_owned() },
         _ => Work::service(namespace, resource.label(SERVICE_NAME).unwrap_or(name)),
     })
+}
+
+/// The work for a MeshService and its Pods when a change of a protocol has begun, advanced or ended.
+pub(crate) fn follow_protocol_change(before: &Resource, after: &Resource) -> Vec<Work> {
+    let [old, new] =
+        [before, after].map(|it| ServiceEndpoints::from_service(it).map(|listed| &listed.protocol_changes));
+    let Some(service) = source_of(after).filter(|_| old != new || list_protocols(before).ne(list_protocols(after)))
+    else {
+        return Vec::new();
+    };
+    let pods = ServiceEndpoints::dataplanes_of(after).into_iter().filter_map(|name| name.rsplit_once('.'));
+    pods.map(|(name, namespace)| Work::pod(namespace, name)).chain([service]).collect()
+}
+
+fn list_protocols(service: &Resource) -> impl Iterator<Item = &str> {
+    service.spec::<MeshService>().into_iter().flat_map(|spec| &spec.ports).map(|port| port.app_protocol.as_str())
 }
 
 /// Queues the Node of a Pod that installs the CNI plugin.

@@ -14,10 +14,13 @@ pub const SIDECAR_INJECTED: &str = "kuma.io/sidecar-injected";
 pub const TRANSPARENT_PROXY_CONFIG: &str = "traffic.kuma.io/transparent-proxy-config";
 /// Type of the zone proxy behind a Service: `ingress` or `egress`. A label.
 pub const ZONE_PROXY_TYPE: &str = "k8s.kuma.io/zone-proxy-type";
-/// Label of a MeshService that exists only because a gateway has a route to its Service.
+/// Label of a MeshService with all Pods of a Service, but without a cluster IP. It exists only for the routes of gateways, or
+/// for other zones.
 pub const GATEWAY_BACKEND: &str = "gateways.kuma.io/backend";
 /// Ports of a Pod whose traffic bypasses its proxy.
 pub const EXCLUDE_INBOUND_PORTS: &str = "traffic.kuma.io/exclude-inbound-ports";
+/// On a Service: the workload whose machines get its calls, together with its Pods.
+pub const MACHINE_WORKLOAD: &str = "kuma.io/machine-workload";
 /// Whether a Service is left alone.
 pub const IGNORE: &str = "kuma.io/ignore";
 /// Set by the injector: the probes and hooks that may behave differently with a sidecar. It becomes an event.

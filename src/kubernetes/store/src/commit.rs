@@ -157,7 +157,7 @@ impl Writer<'_> {
 
     async fn create(&self, id: &ObjectId, resource: &Resource) -> Result<Outcome, WriteError> {
         let (_, name) = self.locations.split(id)?;
-        let object = document::new_object(resource, name, self.owner(resource));
+        let object = document::new_object(resource, &name, self.owner(resource));
         let directory = self.locations.directory(id)?;
         let stored = self.with_retries(|| self.api.create(&directory, &object)).await?;
         if resource.status.is_some() {
@@ -273,7 +273,7 @@ impl Writer<'_> {
         let id = ObjectId::from_key(resource.meta.owner.as_ref()?);
         let known = self.mirror.object(&id)?;
         let (_, name) = self.locations.split(&id).ok()?;
-        Some(document::owner_reference(id.kind, name, &known.uid))
+        Some(document::owner_reference(id.kind, &name, &known.uid))
     }
 
     /// Repeats a request while the API server has too much to do.

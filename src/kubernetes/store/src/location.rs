@@ -1,16 +1,22 @@
 //! Where the API has a resource: the names of objects, and the paths that lead to them.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
 use kubernetes_client::{Collection, is_object_name};
 use model::crd;
-use model::registry::{CONFIG, GLOBAL_SECRET, SECRET};
+use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH_SERVICE, SECRET, WORKLOAD};
 use model::{Key, Kind};
 
 /// Types of the Secrets that are Kuma's.
 pub(crate) const SECRET_TYPE: &str = "system.kuma.io/secret";
 pub(crate) const GLOBAL_SECRET_TYPE: &str = "system.kuma.io/global-secret";
+
+/// The kinds of which machines have resources. These belong to no namespace, so their objects are in the system namespace.
+const KINDS_OF_MACHINES: [Kind; 4] = [DATAPLANE, DATAPLANE_INSIGHT, MESH_SERVICE, WORKLOAD];
+/// Ends the names of these objects, which tells them from those of the Pods and Services in the system namespace.
+const MACHINE_SUFFIX: &str = ".machine";
 
 /// Why no object can have the name of a resource.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -24,13 +30,16 @@ pub enum ObjectNameError {
     /// It would lead to something else.
     #[error("name {0:?} has characters that names in Kubernetes cannot have")]
     Characters(String),
+    /// Its object would be read as the resource of a machine.
+    #[error("name {0:?} is reserved for the resources of machines")]
+    Reserved(String),
 }
 
 /// What tells an object from others: its kind, and its name as resources have it. Meshes share their names here.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ObjectId {
     pub(crate) kind: Kind,
-    /// `name.namespace` for kinds in namespaces.
+    /// `name.namespace` for kinds in namespaces, except for the resources of machines.
     pub(crate) name: Arc<str>,
 }
 
@@ -77,9 +86,17 @@ impl Locations {
     }
 
     /// The namespace of a resource and the name of its object. The namespace is empty for kinds that are in none.
-    pub(crate) fn split<'a>(&'a self, id: &'a ObjectId) -> Result<(&'a str, &'a str), ObjectNameError> {
-        let (namespace, name) = self.parts(id)?;
-        let is_usual = is_object_name(name) && (namespace.is_empty() || is_object_name(namespace));
+    pub(crate) fn split<'a>(&'a self, id: &'a ObjectId) -> Result<(&'a str, Cow<'a, str>), ObjectNameError> {
+        let (namespace, name) = if KINDS_OF_MACHINES.contains(&id.kind) && !crd::has_namespace(&id.name) {
+            (&*self.system_namespace, format!("{}{MACHINE_SUFFIX}", id.name).into())
+        } else {
+            let (namespace, name) = self.parts(id)?;
+            if self.find_machine_name(id.kind, name, namespace).is_some() {
+                return Err(ObjectNameError::Reserved(id.name.to_string()));
+            }
+            (namespace, Cow::from(name))
+        };
+        let is_usual = is_object_name(&name) && (namespace.is_empty() || is_object_name(namespace));
         if is_usual { Ok((namespace, name)) } else { Err(ObjectNameError::Characters(id.name.to_string())) }
     }
 
@@ -114,8 +131,17 @@ impl Locations {
         Ok(format!("{}/{name}", self.directory(id)?))
     }
 
+    /// The name of the resource, if an object stands for a machine or its service.
+    fn find_machine_name<'a>(&self, kind: Kind, name: &'a str, namespace: &str) -> Option<&'a str> {
+        let may_be_machine = KINDS_OF_MACHINES.contains(&kind) && *namespace == *self.system_namespace;
+        name.strip_suffix(MACHINE_SUFFIX).filter(|name| may_be_machine && !crd::has_namespace(name))
+    }
+
     /// The name of a resource, by the name and the namespace of its object.
     pub(crate) fn id(&self, kind: Kind, name: &str, namespace: &str) -> ObjectId {
+        if let Some(name) = self.find_machine_name(kind, name, namespace) {
+            return ObjectId { kind, name: name.into() };
+        }
         let is_plain = is_builtin(kind) || !crd::is_namespaced(kind);
         ObjectId { kind, name: if is_plain { name.into() } else { format!("{name}.{namespace}").into() } }
     }
@@ -123,7 +149,7 @@ impl Locations {
 
 #[cfg(test)]
 mod tests {
-    use model::registry::{DATAPLANE, MESH};
+    use model::registry::{MESH, MESH_TIMEOUT};
 
     use super::*;
 
@@ -135,7 +161,10 @@ mod tests {
             (DATAPLANE, "web.1.shop", Ok("/apis/kuma.io/v1alpha1/namespaces/shop/dataplanes/web.1")),
             (SECRET, "a.b", Ok("/api/v1/namespaces/kuma-system/secrets/a.b")),
             (CONFIG, "kuma-cluster-id", Ok("/api/v1/namespaces/kuma-system/configmaps/kuma-cluster-id")),
-            (DATAPLANE, "web", Err(ObjectNameError::NoNamespace("web".to_owned()))),
+            (DATAPLANE, "web", Ok("/apis/kuma.io/v1alpha1/namespaces/kuma-system/dataplanes/web.machine")),
+            (DATAPLANE, "web.machine.shop", Ok("/apis/kuma.io/v1alpha1/namespaces/shop/dataplanes/web.machine")),
+            (DATAPLANE, "a.machine.kuma-system", Err(ObjectNameError::Reserved("a.machine.kuma-system".to_owned()))),
+            (MESH_TIMEOUT, "web", Err(ObjectNameError::NoNamespace("web".to_owned()))),
             (DATAPLANE, "web.", Err(ObjectNameError::NoNamespace("web.".to_owned()))),
             (MESH, "", Err(ObjectNameError::Empty)),
             (MESH, "a/status", Err(ObjectNameError::Characters("a/status".to_owned()))),
@@ -145,7 +174,7 @@ mod tests {
             let id = ObjectId { kind, name: name.into() };
             assert_eq!(locations.path(&id), expected.map(str::to_owned));
             if let Ok((namespace, name)) = locations.split(&id) {
-                assert_eq!(locations.id(kind, name, namespace), id);
+                assert_eq!(locations.id(kind, &name, namespace), id);
             }
         }
     }

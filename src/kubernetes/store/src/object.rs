@@ -123,6 +123,9 @@ impl StoredObject {
             resource.status.take_if(|status| !status.get().is_some_and(|it| rollout.permits_status(it, &namespace)));
             resource.meta.labels.retain(|key, _| key != labels::MANAGED_BY);
         }
+        if labels::is_universal(&resource.meta.labels) {
+            resource.meta.labels.insert(labels::ENV.to_owned(), "kubernetes".to_owned());
+        }
         if id.kind.is_policy {
             let role = labels::role(&resource.spec, Some(Namespace { name: &namespace, is_system: false }));
             resource.meta.labels.insert(labels::POLICY_ROLE.to_owned(), role.unwrap_or("consumer").to_owned());
@@ -141,7 +144,8 @@ impl StoredObject {
         let registration = annotations.get(REGISTRATION).filter(|_| kind == DATAPLANE);
         let registration = registration.map(|json| (kind.codec.restore_status)(json)).transpose()?;
         labels.extend(annotations.into_iter().filter(|(key, _)| KEPT_AS_ANNOTATIONS.contains(&key.as_str())));
-        labels.insert_if_absent(labels::DISPLAY_NAME, &metadata.name);
+        let display_name = if model::crd::has_namespace(&id.name) { &metadata.name } else { &*id.name };
+        labels.insert_if_absent(labels::DISPLAY_NAME, display_name);
         let (spec, status) = if kind == CONFIG {
             (json!({"config": data.remove("config")}), Value::Null)
         } else if is_builtin(kind) {
@@ -221,6 +225,8 @@ mod tests {
                 ["workload-owner", "evil"].map(Some)
             );
         }
+        let claimed = read(DATAPLANE, "evil", &json!({labels::ENV: "universal"}), json!({})).unwrap();
+        assert!(!labels::is_universal(&claimed.meta.labels));
         let egress = json!({"networking": {"address": "10.0.0.1", "listeners": [{"type": "ZoneEgress", "port": 1}]}});
         for (kind, spec) in
             [(registry::MESH_TRUST, json!({})), (registry::MESH_ZONE_ADDRESS, json!({})), (DATAPLANE, egress)]

@@ -40,6 +40,8 @@ pub struct ControlPlaneWebhooks {
     server: WebhookServer,
     certificate: TlsFiles,
     keeper: Option<CertificateKeeper>,
+    /// The file with the CAs that sidecars trust.
+    pub ca_file: Option<PathBuf>,
     /// Refuses the writes that another replica does not support.
     pub replicas: ReplicaSupportSlot,
 }
@@ -71,11 +73,12 @@ impl ControlPlaneWebhooks {
             }
             dir => (TlsFiles::in_dir(Path::new(dir)), None),
         };
+        let ca_file = settings.ca_file.clone();
         let mut webhooks = Webhooks::new(settings, Arc::new(api.clone())).with_store(quotas);
         webhooks.observer = observer;
         let webhooks = Arc::new(webhooks);
         let server = WebhookServer::bind(address, certificate.clone(), router(&webhooks, &Webhook::ALL)).await?;
-        Ok(Self { server, certificate, keeper, replicas: Arc::clone(&webhooks.replicas) })
+        Ok(Self { server, certificate, keeper, ca_file, replicas: Arc::clone(&webhooks.replicas) })
     }
 
     /// The address that it listens on.

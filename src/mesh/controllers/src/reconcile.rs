@@ -54,11 +54,9 @@ pub fn reconcile_all(
     } else if pass.work_set().left {
         pass.wake_at(after(pass.now(), settings.dataplane_cleanup_age));
     }
-    if !settings.kubernetes {
-        offline_instances::reconcile(pass, timed, settings, timers, &mut reconcile_state.offline_timers);
-        if timed {
-            collect_garbage(pass, settings, timers);
-        }
+    offline_instances::reconcile(pass, timed, settings, timers, &mut reconcile_state.offline_timers);
+    if timed {
+        collect_garbage(pass, settings, timers);
     }
     if timed || pass.work_set().token_secrets {
         revoked_tokens::deregister(pass, settings, timers);
@@ -69,9 +67,9 @@ pub fn reconcile_all(
     pass.leave_out(|state, mesh: &Arc<str>| state.get(&Key::global(MESH, mesh)).is_none());
     let ReconcileState { waiting_for_authorities, expiry_of_authorities, .. } = reconcile_state;
     identities::reconcile(pass, timed, settings, waiting_for_authorities, expiry_of_authorities);
+    measure("component_meshservice_generator", || mesh_services::reconcile(pass, settings, timers));
+    measure("component_workload_generator", || workloads::reconcile(pass, settings));
     if !settings.kubernetes {
-        measure("component_meshservice_generator", || mesh_services::reconcile(pass, settings, timers));
-        measure("component_workload_generator", || workloads::reconcile(pass, settings));
         zone_addresses::reconcile(pass, settings);
     }
     measure("component_vip_allocator", || vips::reconcile(pass, settings, &mut reconcile_state.last_allocated));

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use ipnet::IpNet;
-use model::Kind;
+use model::labels::{ENV, WORKLOAD, is_universal};
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
+use model::{Kind, Labels, Resource};
 use settings::{Setting, SettingsError, SettingsTree, keys};
 
 use crate::identities::local_sources::LocalSources;
@@ -14,7 +15,7 @@ pub struct ControllerSettings {
     pub zone: String,
     /// Whether this is a global control plane: then the controllers for zones do not run.
     pub global: bool,
-    /// Whether Dataplanes, MeshServices and Workloads are made from the objects of a cluster, and not here.
+    /// Whether the zone runs on Kubernetes. The controllers here then generate only the resources of its machines.
     pub kubernetes: bool,
     /// `ipam.meshService.cidr`.
     pub mesh_service_cidr: IpNet,
@@ -73,6 +74,17 @@ impl ControllerSettings {
             deregistration_delay: tree.get(keys::XDS_DATAPLANE_DEREGISTRATION_DELAY),
             local_sources: LocalSources::from_tree(tree),
         })
+    }
+
+    /// Whether Kubernetes decides about the life of a Dataplane.
+    pub(crate) fn is_pod(&self, dataplane: &Resource) -> bool {
+        self.kubernetes && !is_universal(&dataplane.meta.labels)
+    }
+
+    /// The labels of the machines of a workload. A Pod of any namespace can have the same workload.
+    pub(crate) fn select_machines(&self, workload: &str) -> Labels {
+        let labels = [(WORKLOAD, workload)].into_iter().chain(self.kubernetes.then_some((ENV, "universal")));
+        labels.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
     }
 
     /// The address block for virtual addresses of a kind; `None` for kinds that have none.

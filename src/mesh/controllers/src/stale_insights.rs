@@ -31,7 +31,9 @@ pub fn close_subscriptions(insight: &Resource, time: Timestamp) -> Option<Spec> 
 /// Deletes dataplanes that have been disconnected for longer than the cleanup age. A dataplane that was
 /// never connected was created by a user and is kept, and so is a drained one.
 pub fn collect_garbage(pass: &mut Pass, settings: &ControllerSettings, timers: &mut ResourceTimers) {
-    let insights: Vec<_> = pass.state().list_kind(DATAPLANE_INSIGHT).filter(|it| has_left(it)).cloned().collect();
+    let is_of_machine = |insight: &Resource| !settings.kubernetes || !model::crd::has_namespace(&insight.key.name);
+    let insights = pass.state().list_kind(DATAPLANE_INSIGHT).filter(|it| is_of_machine(it) && has_left(it));
+    let insights: Vec<_> = insights.cloned().collect();
     for resource in insights {
         let left = timers.observe(&resource.key, resource.meta.modification_time, pass.now());
         let end = after(left, settings.dataplane_cleanup_age);

@@ -59,7 +59,10 @@ impl AllocatedVips {
     /// An address in a former block is replaced, because proxies may name it as an endpoint now. Kubernetes gives its services theirs.
     fn needs_address(&self, destination: &Resource) -> bool {
         let (settings, kind, own) = (&self.settings, destination.key.kind, vips(destination));
-        let is_of_kubernetes = settings.kubernetes && kind == MESH_SERVICE && destination.is_local();
+        let is_of_kubernetes = settings.kubernetes
+            && kind == MESH_SERVICE
+            && destination.is_local()
+            && !model::labels::is_universal(&destination.meta.labels);
         let is_outside = |ip: &&str| {
             settings.cidr(kind).zip(ip.parse::<IpAddr>().ok()).is_some_and(|(block, ip)| !block.contains(&ip))
         };

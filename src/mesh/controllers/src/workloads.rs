@@ -1,8 +1,7 @@
-//! Generates a Workload for each workload name in the Dataplanes of a Universal zone.
+//! Generates a Workload for each workload name in the Dataplanes of machines.
 
 use std::sync::Arc;
 
-use imbl::OrdSet;
 use model::kinds::dataplane::{Dataplane, Presence};
 use model::kinds::workload::{Workload, WorkloadProxies, WorkloadStatus};
 use model::names::dns_1035_label;
@@ -10,7 +9,7 @@ use model::registry::{DATAPLANE, MESH, WORKLOAD};
 use model::{Key, Labels, Resource, Spec};
 
 use model::kri::display_name;
-use model::labels::{ENV, MANAGED_BY, MESH as MESH_LABEL, WORKLOAD as WORKLOAD_LABEL, ZONE};
+use model::labels::{ENV, MANAGED_BY, MESH as MESH_LABEL, NAMESPACE, WORKLOAD as WORKLOAD_LABEL, ZONE};
 
 use super::pass::Pass;
 use super::services::count_pacer::CountPacer;
@@ -21,7 +20,12 @@ const GENERATOR: &str = "workload-generator";
 /// Creates missing Workloads, and deletes those without dataplanes.
 pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
     for (mesh, name) in pass.work_set().workloads.clone() {
-        let is_named = dns_1035_label(&name).is_empty() && !names_of(pass, &mesh, &name).is_empty();
+        // The workload of a Pod can have any name, also that of another Workload with its namespace.
+        if settings.kubernetes && model::crd::has_namespace(&name) {
+            continue;
+        }
+        let machines = pass.index().dataplanes(&mesh, &settings.select_machines(&name));
+        let is_named = dns_1035_label(&name).is_empty() && !machines.is_empty();
         let key = Key { kind: WORKLOAD, mesh, name: name.as_str().into() };
         match pass.state().get(&key).map(|existing| existing.is_local()) {
             Some(true) if !is_named => pass.delete(&key),
@@ -45,16 +49,13 @@ fn create(pass: &mut Pass, key: Key, settings: &ControllerSettings) {
     }
 }
 
-/// The names of the dataplanes of a workload.
-fn names_of(pass: &Pass, mesh: &str, workload: &str) -> OrdSet<Arc<str>> {
-    pass.index().dataplanes(mesh, &[(WORKLOAD_LABEL.to_owned(), workload.to_owned())].into())
-}
-
-/// The dataplanes of a workload.
-fn named(pass: &Pass, mesh: &Arc<str>, workload: &str) -> Vec<Arc<Resource>> {
-    let names = names_of(pass, mesh, workload);
+/// The dataplanes of a workload. Each namespace has its own workloads, and so have the machines.
+fn list_dataplanes(pass: &Pass, workload: &Resource) -> Vec<Arc<Resource>> {
+    let mesh = &workload.key.mesh;
+    let names = pass.index().dataplanes(mesh, &[(WORKLOAD_LABEL.to_owned(), display_name(workload).to_owned())].into());
     let key = |name: &Arc<str>| Key { kind: DATAPLANE, mesh: Arc::clone(mesh), name: Arc::clone(name) };
-    names.iter().filter_map(|name| pass.state().get(&key(name)).cloned()).collect()
+    let dataplanes = names.iter().filter_map(|name| pass.state().get(&key(name)));
+    dataplanes.filter(|dataplane| dataplane.label(NAMESPACE) == workload.label(NAMESPACE)).cloned().collect()
 }
 
 /// Updates the number of dataplanes in the status of local Workloads.
@@ -62,7 +63,7 @@ pub fn reconcile_status(pass: &mut Pass, pacer: &mut CountPacer) {
     for key in pass.work_set().counts.clone() {
         let Some(workload) = pass.state().get(&key).filter(|w| w.is_local()).cloned() else { continue };
         let mut counts = WorkloadProxies::default();
-        for dataplane in &named(pass, &key.mesh, display_name(&workload)) {
+        for dataplane in &list_dataplanes(pass, &workload) {
             let ready = dataplane.spec::<Dataplane>().is_some_and(|d| d.inbounds().iter().any(|i| i.is_ready()));
             counts.total += 1;
             counts.connected += u32::from(pass.state().is_proxy_online(&dataplane.key));

@@ -24,10 +24,22 @@ pub enum Trust {
     Pem(String),
     /// The same, but the certificate may be for any host name.
     PemForAnyName(String),
+    /// The same, but the certificate must be for the name in the second field, whatever the address of the server is.
+    PemForName(String, String),
     /// The certificate authorities of the operating system.
     System,
     /// Any certificate. For development only, and only if the user asks for it.
     InsecureSkipVerify,
+}
+
+impl Trust {
+    /// Trusts the CAs in a PEM text, for the address of the server or else for `server_name`.
+    pub fn for_server(pem: String, server_name: Option<&str>) -> Self {
+        match server_name {
+            Some(name) => Self::PemForName(pem, name.to_owned()),
+            None => Self::Pem(pem),
+        }
+    }
 }
 
 /// Invalid TLS settings.
@@ -36,6 +48,9 @@ pub enum ClientTlsError {
     /// The PEM text contains no usable certificate.
     #[error("could not add certificate")]
     BadCa,
+    /// The expected name of the server is neither a DNS name nor an IP address.
+    #[error("the server name {0:?} is invalid")]
+    BadServerName(String),
     /// The client certificate or its key is unusable.
     #[error("client certificate or key is not usable: {0}")]
     BadClientCertificate(String),
@@ -79,11 +94,15 @@ pub fn server_verifier(trust: &Trust) -> Result<Arc<dyn ServerCertVerifier>, Cli
     Ok(match trust {
         Trust::Pem(pem) => Arc::new(PinningVerifier::new(pem, &provider)?),
         Trust::PemForAnyName(pem) => {
-            Arc::new(PinningVerifier { checks_name: false, ..PinningVerifier::new(pem, &provider)? })
+            Arc::new(PinningVerifier { name: ExpectedName::Any, ..PinningVerifier::new(pem, &provider)? })
+        }
+        Trust::PemForName(pem, name) => {
+            let name = ServerName::try_from(name.clone()).map_err(|_| ClientTlsError::BadServerName(name.clone()))?;
+            Arc::new(PinningVerifier { name: ExpectedName::Fixed(name), ..PinningVerifier::new(pem, &provider)? })
         }
         Trust::System => {
             let webpki = Arc::new(rustls_platform_verifier::Verifier::new(provider)?);
-            Arc::new(PinningVerifier { roots: OnceLock::new(), webpki, checks_name: true })
+            Arc::new(PinningVerifier { roots: OnceLock::new(), webpki, name: ExpectedName::Address })
         }
         Trust::InsecureSkipVerify => Arc::new(AcceptAnyone(provider)),
     })
@@ -95,7 +114,15 @@ struct PinningVerifier {
     /// Those of the system are read when they are first needed: few servers have no valid path.
     roots: OnceLock<Vec<CertificateDer<'static>>>,
     webpki: Arc<dyn ServerCertVerifier>,
-    checks_name: bool,
+    name: ExpectedName,
+}
+
+/// The name that the certificate of a server must have.
+#[derive(Debug)]
+enum ExpectedName {
+    Address,
+    Fixed(ServerName<'static>),
+    Any,
 }
 
 impl PinningVerifier {
@@ -111,7 +138,7 @@ impl PinningVerifier {
         let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(store), Arc::clone(provider))
             .build()
             .map_err(|_| ClientTlsError::BadCa)?;
-        Ok(Self { roots: roots.into(), webpki, checks_name: true })
+        Ok(Self { roots: roots.into(), webpki, name: ExpectedName::Address })
     }
 
     fn is_valid_root(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
@@ -135,11 +162,13 @@ impl ServerCertVerifier for PinningVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         check_chain_length(intermediates)?;
+        let checks_name = !matches!(self.name, ExpectedName::Any);
+        let server_name = if let ExpectedName::Fixed(name) = &self.name { name } else { server_name };
         match self.webpki.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
             Err(Error::InvalidCertificate(
                 CertificateError::Other(_) | CertificateError::UnknownIssuer | CertificateError::InvalidPurpose,
             )) if self.is_valid_root(end_entity, now) => {
-                if self.checks_name {
+                if checks_name {
                     verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
                 }
                 Ok(ServerCertVerified::assertion())
@@ -147,7 +176,7 @@ impl ServerCertVerifier for PinningVerifier {
             // The name is checked last, so the path is valid.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if !self.checks_name => Ok(ServerCertVerified::assertion()),
+            )) if !checks_name => Ok(ServerCertVerified::assertion()),
             outcome => outcome,
         }
     }
@@ -314,6 +343,9 @@ mod tests {
         let untrusted = self_signed_ca("localhost");
         assert!(handshake(&server, &Trust::Pem(untrusted.0), "localhost").is_err());
         assert_eq!(handshake(&server, &Trust::InsecureSkipVerify, "localhost"), Ok(()));
+        let for_name = |name| Trust::for_server(server.0.clone(), Some(name));
+        assert_eq!(handshake(&server, &for_name("localhost"), "elsewhere"), Ok(()));
+        assert!(handshake(&server, &for_name("elsewhere"), "localhost").is_err());
     }
 
     #[test]

@@ -53,6 +53,11 @@ pub fn is_namespaced(kind: Kind) -> bool {
     kind.form == Form::Spec || [registry::DATAPLANE, registry::DATAPLANE_INSIGHT].contains(&kind)
 }
 
+/// Whether a name in a zone on Kubernetes ends with a namespace. The resources of machines have none.
+pub fn has_namespace(name: &str) -> bool {
+    name.contains('.')
+}
+
 /// Whether objects of a kind have the condition `Ready`, and with it a status subresource.
 pub fn has_ready_condition(kind: Kind) -> bool {
     kind.is_policy || kind == registry::MESH_ROLLOUT

@@ -113,6 +113,9 @@ fn retries() -> serde_json::Value {
     to_mesh(serde_json::json!({"tcp": {"maxConnectAttempt": 5}, "http": http, "grpc": grpc}))
 }
 
+/// The hostname of a Pod of a StatefulSet, which is the same in all zones.
+const MEMBER_HOSTNAME: &str = r#"{{ label "statefulset.kubernetes.io/pod-name" }}.{{ label "k8s.kuma.io/service-name" }}.{{ .Namespace }}.svc.{{ .Zone }}.mesh.local"#;
+
 /// A default hostname generator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DefaultGenerator {
@@ -179,7 +182,7 @@ fn global_generators() -> Vec<DefaultGenerator> {
         generator(
             "synced-headless-kube-mesh-service",
             mesh_service(&[origin, headless("true"), kubernetes]),
-            r#"{{ label "statefulset.kubernetes.io/pod-name" }}.{{ label "k8s.kuma.io/service-name" }}.{{ .Namespace }}.svc.{{ .Zone }}.mesh.local"#,
+            MEMBER_HOSTNAME,
             &[],
         ),
         generator(
@@ -205,13 +208,13 @@ fn zone_generators(kubernetes: bool) -> Vec<DefaultGenerator> {
         "{{ .DisplayName }}.extsvc.mesh.local",
         &[origin],
     )];
-    if !kubernetes {
-        generators.push(generator(
-            "local-universal-mesh-service",
-            mesh_service(&[origin]),
-            "{{ .DisplayName }}.svc.mesh.local",
-            &[origin],
-        ));
+    // The DNS of a cluster has the names of its other services.
+    let of_machines = if kubernetes { vec![origin, (labels::ENV, "universal")] } else { vec![origin] };
+    let template = "{{ .DisplayName }}.svc.mesh.local";
+    generators.push(generator("local-universal-mesh-service", mesh_service(&of_machines), template, &[origin]));
+    if kubernetes {
+        let members = mesh_service(&[origin, (labels::IS_STATEFUL_SET_MEMBER, "true")]);
+        generators.push(generator("local-stateful-set-member", members, MEMBER_HOSTNAME, &[origin]));
     }
     generators
 }
@@ -253,9 +256,9 @@ mod tests {
     }
 
     #[test]
-    fn zones_on_kubernetes_leave_hostnames_of_services_to_the_cluster() {
+    fn each_site_has_its_hostname_generators() {
         let site = |kubernetes| Site::Zone { name: "z".to_owned(), federated: false, kubernetes };
-        assert_eq!(hostname_generators(&site(true)).len(), 1);
+        assert_eq!(hostname_generators(&site(true)).len(), 3);
         assert_eq!(hostname_generators(&site(false)).len(), 2);
         assert_eq!(hostname_generators(&Site::Global).len(), 5);
     }

@@ -26,6 +26,11 @@ pub fn is_reserved(key: &str) -> bool {
     key.starts_with("kuma.io/") || key.starts_with("k8s.kuma.io/")
 }
 
+/// Whether a resource with these labels stands for a machine or its service, also if the zone runs on Kubernetes.
+pub fn is_universal(labels: &Labels) -> bool {
+    labels.get(ENV).is_some_and(|environment| environment == "universal")
+}
+
 /// A write without [`APPLY_SET`] leaves a resource in its set. An empty value takes it out.
 pub fn keep_apply_set(labels: &mut Labels, stored: Option<&Labels>) {
     let set = labels.remove(APPLY_SET).or_else(|| stored?.get(APPLY_SET).cloned());

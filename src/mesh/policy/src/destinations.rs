@@ -11,6 +11,7 @@ use serde::Deserialize;
 
 use self::candidates::CandidateCache;
 use crate::target_ref::includes;
+use model::kinds::protocol::Protocol;
 use model::kri::{Kri, display_name};
 
 /// A port of a destination.
@@ -43,6 +44,8 @@ pub struct PolicyTarget {
     pub kri: Kri,
     /// The ports. An external service has one, a route has none.
     pub ports: Vec<ServicePort>,
+    /// The numbers of the ports that are HTTP, HTTP/2 or gRPC.
+    pub(crate) http_ports: Vec<u32>,
     labels: Labels,
 }
 
@@ -59,6 +62,8 @@ struct RawDestination {
 struct RawPort {
     port: i64,
     name: Option<String>,
+    #[serde(rename = "appProtocol", alias = "protocol")]
+    protocol: Option<String>,
 }
 
 impl PolicyTarget {
@@ -70,15 +75,17 @@ impl PolicyTarget {
     /// Reads a resource. If its spec is invalid, it has no ports.
     fn read(resource: Arc<Resource>) -> Self {
         let raw: RawDestination = serde_json::from_str(resource.spec.json()).unwrap_or_default();
-        let ports = raw.ports.unwrap_or_default().into_iter().chain(raw.matched);
+        let ports = Vec::from_iter(raw.ports.unwrap_or_default().into_iter().chain(raw.matched));
+        let http = ports.iter().filter(|raw| raw.protocol.as_deref().is_some_and(|it| Protocol::parse(it).is_http()));
+        let http_ports = http.filter_map(|raw| raw.port.try_into().ok()).collect();
         // An invalid port must not hide the others.
         let port = |raw: RawPort| {
             Some(ServicePort { number: raw.port.try_into().ok()?, name: raw.name.unwrap_or_default().into() })
         };
-        let ports = ports.filter_map(port).collect();
+        let ports = ports.into_iter().filter_map(port).collect();
         let mut labels = resource.meta.labels.clone();
         labels.insert("kuma.io/display-name".to_owned(), display_name(&resource).to_owned());
-        Self { kri: Kri::from_resource(&resource), ports, labels, resource }
+        Self { kri: Kri::from_resource(&resource), ports, http_ports, labels, resource }
     }
 
     /// The port that a policy refers to: by name, or by number if the port has no name.
@@ -136,9 +143,10 @@ impl PolicyTargets {
     pub fn has_equivalent(&self, resource: &Arc<Resource>) -> bool {
         self.by_key.get(&resource.key).is_some_and(|known| {
             let Resource { meta, spec, .. } = &*known.resource;
+            let has_same_ports = |new: PolicyTarget| known.ports == new.ports && known.http_ports == new.http_ports;
             meta.labels == resource.meta.labels
                 && meta.creation_time == resource.meta.creation_time
-                && (*spec == resource.spec || known.ports == PolicyTarget::read(Arc::clone(resource)).ports)
+                && (*spec == resource.spec || has_same_ports(PolicyTarget::read(Arc::clone(resource))))
         })
     }
 

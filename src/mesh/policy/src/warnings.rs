@@ -1,6 +1,7 @@
 //! Warnings for the author of a policy that is valid, but has no effect on the mesh as it is now.
 
 mod gateways;
+mod http_settings;
 mod requests;
 mod route_overlaps;
 mod trust_domains;
@@ -24,6 +25,7 @@ use crate::policy::{Policy, PolicyRole};
 use crate::selection::{ProxySubject, Selection, select};
 use crate::target_ref::section_of;
 pub use gateways::{explain_permission_at_gateway, explain_unattached, list_route_mistakes};
+pub use http_settings::find_unused_http_setting;
 pub use requests::{find_tcp_port, find_unknown_issuer, for_delete};
 pub use trust_domains::KnownTrustDomains;
 pub use workloads::{KnownWorkloads, UnknownWorkload};
@@ -79,7 +81,12 @@ where
             warnings.push(format!("spec.default.refs[{i}] selects no {kind}{}", label_hint(&reference.labels)));
         }
     }
-    warnings.extend(missing_destinations(&policy, &destinations(&policy, in_mesh)).take(VIOLATIONS_MAX));
+    let destinations = destinations(&policy, &in_mesh);
+    // Only the named destinations were read, which says nothing about an item for all of them.
+    if policy.spec.to.iter().all(|item| item.target_ref.kind != RefKind::Mesh) {
+        warnings.extend(find_unused_http_setting(&policy, &destinations, || in_mesh(registry::DATAPLANE)));
+    }
+    warnings.extend(missing_destinations(&policy, &destinations).take(VIOLATIONS_MAX));
     warnings
 }
 

@@ -14,7 +14,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use zones::zone::GlobalStatus;
 
-use crate::kubernetes::OtherReplicas;
+use crate::kubernetes::{MachineAccess, OtherReplicas};
 use crate::log_levels::LogLevels;
 use crate::metrics::timed_store::TimedStore;
 use crate::replica::store::{OpenStore, is_new};
@@ -58,6 +58,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     if let Some(cluster) = &open.cluster {
         let (webhooks, writes) = signals.interrupt(Box::pin(cluster.webhooks(&settings))).await?;
         (admitted_writes, replica_support) = (Some(writes), Arc::clone(&webhooks.replicas));
+        context.machine_access = Some(MachineAccess::new(&cluster.api, &settings, webhooks.ca_file.clone()));
         context.add_webhooks(webhooks, &settings)?;
     }
     let default_resources = context.readiness.register("default resources");

@@ -59,6 +59,8 @@ const FAILED_CALLS_MAX: usize = 64;
 pub(crate) struct JoinLink {
     /// The addresses of the membership, as for `--cp-address`.
     pub(crate) url: Option<watch::Receiver<String>>,
+    /// The name in the certificate of the control plane, unless that has its addresses.
+    pub(crate) server_name: Option<String>,
     /// Notified when the control plane announces other replicas.
     pub(crate) replicas_changed: Arc<Notify>,
     /// Receives the virtual IP ranges, if only they are redirected.
@@ -169,6 +171,7 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
     let mut settings = settle(flags, log_level, server::limits::raise_open_files())?;
     // Other addresses are the choice of the operator.
     settings.control_plane.learned_url = join.url.clone().filter(|url| *url.borrow() == settings.control_plane.url);
+    settings.control_plane.server_name.clone_from(&join.server_name);
     tracing::info!(settings = %serde_json::to_string(&settings)?, "effective configuration");
     let resource = dataplane::load(&settings)?;
     if let Some(resource) = &resource {

@@ -42,6 +42,9 @@ pub(crate) struct ControlPlane {
     /// For a joined proxy, the current value of `url`.
     #[serde(skip)]
     pub(crate) learned_url: Option<tokio::sync::watch::Receiver<String>>,
+    /// For a machine that has joined a cluster, the name in the certificate of the control plane.
+    #[serde(skip)]
+    pub(crate) server_name: Option<String>,
     /// PEM text; wins over the file.
     pub(crate) ca_cert: String,
     pub(crate) ca_cert_file: String,
@@ -113,6 +116,7 @@ impl Default for Settings {
             control_plane: ControlPlane {
                 url: "https://localhost:5678".to_owned(),
                 learned_url: None,
+                server_name: None,
                 ca_cert: String::new(),
                 ca_cert_file: String::new(),
                 tls_skip_verify: false,

@@ -1,6 +1,7 @@
 //! The requests of a machine or zone.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use failover::{AddressList, ConnectFailure, Connector};
@@ -12,6 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use reqwest::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::net::TcpStream;
 
 use crate::error::{JoinError, JoinRefusal};
 use crate::messages::{
@@ -27,6 +29,9 @@ const REDEEM_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// A server that is not verified yet must not fill the memory. A longer response is an error.
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
+/// Allows for one lost SYN.
+const POD_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const POD_ATTEMPTS: usize = 3;
 /// A machine whose clock differs by more cannot join.
 const CLOCK_SKEW_MAX: SignedDuration = SignedDuration::from_secs(60);
 
@@ -42,6 +47,9 @@ pub struct Membership {
     pub addresses: Vec<String>,
     /// The CAs of the control plane.
     pub ca_pem: String,
+    /// See [`JoinToken::server_name`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_name: Option<String>,
     /// Its dataplane token or zone token.
     pub token: String,
     /// The token that `token` has replaced. With it, the member gets another one if `token` is refused.
@@ -106,7 +114,7 @@ impl Membership {
 
     async fn post<A: DeserializeOwned>(&self, path: &str, token: String) -> Result<(A, String), JoinError> {
         let proof = MemberProof { token, secret: self.secret.clone() };
-        post(&self.addresses, &Trust::Pem(self.ca_pem.clone()), path, &proof).await
+        post(&self.addresses, &Trust::for_server(self.ca_pem.clone(), self.server_name.as_deref()), path, &proof).await
     }
 }
 
@@ -138,7 +146,11 @@ pub async fn join_zone(token: &JoinToken, meshes: Vec<String>, secret: &MemberSe
 }
 
 async fn redeem(request: RedeemRequest) -> Result<Membership, JoinError> {
-    let trust = Trust::Pem(fetch_pinned_ca(&request.token).await?);
+    let (ca_pem, pod_address) = fetch_pinned_ca(&request.token).await?;
+    if pod_address.is_some() {
+        check_route_to_pods(&request.token).await?;
+    }
+    let trust = Trust::for_server(ca_pem, request.token.server_name.as_deref());
     let started = tokio::time::Instant::now();
     let (credential, _) = loop {
         match post(&request.token.addresses, &trust, REDEEM_PATH, &request).await {
@@ -151,20 +163,46 @@ async fn redeem(request: RedeemRequest) -> Result<Membership, JoinError> {
     };
     let MemberCredential { token, zone, ca_pem, .. } = credential;
     let join_token_id = request.token.id();
-    let RedeemRequest { token: JoinToken { addresses, grant, .. }, name, secret, .. } = request;
-    Ok(Membership { name, zone, grant, addresses, ca_pem, token, previous_token: None, secret, join_token_id })
+    let RedeemRequest { token: JoinToken { addresses, grant, server_name, .. }, name, secret, .. } = request;
+    Ok(Membership {
+        name,
+        zone,
+        grant,
+        addresses,
+        ca_pem,
+        server_name,
+        token,
+        previous_token: None,
+        secret,
+        join_token_id,
+    })
 }
 
-/// Asks each address by itself, because one of them may lead to another control plane by now.
-async fn fetch_pinned_ca(token: &JoinToken) -> Result<String, JoinError> {
+/// Connects to the Pod of the control plane. Each attempt asks for its address again, because the Pod may have just stopped.
+async fn check_route_to_pods(token: &JoinToken) -> Result<(), JoinError> {
+    let mut retries = 1..POD_ATTEMPTS;
+    loop {
+        let (_, Some(pod)) = fetch_pinned_ca(token).await? else { return Ok(()) };
+        match tokio::time::timeout(POD_CONNECT_TIMEOUT, TcpStream::connect(pod)).await {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(_)) | Err(_) if retries.next().is_some() => {}
+            Ok(Err(_)) | Err(_) => return Err(JoinError::NotRouted(pod)),
+        }
+    }
+}
+
+/// Returns the pinned CAs, and the address of the server's Pod if it has one. Asks each address by itself, because one of them
+/// may lead to another control plane by now.
+async fn fetch_pinned_ca(token: &JoinToken) -> Result<(String, Option<SocketAddr>), JoinError> {
     let mut answers = FuturesUnordered::new();
     for address in token.addresses.chunks(1) {
         answers.push(post::<ServerIntroduction>(address, &Trust::InsecureSkipVerify, CA_PATH, &()));
     }
     let (mut unreachable, mut failure) = (Vec::new(), None);
     while let Some(answer) = answers.next().await {
-        match answer.and_then(|(introduction, server)| verify(token, &introduction, server, Timestamp::now())) {
-            Ok(ca_pem) => return Ok(ca_pem),
+        match answer.and_then(|(told, server)| Ok((verify(token, &told, server, Timestamp::now())?, told.pod_address)))
+        {
+            Ok(verified) => return Ok(verified),
             Err(JoinError::Unreachable(why)) => unreachable.push(why),
             Err(error) => failure = Some(error),
         }
@@ -265,7 +303,7 @@ mod tests {
         let (ca_pem, now) = (pem::encode(&pem::Pem::new("CERTIFICATE", "ca")), Timestamp::UNIX_EPOCH);
         let grant = JoinGrant::ZoneEgress { mesh: "default".to_owned() };
         let token = JoinToken::generate(Vec::new(), grant, &TrustAnchors::from_pem(&ca_pem), now);
-        let told = ServerIntroduction { ca_pem, now };
+        let told = ServerIntroduction { ca_pem, now, pod_address: None };
         let at = |seconds| verify(&token, &told, String::new(), now + SignedDuration::from_secs(seconds));
         assert!(at(60).is_ok() && at(-60).is_ok());
         assert!(at(7200).unwrap_err().to_string().contains("is 2h ahead of that"));

@@ -1,11 +1,16 @@
 //! Why joining, renewing or leaving fails. Each message is complete, and says what to do.
 
+use std::net::SocketAddr;
+
 use identity::token::JoinGrant;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 const NEW_TOKEN: &str = "create a new one with `kumactl generate join-token`";
 const JOIN_AGAIN: &str = "join again with a new token from `kumactl generate join-token`";
+/// What to do if machines and Pods cannot reach each other.
+pub const NOT_ROUTED_REMEDY: &str = "If the networks of the machines and the Pods are not routed to each other, give the machines a \
+    zone of their own (see docs/operate/zones.md)";
 
 /// The answer of a control plane that refuses a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -87,6 +92,11 @@ pub enum JoinError {
         if .0.is_positive() { "ahead of" } else { "behind" }
     )]
     WrongClock(SignedDuration),
+    #[error(
+        "this machine cannot reach the Pods of the cluster (tried {0}), so it has not joined and the token was not used. Add a \
+         route to the network of the Pods, or open the firewall. {NOT_ROUTED_REMEDY}"
+    )]
+    NotRouted(SocketAddr),
     /// No complete answer has arrived.
     #[error("{0}")]
     Unreachable(String),

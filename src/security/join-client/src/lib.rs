@@ -16,7 +16,7 @@ mod renewal;
 mod token;
 
 pub use client::{Membership, join_machine, join_zone};
-pub use error::{JoinError, JoinRefusal};
+pub use error::{JoinError, JoinRefusal, NOT_ROUTED_REMEDY};
 pub use identity::token::JoinGrant;
 pub use renewal::keep_renewed;
 pub use token::{JoinToken, MemberSecret, TrustAnchors};

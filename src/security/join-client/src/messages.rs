@@ -2,6 +2,8 @@
 //!
 //! These paths are served on the ports for proxies and zones. Their errors are a [`crate::JoinRefusal`].
 
+use std::net::SocketAddr;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +25,9 @@ pub struct ServerIntroduction {
     pub ca_pem: String,
     /// The clock of the server.
     pub now: Timestamp,
+    /// In a cluster, the address of the server's Pod. A machine that cannot connect to it cannot call other Pods either.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod_address: Option<SocketAddr>,
 }
 
 /// A request to become a member.

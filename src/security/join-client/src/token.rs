@@ -49,6 +49,9 @@ pub struct JoinToken {
     pub pins: Vec<String>,
     #[serde(rename = "e", with = "jiff::fmt::serde::timestamp::second::required")]
     pub expires: Timestamp,
+    /// The name in the certificate of a control plane on Kubernetes, which does not know its addresses outside the cluster.
+    #[serde(rename = "n", default, skip_serializing_if = "Option::is_none")]
+    pub server_name: Option<String>,
     #[serde(rename = "s")]
     secret: MemberSecret,
 }
@@ -57,7 +60,14 @@ impl JoinToken {
     /// A token with a new secret.
     pub fn generate(addresses: Vec<String>, grant: JoinGrant, anchors: &TrustAnchors, expires: Timestamp) -> Self {
         let pins = anchors.0.iter().map(|anchor| short_hash(anchor.contents())).collect();
-        Self { addresses, grant, pins, expires, secret: MemberSecret::generate() }
+        Self { addresses, grant, pins, expires, server_name: None, secret: MemberSecret::generate() }
+    }
+
+    /// The same for a zone on Kubernetes, whose certificate is for this name.
+    #[must_use]
+    pub fn for_cluster(mut self, server_name: Option<String>) -> Self {
+        self.server_name = server_name;
+        self
     }
 
     /// A hash of all fields. The control plane finds a token by it, so it does not know one that was edited.
@@ -104,6 +114,7 @@ impl TrustAnchors {
         let mut anchors = if roots.is_empty() { others.pop().into_iter().collect() } else { roots };
         // Replicas list them in different orders.
         anchors.sort_by(|a, b| a.contents().cmp(b.contents()));
+        anchors.dedup();
         Self(anchors)
     }
 

@@ -14,6 +14,9 @@ pub enum JoinAddressError {
     Unknown,
     #[error("expected HOST or HOST:PORT, got {0:?}")]
     Malformed(String),
+    /// With the reason why the Service of the control plane has no usable address.
+    #[error("{0}, or name the address with --address")]
+    NotExposed(String),
     /// With the hosts that the user has chosen.
     #[error("{}: use one of its names, or add this one to the certificate", describe_uncovered(.0))]
     NotInCertificate(Vec<String>),
@@ -36,11 +39,16 @@ pub(crate) fn list_replicas(server: &dyn JoinServer, replica_hosts: Vec<String>)
 }
 
 /// The addresses for a token whose user has chosen none. `has_other_replicas` tells whether they have hosts of their own.
-pub(crate) fn choose_default(
+pub(crate) async fn choose_default(
     server: &dyn JoinServer,
     replica_hosts: Vec<String>,
     has_other_replicas: bool,
 ) -> Result<TokenAddresses, JoinAddressError> {
+    if let Some(cluster) = server.cluster() {
+        let (exposed, warning) = cluster.find_addresses().await?;
+        let addresses = exposed.iter().map(|(host, port)| with_port(host, *port)).collect();
+        return Ok(TokenAddresses { addresses, warning, ..TokenAddresses::default() });
+    }
     let addresses = list_replicas(server, replica_hosts);
     if !addresses.is_empty() {
         return Ok(TokenAddresses { addresses, ..TokenAddresses::default() });
@@ -63,7 +71,7 @@ pub(crate) fn parse_chosen(server: &dyn JoinServer, texts: &[String]) -> Result<
     for text in texts {
         let (host, port) = parse(text).ok_or_else(|| JoinAddressError::Malformed(text.clone()))?;
         chosen.addresses.push(with_port(&host, port.unwrap_or(server.port())));
-        if !server.is_valid_for(&host) {
+        if server.cluster().is_none() && !server.is_valid_for(&host) {
             chosen.uncovered_hosts.push(host);
         }
     }

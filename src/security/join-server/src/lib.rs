@@ -41,7 +41,7 @@ pub use new_token::{JoinTokenDraft, JoinTokenError, NewJoinToken};
 pub use records::{belongs_to_joining, delete_expired, gateway_members, ingress_members, members};
 pub use refusals::RefusedJoins;
 pub use revoke::{RevokeError, plan_revocation};
-pub use service::{JoinServer, JoinService};
+pub use service::{JoinCluster, JoinServer, JoinService};
 pub use signing::{find_signing_key, key_ring};
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::addresses;
 use crate::readmit::LostMember;
 use crate::records::{self, unavailable};
 use crate::redeem::{JoinAttempt, redeem};
-use crate::service::JoinService;
+use crate::service::{JoinCluster, JoinService};
 use crate::signing::{find_issuer_key, key_ring, sign, validate_with_secrets};
 
 /// How long a request is repeated while others write the same record. Then the client is told to try again.
@@ -34,7 +34,8 @@ impl JoinService {
     /// # Errors
     /// If the server has no TLS.
     pub fn introduce(&self) -> Result<ServerIntroduction, JoinRefusal> {
-        Ok(ServerIntroduction { ca_pem: self.ca_pem()?, now: Timestamp::now() })
+        let pod_address = self.server()?.cluster().and_then(JoinCluster::pod_address);
+        Ok(ServerIntroduction { ca_pem: self.ca_pem()?, now: Timestamp::now(), pod_address })
     }
 
     /// Makes the holder of a join token a member. A repeated request gets the same membership. `address` is its source.
@@ -47,8 +48,13 @@ impl JoinService {
         address: IpAddr,
         replica_hosts: impl FnOnce() -> Vec<String>,
     ) -> Result<MemberCredential, JoinRefusal> {
-        let attempt =
-            JoinAttempt { address, now: Timestamp::now(), anchors: &self.trust_anchors()?, series: &self.series };
+        let attempt = JoinAttempt {
+            address,
+            now: Timestamp::now(),
+            anchors: &self.trust_anchors()?,
+            series: &self.series,
+            is_in_cluster: self.server()?.cluster().is_some(),
+        };
         // The machines of an autoscaling group all write the record of their token. Anonymous clients never take a turn.
         let is_valid = redeem(&self.store.snapshot(), &request, &attempt).is_ok();
         let turn = if is_valid { self.turn.acquire().await.ok() } else { None };

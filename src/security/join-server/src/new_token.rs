@@ -14,7 +14,7 @@ use store::{State, Txn};
 
 use crate::addresses::{self, JoinAddressError, TokenAddresses};
 use crate::records::{self, JoinTokenRecord};
-use crate::service::{JoinServer, JoinService};
+use crate::service::{JoinCluster, JoinServer, JoinService};
 use crate::signing::find_issuer_key;
 
 /// Members ask at most once a second, so a shorter lifetime leaves no time for a retry. It is refused.
@@ -25,6 +25,9 @@ const LABELS_MAX: usize = 16;
 
 const NO_ROOT: &str = "the certificate file of the server has no root CA, so members are locked out when its last \
     certificate is replaced: append the root CA to that file";
+
+const ONLY_WORKLOADS: &str = "only the machines of workloads can join a zone on Kubernetes: run its zone proxies with the value \
+    `meshes` of the chart, and its gateways with a Gateway";
 
 /// Why no join token was created.
 #[derive(Debug, thiserror::Error)]
@@ -60,14 +63,19 @@ impl JoinService {
     /// # Errors
     /// [`JoinTokenError::Invalid`], also if only another control plane can issue such a token.
     pub fn check_token_request(&self, state: &State, request: &JoinTokenRequest) -> Result<(), JoinTokenError> {
-        Ok(find_violations(request, self.zone.as_deref(), state).into_result()?)
+        let mut violations = find_violations(request, self.zone.as_deref(), state);
+        let is_in_cluster = self.server().is_ok_and(|server| server.cluster().is_some());
+        if is_in_cluster && !matches!(request.grant, JoinGrant::Workload { .. } | JoinGrant::Zone { .. }) {
+            violations.add("grant", ONLY_WORKLOADS);
+        }
+        Ok(violations.into_result()?)
     }
 
     /// Chooses the addresses for a checked request. `replica_count` includes this replica.
     ///
     /// # Errors
     /// If the server cannot issue the tokens of members, or there is no usable address.
-    pub fn draft_token<'a>(
+    pub async fn draft_token<'a>(
         &'a self,
         state: &State,
         request: &'a JoinTokenRequest,
@@ -79,7 +87,7 @@ impl JoinService {
         // The replicas on Kubernetes, whose store has an epoch, share the address of their Service.
         let has_other_replicas = self.store.epoch().is_none() && replica_count > 1;
         let addresses = match request.addresses.as_slice() {
-            [] => addresses::choose_default(server, replica_hosts, has_other_replicas)?,
+            [] => addresses::choose_default(server, replica_hosts, has_other_replicas).await?,
             chosen => addresses::parse_chosen(server, chosen)?,
         };
         Ok(JoinTokenDraft { server, request, addresses })
@@ -115,7 +123,8 @@ impl JoinTokenDraft<'_> {
             (!anchors.are_roots()).then(|| NO_ROOT.to_owned()),
         ];
         let expires = now + SignedDuration::from_secs(request.valid_for_seconds.into());
-        let token = JoinToken::generate(addresses.addresses, request.grant.clone(), &anchors, expires);
+        let token = JoinToken::generate(addresses.addresses, request.grant.clone(), &anchors, expires)
+            .for_cluster(server.cluster().map(JoinCluster::server_name));
         let record = JoinTokenRecord {
             uses: request.uses,
             used: 0,

@@ -25,6 +25,8 @@ pub(crate) struct JoinAttempt<'a> {
     pub(crate) anchors: &'a TrustAnchors,
     /// The series of the ledger in which to count the member.
     pub(crate) series: &'a str,
+    /// Whether the zone runs on Kubernetes.
+    pub(crate) is_in_cluster: bool,
 }
 
 /// The member, and the transaction that counts the use and stores it. That is empty for a repeated request.
@@ -72,6 +74,11 @@ pub(crate) fn redeem(
         }
     } else if kept.is_none() {
         check_machine_name(name)?;
+        if attempt.is_in_cluster && model::crd::has_namespace(name) {
+            return Err(JoinRefusal::Invalid(
+                "--name: in a zone on Kubernetes, only the names of Pods have dots".to_owned(),
+            ));
+        }
         other.map(|holder| check_name_is_free(state, holder, grant, attempt.address, now)).transpose()?;
         if drained.is_none() {
             txn = records::free_dataplane(txn, state, mesh, name, previous.as_ref())?;

@@ -1,11 +1,14 @@
 //! The state of joining on one replica.
 
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
+use async_trait::async_trait;
 use join_client::{JoinRefusal, TrustAnchors};
 use store::Store;
 use tokio::sync::Semaphore;
 
+use crate::addresses::JoinAddressError;
 use crate::ledger;
 use crate::refusals::RefusedJoins;
 
@@ -25,6 +28,24 @@ pub trait JoinServer: Send + Sync + 'static {
 
     /// Why its settings do not let it issue or accept the tokens of members, with the remedy.
     fn explain_unusable_settings(&self) -> Option<String>;
+
+    /// The cluster, if this is a zone on Kubernetes.
+    fn cluster(&self) -> Option<&dyn JoinCluster> {
+        None
+    }
+}
+
+/// How machines reach a zone on Kubernetes.
+#[async_trait]
+pub trait JoinCluster: Send + Sync {
+    /// The name of the control plane's Service, for which its certificate is valid.
+    fn server_name(&self) -> String;
+
+    /// The address and port of this replica's Pod.
+    fn pod_address(&self) -> Option<SocketAddr>;
+
+    /// The hosts and ports at which the Service is exposed, and a warning if they may not work or not last.
+    async fn find_addresses(&self) -> Result<(Vec<(String, u16)>, Option<String>), JoinAddressError>;
 }
 
 /// Creates join tokens, and answers the requests of members.

@@ -29,7 +29,7 @@ fn anchors(base64: &str) -> TrustAnchors {
 
 /// An attempt from `10.0.0.<host>`.
 fn attempt(host: u8, now: Timestamp) -> JoinAttempt<'static> {
-    JoinAttempt { address: [10, 0, 0, host].into(), now, anchors: &ANCHORS, series: "series" }
+    JoinAttempt { address: [10, 0, 0, host].into(), now, anchors: &ANCHORS, series: "series", is_in_cluster: false }
 }
 
 fn store(state: &mut State, key: Key, spec: Spec) {

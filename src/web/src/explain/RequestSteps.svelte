@@ -9,7 +9,7 @@
   import { count } from "../text/format";
   import Prose from "../text/Prose.svelte";
   import Problems from "../traffic/Problems.svelte";
-  import { SEVERITY, latency, outcome, symptoms, trafficTone, worstSeverity } from "../traffic/rates";
+  import { SEVERITY, calls, latency, outcome, symptoms, trafficTone, worstSeverity } from "../traffic/rates";
   import Caveats from "./Caveats.svelte";
   import PolicyLink from "./PolicyLink.svelte";
   import ValueTable from "./ValueTable.svelte";
@@ -32,7 +32,7 @@
     if (observed) {
       const { traffic, problems } = observed;
       const alarm = worstSeverity(problems) === SEVERITY.error ? "bad" : "warn";
-      if (traffic.errors) return [alarm, `${result}, but ${traffic.successPercent ? "some " : ""}calls fail`];
+      if (traffic.errors) return [alarm, `${result}, but ${traffic.errors < calls(traffic) ? "some " : ""}calls fail`];
       if (traffic.denied) return [alarm, `${result}, but recent calls were denied`];
       if (problems.length) return [alarm, `${result}, but calls have problems`];
     }

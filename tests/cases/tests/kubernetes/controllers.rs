@@ -72,6 +72,7 @@ fn dataplane_of(dir: &Path, case: &str) -> Result<DerivedObject, String> {
         }),
     };
     let facts = DataplaneFacts {
+        find_mesh_service: &|_| None,
         former_inbounds: &[],
         namespace: &ObjectMeta::default(),
         meshes: &BTreeSet::new(),
@@ -171,6 +172,8 @@ fn services_are_mesh_services() {
         let meshes = metadata(parse_kind(&objects, "Mesh")).into_iter().map(|mesh| mesh.name).collect();
         let (slices, pods) = (parse_kind(&objects, "EndpointSlice"), parse_kind(&objects, "Pod"));
         let facts = MeshServiceFacts {
+            find_mesh_service: &|_| None,
+            machines: &[],
             retained_in: None,
             stored_endpoints: None,
             namespace: &metadata(parse_kind(&objects, "Namespace")).remove(0),

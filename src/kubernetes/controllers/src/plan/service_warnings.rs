@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
-use kubernetes_convert::controllers::{MeshServices, ObjectWarning, ServiceWarningFacts, service_warnings};
+use kubernetes_convert::controllers::{
+    MeshServices, ObjectWarning, ServiceWarningFacts, describe_unused_port_names, service_warnings,
+};
 use kubernetes_convert::objects::{EndpointSliceView, PodView, ServiceView};
-use model::Resource;
 use model::kinds::dataplane::Dataplane;
 use model::registry::DATAPLANE;
+use model::{FaultReason, Resource};
 
 use super::Planner;
+use crate::port_names::PortNames;
 use crate::view::NamespaceView;
 
 /// A Pod with its Dataplane.
@@ -50,6 +53,19 @@ impl Planner<'_> {
             services: &space.services,
             node_labels_to_copy: &self.settings.node_labels_to_copy,
         };
-        service_warnings(service, &facts).into_iter().chain(of_endpoints).collect()
+        let of_machines = wanted.machines_warning.clone().map(|note| ObjectWarning { reason: "MachinesNotUsed", note });
+        service_warnings(service, &facts).into_iter().chain(of_endpoints).chain(of_machines).collect()
+    }
+
+    /// The warnings about a Service in the mesh that `kumactl check` shows.
+    pub(super) fn list_service_findings(
+        &self,
+        service: &ServiceView,
+        wanted: &MeshServices,
+    ) -> Vec<(FaultReason, String)> {
+        let is_listed = self.view.port_names == PortNames::Undecided && wanted.names().next().is_some();
+        let of_names = is_listed.then(|| describe_unused_port_names(service)).flatten();
+        let of_machines = wanted.machines_warning.clone().map(|note| (FaultReason::NoMatch, note));
+        of_names.map(|note| (FaultReason::PortNamesNotUsed, note)).into_iter().chain(of_machines).collect()
     }
 }

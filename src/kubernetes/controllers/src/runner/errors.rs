@@ -20,14 +20,14 @@ struct Reported {
     /// The resources that are missing or out of date. Their keys have no mesh, because that may be the error.
     not_generated: BTreeMap<Key, String>,
     sidecar_failures: BTreeMap<Key, String>,
-    refusals: BTreeMap<Work, Vec<Fault>>,
+    findings: BTreeMap<Work, Vec<Fault>>,
     forbidden: BTreeMap<CallerKind, Key>,
 }
 
 impl GenerationErrors {
     /// All errors and warnings.
     pub fn unapplied(&self) -> Vec<Fault> {
-        let Reported { not_generated, sidecar_failures, refusals, forbidden } = &*self.lock();
+        let Reported { not_generated, sidecar_failures, findings, forbidden } = &*self.lock();
         let errors = not_generated.iter().map(|(key, why)| Fault::new(key, FaultReason::NotGenerated, why));
         let failures = sidecar_failures.iter().map(|(key, why)| Fault::new(key, FaultReason::SidecarFailed, why));
         let not_checked = forbidden.values().next().map(|zone| {
@@ -35,7 +35,7 @@ impl GenerationErrors {
             let message = format!("the control plane may not list and watch {}", Vec::from_iter(resources).join(", "));
             Fault::new(zone, FaultReason::CallersNotChecked, message)
         });
-        errors.chain(failures).chain(refusals.values().flatten().cloned()).chain(not_checked).collect()
+        errors.chain(failures).chain(findings.values().flatten().cloned()).chain(not_checked).collect()
     }
 
     /// Sets or clears the error of some work.
@@ -52,15 +52,22 @@ impl GenerationErrors {
         }
     }
 
-    /// Replaces the refused callers of a Pod or Service.
-    pub(super) fn set_refusals(&self, work: &Work, Refusals { mesh, callers }: &Refusals) {
-        let items = key_of(work, mesh)
-            .filter(|_| !callers.is_empty())
-            .map(|key| callers.iter().map(|refused| Fault::new(&key, refused.reason, &refused.note)).collect());
-        match items {
-            Some(items) => self.lock().refusals.insert(work.clone(), items),
-            None => self.lock().refusals.remove(work),
-        };
+    /// Replaces the refused callers of a Pod or Service, and its other warnings.
+    pub(super) fn set_findings(
+        &self,
+        work: &Work,
+        Refusals { mesh, callers }: &Refusals,
+        others: &[(FaultReason, String)],
+    ) {
+        let refused = callers.iter().map(|refused| (&**mesh, refused.reason, &refused.note));
+        let all = refused.chain(others.iter().map(|(reason, note)| ("", *reason, note)));
+        let faults =
+            Vec::from_iter(all.filter_map(|(mesh, reason, note)| Some(Fault::new(&key_of(work, mesh)?, reason, note))));
+        if faults.is_empty() {
+            self.lock().findings.remove(work);
+        } else {
+            self.lock().findings.insert(work.clone(), faults);
+        }
     }
 
     /// Records whether the control plane of `zone` lacks the right to read a kind.

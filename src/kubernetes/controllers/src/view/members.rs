@@ -7,7 +7,7 @@ use model::registry::{DATAPLANE, MESH_SERVICE};
 use model::{Key, Kind, Resource};
 use store::{Revision, State};
 
-/// The kind of the members, and the namespace and name of their workload or Service.
+/// The kind of the members, and the namespace and name of their workload or Service. The namespace is empty for machines.
 type Group = (Kind, String, String);
 
 #[derive(Debug, Default)]
@@ -48,5 +48,6 @@ fn find_group(resource: &Resource) -> Option<Group> {
     let (kind, label) = [(DATAPLANE, WORKLOAD), (MESH_SERVICE, SERVICE_NAME)]
         .into_iter()
         .find(|(kind, _)| *kind == resource.key.kind)?;
-    Some((kind, resource.key.name.rsplit_once('.')?.1.to_owned(), resource.label(label)?.to_owned()))
+    let namespace = resource.key.name.rsplit_once('.').map_or("", |(_, namespace)| namespace);
+    Some((kind, namespace.to_owned(), resource.label(label)?.to_owned()))
 }

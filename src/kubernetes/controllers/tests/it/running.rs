@@ -23,6 +23,7 @@ pub(crate) const KUMA: &str = "/apis/kuma.io/v1alpha1/namespaces/shop";
 pub(crate) fn settings() -> KubernetesControllerSettings {
     KubernetesControllerSettings {
         errors: Default::default(),
+        protocol_from_port_name: None,
         dataplane: DataplaneSettings {
             site: Site::Zone { name: "east".to_owned(), federated: false, kubernetes: true },
             system_namespace: "kuma-system".to_owned(),

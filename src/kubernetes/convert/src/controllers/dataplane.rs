@@ -11,6 +11,7 @@ use model::labels::{self, LabelSubject, MixedRoles, Namespace, Site};
 use model::{Labels, Spec, registry};
 
 use super::derived::{Derived, DerivedObject, owner, without_computed};
+use super::endpoints::protocol_change::FindMeshService;
 use super::service_fields::routing::set_node_label;
 use super::workload::workload_name;
 use super::{inbounds, zone_proxies};
@@ -35,7 +36,7 @@ pub struct DataplaneSettings {
 }
 
 /// What has to be known of the cluster.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct DataplaneFacts<'a> {
     /// The Pod's namespace.
     pub namespace: &'a ObjectMeta,
@@ -47,6 +48,7 @@ pub struct DataplaneFacts<'a> {
     pub endpoint_slices: &'a [&'a EndpointSliceView],
     /// The inbounds that the Pod has so far.
     pub former_inbounds: &'a [Inbound],
+    pub find_mesh_service: FindMeshService<'a>,
     /// Labels of the Pod's Node; `None` when it is not known.
     pub node_labels: Option<&'a Labels>,
 }
@@ -149,7 +151,7 @@ pub fn dataplane_object(
     settings: &DataplaneSettings,
 ) -> Result<DerivedObject, DataplaneError> {
     let written = |error: serde_json::Error| DataplaneError::Spec(error.to_string());
-    let dataplane = Dataplane { networking: Some(networking(pod, services, facts.former_inbounds)?) };
+    let dataplane = Dataplane { networking: Some(networking(pod, services, facts)?) };
     let spec = Spec::from_typed(dataplane).map_err(written)?;
     let reference =
         OwnerReference { controller: Some(true), block_owner_deletion: Some(true), ..owner("Pod", &pod.metadata) };
@@ -199,7 +201,11 @@ fn services_of<'a>(
 }
 
 /// What the proxy of a Pod listens on and calls.
-fn networking(pod: &PodView, services: &[&ServiceView], former: &[Inbound]) -> Result<Networking, DataplaneError> {
+fn networking(
+    pod: &PodView,
+    services: &[&ServiceView],
+    facts: &DataplaneFacts<'_>,
+) -> Result<Networking, DataplaneError> {
     let annotations = Annotations(&pod.metadata.annotations);
     annotations.check_size()?;
     let mut transparent_proxying = outbound_settings(annotations)?;
@@ -212,7 +218,7 @@ fn networking(pod: &PodView, services: &[&ServiceView], former: &[Inbound]) -> R
         services.iter().partition(|service| service.metadata.labels.contains_key(annotations::ZONE_PROXY_TYPE));
     networking.listeners = zone_proxies::listeners(pod, &zone_proxies)?;
     if !regular.is_empty() || zone_proxies.is_empty() {
-        networking.inbound = inbounds::inbounds(pod, &regular, former);
+        networking.inbound = inbounds::inbounds(pod, &regular, facts);
     } else if !networking.listeners.is_empty() {
         // Nothing runs beside a zone proxy that would call services.
         let own = transparent_proxying.get_or_insert_default();

@@ -83,7 +83,7 @@ pub(super) fn owner(kind: &str, object: &ObjectMeta) -> OwnerReference {
 
 /// Labels by which certificates, services and policies find a resource. Whoever may create a Pod or a Service must not
 /// choose them.
-const COMPUTED: [&str; 12] = [
+const COMPUTED: [&str; 13] = [
     crate::annotations::GATEWAY_BACKEND,
     labels::DISPLAY_NAME,
     labels::MESH,
@@ -94,6 +94,7 @@ const COMPUTED: [&str; 12] = [
     labels::SERVICE_ACCOUNT,
     labels::WORKLOAD,
     labels::MANAGED_BY,
+    labels::IS_STATEFUL_SET_MEMBER,
     labels::KDS_SYNC,
     labels::POLICY_ROLE,
 ];

@@ -6,9 +6,12 @@ use model::kinds::dataplane::{Inbound, InboundHealth, InboundState};
 use model::kinds::destination_ports::PORTS_MAX;
 use model::kinds::protocol::Protocol;
 
+use super::dataplane::DataplaneFacts;
+use super::endpoints::protocol_change::find_kept_protocol;
 use super::excluded_ports::excluded_ports;
+use super::headless_names::headless_name;
 use super::service_fields::protocol::{protocol_of, shared_protocol};
-use crate::objects::{PodView, PortRef, ServicePortView, ServiceView};
+use crate::objects::{ObjectMeta, PodView, PortRef, ServicePortView, ServiceView};
 
 /// A port that nothing can listen on: the inbound of a Pod without Services.
 const RESERVED_PORT: u32 = 49151;
@@ -57,8 +60,8 @@ impl<'a> PodPorts<'a> {
 
 /// The inbounds of a Pod, one a port. Of several Services on a port, those that select the Pod count.
 ///
-/// Its `former` inbounds stay: as in Kubernetes, connections continue when a Service no longer selects the Pod.
-pub(super) fn inbounds(pod: &PodView, services: &[&ServiceView], former: &[Inbound]) -> Vec<Inbound> {
+/// Its former inbounds stay: as in Kubernetes, connections continue when a Service no longer selects the Pod.
+pub(super) fn inbounds(pod: &PodView, services: &[&ServiceView], facts: &DataplaneFacts<'_>) -> Vec<Inbound> {
     let (mut found, mut places, ports) = (Vec::<Inbound>::new(), BTreeMap::new(), PodPorts::new(pod));
     let excluded = excluded_ports(pod);
     for service in services.iter().filter(|service| service.spec.service_type != "ExternalName") {
@@ -72,7 +75,7 @@ pub(super) fn inbounds(pod: &PodView, services: &[&ServiceView], former: &[Inbou
             }
             let state = state(is_selected, pod);
             let place = *places.entry(target.number).or_insert(found.len());
-            let protocol = protocol_of(service, port);
+            let protocol = choose_protocol(pod, service, port, facts);
             match found.get_mut(place) {
                 Some(other) if rank(state) < rank(other.state) => *other = inbound(state, protocol, &target),
                 Some(other) if state == other.state => {
@@ -87,11 +90,31 @@ pub(super) fn inbounds(pod: &PodView, services: &[&ServiceView], former: &[Inbou
         found.push(without_service(pod));
     }
     let is_unused = |port: u16| !places.contains_key(&port) && !excluded.contains(&port);
-    let kept = former.iter().filter(|it| it.port != RESERVED_PORT && u16::try_from(it.port).is_ok_and(is_unused));
+    let kept = facts
+        .former_inbounds
+        .iter()
+        .filter(|it| it.port != RESERVED_PORT && u16::try_from(it.port).is_ok_and(is_unused));
     for inbound in kept.take(PORTS_MAX.saturating_sub(found.len())) {
         found.push(Inbound { state: InboundState::Ignored, health: Some(InboundHealth::default()), ..inbound.clone() });
     }
     found
+}
+
+/// The protocol of the port, unless callers may still use it as an HTTP port.
+fn choose_protocol(
+    pod: &PodView,
+    service: &ServiceView,
+    port: &ServicePortView,
+    facts: &DataplaneFacts<'_>,
+) -> Protocol {
+    let wanted = protocol_of(service, port);
+    if wanted.is_http() {
+        return wanted;
+    }
+    let ObjectMeta { name, namespace, .. } = &service.metadata;
+    let of_pod = service.spec.addresses().next().is_none().then(|| headless_name(&pod.metadata.name, name, namespace));
+    let mut stored = [name].into_iter().chain(&of_pod).filter_map(|name| (facts.find_mesh_service)(name));
+    stored.find_map(|stored| find_kept_protocol(stored, &port.section_name())).unwrap_or(wanted)
 }
 
 fn rank(state: InboundState) -> u8 {

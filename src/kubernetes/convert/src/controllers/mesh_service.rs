@@ -4,22 +4,26 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use model::kinds::destination_ports::PORTS_MAX;
 use model::kinds::mesh_service::{EndpointState, PodEndpoint, ServiceEndpoints};
-use model::{Labels, labels, registry};
+use model::kinds::protocol::Protocol;
+use model::{Labels, Resource, labels, registry};
 use serde_json::{Value, json};
 
 use super::derived::{DerivedObject, owner, set_managed, without_computed};
 use super::endpoints::handover::next_step;
+use super::endpoints::machines::ListedMachines;
+use super::endpoints::protocol_change::{FindMeshService, find_called_protocol, next_change};
 use super::endpoints::slices::{Listed, Pods, within_limit};
 use super::headless_names::headless_name;
 use super::service_fields::protocol::protocol_of;
 use super::service_fields::routing::set_service_labels;
 use crate::annotations::{self, Annotations, GATEWAY_BACKEND, SIDECAR_INJECTION, ZONE_PROXY_TYPE};
 use crate::objects::{
-    EndpointSliceView, ObjectMeta, OwnerReference, PodView, PortRef, ServiceView, SliceEndpoint, TargetObject,
+    EndpointSliceView, ObjectMeta, OwnerReference, PodView, PortRef, ServicePortView, ServiceView, SliceEndpoint,
+    TargetObject,
 };
 
 /// Labels of a Pod by which StatefulSets number them.
-const POD_NUMBERS: [&str; 2] = ["statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index"];
+const POD_NUMBERS: [&str; 2] = [labels::STATEFUL_SET_POD_NAME, "apps.kubernetes.io/pod-index"];
 
 const FOREIGN_LEFT_OUT: &str = "endpoints: callers with sidecars do not use the addresses that belong to no Pod of this \
     namespace. Move these to a Service of their own";
@@ -29,7 +33,7 @@ const TOO_MANY: &str = "endpoints: there are too many for one MeshService (about
     spec.selector get calls, regardless of hints. Of the other Pods, only those that fit do. Split the Service";
 
 /// What has to be known of the cluster.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct MeshServiceFacts<'a> {
     /// The Service's namespace.
     pub namespace: &'a ObjectMeta,
@@ -43,6 +47,9 @@ pub struct MeshServiceFacts<'a> {
     pub stored_endpoints: Option<&'a ServiceEndpoints>,
     /// The mesh of that MeshService, if it should outlast the Service's labels and sidecars.
     pub retained_in: Option<&'a str>,
+    pub find_mesh_service: FindMeshService<'a>,
+    /// The Dataplanes of the machines whose workload the Service names, in all meshes.
+    pub machines: &'a [&'a Resource],
 }
 
 /// The MeshServices of one Service. Each has its labels and ports, and there can be thousands, so they are made one by one.
@@ -52,6 +59,8 @@ pub struct MeshServices {
     own: VecDeque<OwnFields>,
     /// Why endpoints of the Service are not used as Kubernetes lists them, for an event.
     pub endpoints_warning: Option<&'static str>,
+    /// Why machines that the Service names get none of its calls, or keep a port from becoming HTTP.
+    pub machines_warning: Option<String>,
 }
 
 /// What differs between the MeshServices of a Service.
@@ -66,15 +75,34 @@ struct OwnFields {
     endpoints: ServiceEndpoints,
 }
 
+impl OwnFields {
+    /// A service without sidecars needs no intermediate state, because it has no inbounds.
+    fn follow_protocol_changes(&mut self, ports: &[(&ServicePortView, Protocol)], facts: &MeshServiceFacts<'_>) {
+        let has_sidecars = self.endpoints.partial || self.endpoints.pods.iter().any(|pod| !pod.without_sidecar);
+        let Some(stored) = (facts.find_mesh_service)(&self.name).filter(|_| has_sidecars) else { return };
+        let changes = ports.iter().filter_map(|(port, wanted)| {
+            let section = port.section_name();
+            next_change(stored, &section, *wanted).map(|change| (section, change))
+        });
+        self.endpoints.protocol_changes = changes.collect();
+    }
+}
+
 impl MeshServices {
     /// The names of those that are left, without the namespace.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.own.iter().map(|own| own.name.as_str())
     }
 
-    /// Adds one with all Pods of the Service for a gateway of `mesh`, unless there is one. It does not get the cluster IP, so a
-    /// route changes nothing for callers with sidecars.
-    pub fn add_gateway_backend(&mut self, service: &ServiceView, facts: &MeshServiceFacts<'_>, mesh: &str) {
+    /// The mesh of the members of a StatefulSet; `None` for other Services.
+    pub fn find_stateful_set_mesh(&self) -> Option<String> {
+        let has_members = self.own.iter().any(|own| own.labels.contains_key(labels::IS_STATEFUL_SET_MEMBER));
+        self.shared.as_ref().filter(|_| has_members).map(|shared| shared.mesh.clone())
+    }
+
+    /// Adds one with all Pods of the Service for the gateways or the other zones of `mesh`, unless there is one. It does not get
+    /// the cluster IP, so it changes nothing for callers with sidecars.
+    pub fn add_aggregate(&mut self, service: &ServiceView, facts: &MeshServiceFacts<'_>, mesh: &str) {
         let meta = &service.metadata;
         let is_excluded =
             service.is_ignored() || service.spec.cluster_ip.is_empty() || meta.labels.contains_key(ZONE_PROXY_TYPE);
@@ -89,8 +117,8 @@ impl MeshServices {
         }
         let has_selector = !service.spec.selector.is_empty();
         let labels = [(GATEWAY_BACKEND, "true"), (labels::IS_HEADLESS_SERVICE, "false")];
-        self.shared.get_or_insert_with(|| common(service, mesh, "false"));
-        self.own.push_back(OwnFields {
+        self.shared.get_or_insert_with(|| common(service, mesh, "false", &list_protocols(service)));
+        let mut aggregate = OwnFields {
             name: meta.name.clone(),
             labels: labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
             owner: owner("Service", meta),
@@ -98,7 +126,9 @@ impl MeshServices {
             // Removes the cluster IP of a Service that has left the mesh.
             vips: facts.stored_endpoints.map(|_| Vec::new()),
             endpoints: within_limit(by_pod.into_values().flatten().collect(), has_selector).0,
-        });
+        };
+        aggregate.follow_protocol_changes(&list_protocols(service), facts);
+        self.own.push_back(aggregate);
     }
 
     /// Orders them by a key of their name and addresses.
@@ -120,6 +150,11 @@ impl Iterator for MeshServices {
         let mut object = DerivedObject { name, owner: Some(owner), status: Some(status), ..shared? };
         object.labels.extend(labels);
         object.spec["selector"] = selector;
+        for port in object.spec["ports"].as_array_mut().into_iter().flatten() {
+            if port["name"].as_str().is_some_and(|section| endpoints.protocol_changes.contains_key(section)) {
+                port["appProtocol"] = Protocol::Tcp.as_str().into();
+            }
+        }
         Some(object)
     }
 }
@@ -137,19 +172,35 @@ pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> Mes
         return MeshServices::default();
     }
     let listed = Listed::read(service, facts.endpoint_slices, &pods);
-    let is_labelled = meta.labels.contains_key(labels::MESH) || is_true(&facts.namespace.labels, SIDECAR_INJECTION);
+    let is_labelled = meta.labels.contains_key(labels::MESH)
+        || is_true(&facts.namespace.labels, SIDECAR_INJECTION)
+        || service.machine_workload().is_some();
     let meshed = listed.by_pod.iter().find(|(_, entries)| entries.iter().any(|entry| !entry.without_sidecar));
     let deciding = if is_labelled { Some(meta) } else { meshed.and_then(|(name, _)| Some(&pods.get(name)?.metadata)) };
     let mesh = deciding.map(|object| annotations::mesh_of(&object.labels, &facts.namespace.labels));
     let Some(mesh) = mesh.or(facts.retained_in).filter(|mesh| facts.meshes.contains(*mesh)) else {
         return MeshServices::default();
     };
-    let ((own, endpoints_warning), is_headless) = match service.spec.cluster_ip.as_str() {
+    let mut ports = list_protocols(service);
+    let of_mesh = Vec::from_iter(facts.machines.iter().copied().filter(|machine| *machine.key.mesh == *mesh));
+    let stored = (facts.find_mesh_service)(&meta.name);
+    let is_called_with_http =
+        |section: &str| stored.and_then(|it| find_called_protocol(it, section)).is_some_and(Protocol::is_http);
+    let machines = ListedMachines::read(service, &mut ports, &of_mesh, is_called_with_http);
+    let ((mut own, endpoints_warning), is_headless) = match service.spec.cluster_ip.as_str() {
         "" => return MeshServices::default(),
         "None" => ((headless(service, &endpoints, &listed, &pods), None), "true"),
-        _ => (with_address(service, listed, facts.stored_endpoints, &pods), "false"),
+        _ => (with_address(service, listed, machines.endpoints, facts.stored_endpoints, &pods), "false"),
     };
-    MeshServices { shared: Some(common(service, mesh, is_headless)), own, endpoints_warning }
+    own.iter_mut().for_each(|own| own.follow_protocol_changes(&ports, facts));
+    let shared = Some(common(service, mesh, is_headless, &ports));
+    MeshServices { shared, own, endpoints_warning, machines_warning: machines.warning }
+}
+
+/// The TCP ports of a Service with their protocols. One too many is enough to have the MeshService refused.
+fn list_protocols(service: &ServiceView) -> Vec<(&ServicePortView, Protocol)> {
+    let tcp = service.spec.ports.iter().filter(|port| port.is_tcp()).take(PORTS_MAX + 1);
+    tcp.map(|port| (port, protocol_of(service, port).to_service_protocol())).collect()
 }
 
 fn select_pods(service: &ServiceView) -> Value {
@@ -167,13 +218,14 @@ fn endpoints<'a>(service: &ServiceView, slices: &'a [&'a EndpointSliceView]) -> 
 fn with_address(
     service: &ServiceView,
     Listed { by_pod, foreign }: Listed<'_>,
+    machines: Vec<PodEndpoint>,
     stored: Option<&ServiceEndpoints>,
     pods: &Pods<'_>,
 ) -> (VecDeque<OwnFields>, Option<&'static str>) {
     let (mut wanted, has_selector): (Vec<_>, _) =
-        (by_pod.into_values().flatten().collect(), !service.spec.selector.is_empty());
+        (by_pod.into_values().flatten().chain(machines).collect(), !service.spec.selector.is_empty());
     // During the failover of a database, for example, it has no endpoint for a moment.
-    let stays = stored.is_some() && foreign.is_empty();
+    let stays = stored.is_some() && foreign.is_empty() || service.machine_workload().is_some();
     if !has_selector && !stays && wanted.iter().all(|pod| pod.without_sidecar) {
         return (VecDeque::new(), foreign.iter().any(|it| it.pod().is_some()).then_some(OTHER_NAMESPACE));
     }
@@ -214,14 +266,16 @@ fn headless(
     let of_pod = |(target, vips): (&TargetObject, Vec<String>)| {
         let labels = pods.get(target.name.as_str()).map(|pod| &pod.metadata.labels);
         let numbers = POD_NUMBERS.iter().filter_map(|key| labels?.get_key_value(*key));
+        let is_member = labels.is_some_and(|labels| labels.contains_key(labels::STATEFUL_SET_POD_NAME));
+        let of_member = is_member.then(|| (labels::IS_STATEFUL_SET_MEMBER.to_owned(), "true".to_owned()));
         let pod = ObjectMeta { name: target.name.clone(), uid: target.uid.clone(), ..ObjectMeta::default() };
         // Conditions only decide what DNS answers. A call to the address of a Pod reaches it in any state.
         let of_pod = listed.by_pod.get(&*target.name).into_iter().flatten();
         let of_pod = of_pod.map(|pod| PodEndpoint { state: EndpointState::Ready, ..pod.clone() });
         OwnFields {
-            endpoints: ServiceEndpoints { pods: of_pod.collect(), partial: false },
+            endpoints: ServiceEndpoints { pods: of_pod.collect(), ..ServiceEndpoints::default() },
             name: headless_name(&target.name, &service.metadata.name, &service.metadata.namespace),
-            labels: numbers.map(|(key, value)| (key.clone(), value.clone())).collect(),
+            labels: numbers.map(|(key, value)| (key.clone(), value.clone())).chain(of_member).collect(),
             owner: owner("Pod", &pod),
             selector: json!({"dataplaneRef": {"name": format!("{}.{}", target.name, service.metadata.namespace)}}),
             vips: Some(vips),
@@ -231,7 +285,12 @@ fn headless(
 }
 
 /// What all MeshServices of a Service have in common.
-fn common(service: &ServiceView, mesh: &str, is_headless: &str) -> DerivedObject {
+fn common(
+    service: &ServiceView,
+    mesh: &str,
+    is_headless: &str,
+    ports: &[(&ServicePortView, Protocol)],
+) -> DerivedObject {
     let mut labels: Labels = without_computed(&service.metadata.labels);
     set_managed(&mut labels, mesh);
     set_service_labels(&mut labels, &service.spec);
@@ -244,21 +303,18 @@ fn common(service: &ServiceView, mesh: &str, is_headless: &str) -> DerivedObject
         mesh: mesh.to_owned(),
         labels,
         owner: None,
-        spec: json!({"ports": ports(service)}),
+        spec: json!({"ports": format_ports(ports)}),
         status: None,
     }
 }
 
-fn ports(service: &ServiceView) -> Vec<Value> {
-    // One too many is enough to have the MeshService refused.
-    let tcp = service.spec.ports.iter().filter(|port| port.is_tcp()).take(PORTS_MAX + 1);
-    let written = tcp.map(|port| {
+fn format_ports(ports: &[(&ServicePortView, Protocol)]) -> Vec<Value> {
+    let written = ports.iter().map(|(port, protocol)| {
         let target = match &port.target_port {
             PortRef::Number(0) => port.port.into(),
             PortRef::Number(number) => Value::from(*number),
             PortRef::Name(name) => name.as_str().into(),
         };
-        let protocol = protocol_of(service, port).to_service_protocol();
         json!({"name": port.section_name(), "port": port.port, "targetPort": target, "appProtocol": protocol.as_str()})
     });
     written.collect()

@@ -37,6 +37,7 @@ fn services(objects: Value) -> Vec<ServiceView> {
 
 fn derived(pod: &Value, services: &[ServiceView], slices: &[EndpointSliceView]) -> Result<Derived, DataplaneError> {
     let facts = DataplaneFacts {
+        find_mesh_service: &|_| None,
         former_inbounds: &[],
         namespace: &ObjectMeta { name: "shop".to_owned(), ..ObjectMeta::default() },
         meshes: &BTreeSet::from(["default".to_owned()]),
@@ -129,6 +130,8 @@ fn endpoints_do_not_give_a_pod_addresses_of_others() {
         {"addresses": ["10.96.0.2"], "targetRef": {"kind": "Pod", "name": "nobody"}}]});
     let pod = pod(json!({"status": {"podIPs": [{"ip": "10.0.0.1"}, {"ip": "fd00::1"}]}}));
     let facts = MeshServiceFacts {
+        find_mesh_service: &|_| None,
+        machines: &[],
         retained_in: None,
         stored_endpoints: None,
         namespace: &ObjectMeta::default(),
@@ -142,7 +145,8 @@ fn endpoints_do_not_give_a_pod_addresses_of_others() {
     for phase in ["Succeeded", "Failed"] {
         let mut ended = facts.pods[0].clone();
         phase.clone_into(&mut ended.status.phase);
-        assert_eq!(mesh_services(&service[0], &MeshServiceFacts { pods: &[&ended], ..facts }).count(), 0);
+        let facts = MeshServiceFacts { pods: &[&ended], find_mesh_service: &|_| None, ..facts };
+        assert_eq!(mesh_services(&service[0], &facts).count(), 0);
     }
 }
 
@@ -166,6 +170,8 @@ fn a_service_without_a_selector_stands_for_its_pods_with_sidecars_or_is_left_to_
             "ports": [{"port": 5432}]});
         let pods = pods.each_ref().map(|pod| read(pod).unwrap());
         let facts = MeshServiceFacts {
+            find_mesh_service: &|_| None,
+            machines: &[],
             retained_in: None,
             stored_endpoints: None,
             namespace: &read::<MetadataView>(&json!({})).unwrap().metadata,
@@ -190,6 +196,8 @@ fn a_service_in_a_namespace_without_injection_follows_its_pods() {
         let pod = json!({"metadata": {"name": "db-0", "labels": {"kuma.io/mesh": "blue"}},
             "spec": {"containers": [{"name": container}]}, "status": {"podIP": "10.0.0.1"}});
         let facts = MeshServiceFacts {
+            find_mesh_service: &|_| None,
+            machines: &[],
             retained_in,
             stored_endpoints: None,
             namespace: &Default::default(),

@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use super::metadata::{ObjectMeta, or_default};
 use super::pod::PortRef;
-use crate::annotations::{Annotations, IGNORE};
+use crate::annotations::{Annotations, IGNORE, MACHINE_WORKLOAD};
 
 /// A Service.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -90,6 +90,9 @@ pub struct ServicePortView {
     pub app_protocol: Option<String>,
     /// Its port on every node.
     pub node_port: Option<u16>,
+    /// Whether its name decides about its protocol if it declares none. The setting `protocolFromPortName` of the control plane.
+    #[serde(skip)]
+    pub takes_protocol_from_name: bool,
 }
 
 impl ServicePortView {
@@ -146,6 +149,11 @@ impl ServiceView {
     /// Whether `kuma.io/ignore` keeps it out of the mesh.
     pub fn is_ignored(&self) -> bool {
         Annotations(&self.metadata.annotations).enabled(IGNORE) == Ok(Some(true))
+    }
+
+    /// The workload whose machines it includes.
+    pub fn machine_workload(&self) -> Option<&str> {
+        self.metadata.annotations.get(MACHINE_WORKLOAD).map(String::as_str)
     }
 
     /// Whether it is reached at this IP address or host name.

@@ -202,7 +202,8 @@ pub struct TrafficRates {
     pub stalled: f64,
     /// Absent without TCP connections.
     pub tcp: Option<TcpRates>,
-    /// The share of calls that neither failed, were denied nor got a client error, from 0 to 100. Absent without calls.
+    /// The share of calls that neither failed, were denied nor got a client error, from 0 to 100. Absent without requests,
+    /// because a TCP connection says nothing about the calls in it.
     pub success_percent: Option<f64>,
     /// The errors and denials by cause, the most frequent first.
     pub causes: Vec<CauseRate>,

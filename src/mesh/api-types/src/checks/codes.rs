@@ -78,7 +78,7 @@ codes! {
         "check whether the application hangs or is overloaded, or the network drops packets; if this is normal for it, set `traffic.toleratedServices`";
     WRONG_PROTOCOL = Error "WrongProtocol":
         "the client or the server speaks another protocol than the port declares",
-        "correct the `protocol` of the inbound, or the `appProtocol` of the Service; use `tcp` for TLS and for databases";
+        "correct the `protocol` of the inbound, or the `appProtocol` of the Service, which overrides a port name such as `http`; use `tcp` for TLS and for databases";
     FAULT_INJECTED = Error "FaultInjected":
         "an injected fault aborts calls",
         "delete the MeshFaultInjection when the experiment is over";

@@ -257,9 +257,13 @@ reasons! {
         "if that is intended, give the other route the label `gateways.kuma.io/shared`; otherwise change or delete this one",
         "tasks/gateway/teams.md";
     NotHttp:
-        "a policy for requests selects a TCP port",
+        "a policy or a setting for requests selects a TCP port",
         "set the protocol of the port, or select HTTP ports with `sectionName`",
-        "reference/request-permissions.md#tcp-ports";
+        "concepts/services.md#protocols";
+    PortNamesNotUsed:
+        "a port is TCP although its name has another protocol, because this installation is older than that rule",
+        "give the ports with a wrong name an `appProtocol`, and set the value `controlPlane.protocolFromPortName` of the chart to true; false ends this warning",
+        "tasks/kubernetes/services.md#after-an-upgrade";
     CaRenewalFailed:
         "the control plane cannot get an intermediate CA from Vault",
         "do what the message says; the control plane retries at least every minute",

@@ -1,4 +1,4 @@
-//! Generates a MeshService for each workload of a Universal zone.
+//! Generates a MeshService for each workload that runs on machines.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +13,7 @@ use model::{Key, Labels, Resource, Spec, Timestamp};
 use store::ResourceTimers;
 
 use model::labels::{
-    DELETION_GRACE_PERIOD_STARTED_AT as GRACE_LABEL, DISPLAY_NAME, ENV, MANAGED_BY, MESH as MESH_LABEL, ORIGIN,
-    WORKLOAD, ZONE,
+    DELETION_GRACE_PERIOD_STARTED_AT as GRACE_LABEL, DISPLAY_NAME, ENV, MANAGED_BY, MESH as MESH_LABEL, ORIGIN, ZONE,
 };
 
 use super::super::pass::Pass;
@@ -31,7 +30,7 @@ const ROUTE_CHECK_INTERVAL: Duration = Duration::from_secs(600);
 pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, timers: &mut ResourceTimers) {
     for (mesh, name) in pass.work_set().workloads.clone() {
         let key = Key { kind: MESH_SERVICE, mesh, name: name.as_str().into() };
-        let dataplanes = dataplanes(pass, &key.mesh, &name);
+        let dataplanes = dataplanes(pass, &key.mesh, &settings.select_machines(&name));
         match pass.state().get(&key).cloned() {
             // A service of this name that was not generated is left alone.
             Some(existing) if !existing.is_local() || existing.label(MANAGED_BY) != Some(GENERATOR) => {}
@@ -49,8 +48,8 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, timers: &mut Re
 }
 
 /// The dataplanes of a workload that can back a service, oldest first.
-fn dataplanes(pass: &Pass, mesh: &Arc<str>, name: &str) -> Vec<Arc<Resource>> {
-    let named = pass.index().dataplanes(mesh, &[(WORKLOAD.to_owned(), name.to_owned())].into());
+fn dataplanes(pass: &Pass, mesh: &Arc<str>, selector: &Labels) -> Vec<Arc<Resource>> {
+    let named = pass.index().dataplanes(mesh, selector);
     let key = |name: &Arc<str>| Key { kind: DATAPLANE, mesh: Arc::clone(mesh), name: Arc::clone(name) };
     let mut dataplanes: Vec<_> = named.iter().filter_map(|name| pass.state().get(&key(name)).cloned()).collect();
     dataplanes.retain(|dataplane| {
@@ -65,9 +64,7 @@ fn create(pass: &mut Pass, key: Key, name: &str, dataplanes: &[Arc<Resource>], s
     let Some(first) = dataplanes.first() else { return };
     let spec = MeshService {
         selector: MeshServiceSelector {
-            dataplane_labels: Some(LabelSelector {
-                match_labels: Some([(WORKLOAD.to_owned(), name.to_owned())].into()),
-            }),
+            dataplane_labels: Some(LabelSelector { match_labels: Some(settings.select_machines(name)) }),
             ..MeshServiceSelector::default()
         },
         ports: ports(first),

@@ -78,7 +78,8 @@ pub(crate) fn reconcile(
     } else {
         pass.work_set().presences.iter().filter_map(|key| state.get(key)).collect()
     };
-    let disconnected: Vec<_> = dataplanes.into_iter().filter(|it| !state.is_proxy_online(&it.key)).cloned().collect();
+    let machines = dataplanes.into_iter().filter(|dataplane| !settings.is_pod(dataplane));
+    let disconnected: Vec<_> = machines.filter(|it| !state.is_proxy_online(&it.key)).cloned().collect();
     let mut expired = Vec::new();
     for dataplane in disconnected {
         let insight = Key { kind: DATAPLANE_INSIGHT, ..dataplane.key.clone() };

@@ -163,6 +163,8 @@ reasons! {
     RouteOverlaps,
     /// Warning: a policy for requests selects a TCP port.
     NotHttp,
+    /// Warning: a port is TCP although its name has another protocol, because the installation is older than that rule.
+    PortNamesNotUsed,
     /// Warning: a proxy may need more memory than it has.
     HighMemoryUse,
     /// Warning: the replica of a zone ingress has another release than its zone, and generates another configuration.
@@ -208,6 +210,7 @@ impl FaultReason {
                 | Self::AcmeFailed
                 | Self::RouteOverlaps
                 | Self::NotHttp
+                | Self::PortNamesNotUsed
                 | Self::OfflineEndpoints
                 | Self::PlaintextEndpoints
                 | Self::PlaintextCallers

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 pub use self::capacity::ServiceCapacity;
-pub use self::endpoints::{EndpointState, PodEndpoint, ServiceEndpoints};
+pub use self::endpoints::{EndpointState, PodEndpoint, ProtocolChange, ServiceEndpoints};
 use super::destination::{Address, HostnameGeneratorStatus, Vip};
 use super::destination_ports;
 use super::int_or_string::IntOrString;

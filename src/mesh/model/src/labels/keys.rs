@@ -16,6 +16,10 @@ pub const NAMESPACE: &str = "k8s.kuma.io/namespace";
 pub const POLICY_ROLE: &str = "kuma.io/policy-role";
 /// Service account of a dataplane's Pod.
 pub const SERVICE_ACCOUNT: &str = "k8s.kuma.io/service-account";
+/// `true` on the MeshService of a Pod of a StatefulSet.
+pub const IS_STATEFUL_SET_MEMBER: &str = "k8s.kuma.io/is-stateful-set-member";
+/// The name of a Pod of a StatefulSet. Kubernetes sets it.
+pub const STATEFUL_SET_POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
 /// Workload of a dataplane.
 pub const WORKLOAD: &str = "kuma.io/workload";
 /// `enabled` on dataplanes with a zone ingress listener.

@@ -52,7 +52,22 @@ impl DnsRecords {
         ipv6_mapped: bool,
         vips: impl IntoIterator<Item = VipDomains<'a>>,
     ) -> Self {
+        Self::with_shared_names(outbound_addresses, ipv6_mapped, vips, [])
+    }
+
+    /// Like [`Self::new`], with more names. One that several of `shared` have resolves to all their addresses.
+    pub fn with_shared_names<'a>(
+        outbound_addresses: &BTreeSet<&str>,
+        ipv6_mapped: bool,
+        vips: impl IntoIterator<Item = VipDomains<'a>>,
+        shared: impl IntoIterator<Item = VipDomains<'a>>,
+    ) -> Self {
         let mut records: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for vip in shared.into_iter().filter(|vip| outbound_addresses.contains(vip.address)) {
+            for domain in vip.domains {
+                records.entry(domain).or_default().extend(addresses(vip.address, ipv6_mapped));
+            }
+        }
         for vip in vips.into_iter().filter(|vip| outbound_addresses.contains(vip.address)) {
             for domain in vip.domains {
                 records.insert(domain, addresses(vip.address, ipv6_mapped));

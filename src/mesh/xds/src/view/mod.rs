@@ -40,6 +40,7 @@ pub use mesh_view::MeshView;
 pub use policies::Policies;
 pub use reachable_backends::{BackendSelector, ReachableBackends};
 pub use replicated::as_replicated;
+pub(crate) use scope::cluster_access::list_cluster_names;
 pub use scope::{AuthorizationCheck, Authorizer, AuthorizerError};
 pub use settings::{Mode, ViewSettings};
 pub use staged::StagedView;

@@ -27,7 +27,7 @@ pub enum Mode {
 pub struct ViewSettings {
     pub zone: Arc<str>,
     pub mode: Mode,
-    /// Whether dataplanes run in Kubernetes pods.
+    /// Whether the zone runs on Kubernetes. Its dataplanes are Pods, or machines that have joined it.
     pub kubernetes: bool,
     /// Source addresses that count as internal.
     pub internal_addresses: InternalAddresses,

@@ -102,7 +102,7 @@ pub(super) fn index_ports<'a>(view: &'a MeshView, proxies: &Touched) -> BTreeMap
                 add(PortSection::Inbound(section.to_owned()), access, services.collect());
             }
         }
-        if let Some(access) = all.into_values().next().filter(|_| view.settings().kubernetes) {
+        if let Some(access) = all.into_values().next().filter(|_| view.is_pod(entry)) {
             add(PortSection::OtherPorts, &access.for_other_ports(), Vec::new());
         }
     }

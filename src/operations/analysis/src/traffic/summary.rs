@@ -285,7 +285,7 @@ impl TrafficFacts<'_> {
                 client_bytes: rate(tally.client_bytes),
                 server_bytes: rate(tally.server_bytes),
             }),
-            success_percent: (tally.calls() > 0.0).then(|| (100.0 - 100.0 * unsuccessful / tally.calls()).max(0.0)),
+            success_percent: (tally.requests > 0).then(|| (100.0 - 100.0 * unsuccessful / tally.calls()).max(0.0)),
             causes,
             statuses,
             latency: (tally.responses() > 0.0).then_some(LatencyPercentiles { p50_ms, p95_ms, p99_ms }),

@@ -1,11 +1,12 @@
 //! Marks the `Joining` endpoints of Kubernetes Services as `Ready`, once their sidecars have the port and callers accept their
-//! identities. The state is in the MeshService, so a new leader continues.
+//! identities. The changes of protocols are acknowledged in the same way. The state is in the MeshService, so a new leader continues.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_identity::{accepted_id, best_match};
 use model::kinds::mesh_service::{EndpointState, MeshService, MeshServiceStatus, PodEndpoint, ServiceEndpoints};
 use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_SERVICE};
@@ -20,6 +21,25 @@ use crate::service::StatusService;
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time after the last acknowledgement, for Envoy's workers and for callers in other zones, which are not asked.
 const JOIN_PAUSE: Duration = Duration::from_secs(1);
+
+/// What waits for the proxies in one service.
+struct Pending {
+    pods: BTreeSet<PodEndpoint>,
+    /// The section names of the ports whose protocol changes.
+    ports: BTreeSet<String>,
+}
+
+impl Pending {
+    fn read(state: &State, service: &Key) -> Self {
+        let changes = find_endpoints(state, service).into_iter().flat_map(|listed| &listed.protocol_changes);
+        let ports = changes.filter(|(_, change)| !change.acknowledged).map(|(section, _)| section.clone()).collect();
+        Self { pods: joining(state, service).cloned().collect(), ports }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.pods.is_empty() && self.ports.is_empty()
+    }
+}
 
 /// Runs until the store stops. Call it only while this replica is the leader.
 pub async fn admit_joining_endpoints(status: &StatusService) {
@@ -36,10 +56,10 @@ pub async fn admit_joining_endpoints(status: &StatusService) {
         };
         let state = status.store.snapshot();
         for key in keys {
-            let pods: BTreeSet<_> = joining(&state, &key).cloned().collect();
-            if !pods.is_empty() && waiting.insert(key.clone()) {
+            let pending = Pending::read(&state, &key);
+            if !pending.is_empty() && waiting.insert(key.clone()) {
                 tasks.push(async move {
-                    admit(status, &key, &pods).await;
+                    admit(status, &key, &pending).await;
                     key
                 });
             }
@@ -47,7 +67,7 @@ pub async fn admit_joining_endpoints(status: &StatusService) {
     }
 }
 
-/// Waits until the awaited services have no `Joining` endpoints. Handovers of other services that begin later do not count.
+/// Waits until the awaited services have no `Joining` endpoints and no changing protocols. Handovers of other services that begin later do not count.
 /// The end of a handover is a change of its service, so it becomes the awaited revision.
 pub(super) async fn until_joined(status: &StatusService, awaited: &mut Awaited) {
     let mut services = match awaited {
@@ -58,7 +78,8 @@ pub(super) async fn until_joined(status: &StatusService, awaited: &mut Awaited) 
     let mut changes = status.store.watch(None, KindFilter::Only(vec![MESH_SERVICE]));
     let mut state = status.store.snapshot();
     loop {
-        services.retain(|key| joining(&state, key).next().is_some());
+        let is_changing = |key: &Key| find_endpoints(&state, key).is_some_and(|it| !it.protocol_changes.is_empty());
+        services.retain(|key| joining(&state, key).next().is_some() || is_changing(key));
         if services.is_empty() || changes.next().await.is_none() {
             return;
         }
@@ -69,24 +90,33 @@ pub(super) async fn until_joined(status: &StatusService, awaited: &mut Awaited) 
     }
 }
 
-/// The endpoints of a service that wait.
-fn joining<'a>(state: &'a State, service: &Key) -> impl Iterator<Item = &'a PodEndpoint> + use<'a> {
-    let listed = state.get(service).and_then(|service| ServiceEndpoints::from_service(service));
-    listed.into_iter().flat_map(|listed| &listed.pods).filter(|pod| pod.state == EndpointState::Joining)
+fn find_endpoints<'a>(state: &'a State, service: &Key) -> Option<&'a ServiceEndpoints> {
+    ServiceEndpoints::from_service(state.get(service)?)
 }
 
-async fn admit(status: &StatusService, key: &Key, pods: &BTreeSet<PodEndpoint>) {
+/// The endpoints of a service that wait.
+fn joining<'a>(state: &'a State, service: &Key) -> impl Iterator<Item = &'a PodEndpoint> + use<'a> {
+    find_endpoints(state, service)
+        .into_iter()
+        .flat_map(|listed| &listed.pods)
+        .filter(|pod| pod.state == EndpointState::Joining)
+}
+
+async fn admit(status: &StatusService, key: &Key, pending: &Pending) {
     let (deadline, zone) = (Instant::now() + JOIN_TIMEOUT, status.site.zone().unwrap_or_default());
     let acknowledged = async {
         let mut changes = status.store.watch(None, KindFilter::Only(vec![DATAPLANE, MESH_SERVICE]));
-        while changes.next().await.is_some() && !are_prepared(&status.store.snapshot(), key, pods, zone) {}
+        let is_prepared = |state: &State| {
+            are_prepared(state, key, &pending.pods, zone) && have_http_inbounds(state, key, &pending.ports)
+        };
+        while changes.next().await.is_some() && !is_prepared(&status.store.snapshot()) {}
         status.settle(JOIN_TIMEOUT).await
     };
     if timeout_at(deadline, acknowledged).await != Ok(true) {
-        tracing::warn!(service = %key, "new endpoints get calls before all proxies are configured for them; see kumactl check");
+        tracing::warn!(service = %key, "new endpoints or protocols are used before all proxies are configured for them; see kumactl check");
     }
     sleep(JOIN_PAUSE).await;
-    while let Some(txn) = mark_ready(&status.store.snapshot(), key, pods) {
+    while let Some(txn) = mark_ready(&status.store.snapshot(), key, pending) {
         let Err(error) = status.store.commit(txn).await else { return };
         tracing::warn!(service = %key, %error, "could not mark new endpoints as ready, will retry");
         sleep(JOIN_PAUSE).await;
@@ -106,12 +136,28 @@ fn are_prepared(state: &State, key: &Key, pods: &BTreeSet<PodEndpoint>, zone: &s
     })
 }
 
-/// `None` if none of the Pods waits any more.
-fn mark_ready(state: &State, key: &Key, pods: &BTreeSet<PodEndpoint>) -> Option<Txn> {
-    let service = state.get(key).filter(|_| joining(state, key).any(|pod| pods.contains(pod)))?;
+/// Whether the controllers have made the inbounds behind these ports HTTP.
+fn have_http_inbounds(state: &State, key: &Key, ports: &BTreeSet<String>) -> bool {
+    let Some(listed) = find_endpoints(state, key) else { return true };
+    ports.iter().flat_map(|section| listed.list_for_port(section)).all(|(pod, port)| {
+        let dataplane = state.spec::<Dataplane>(&Key::new(DATAPLANE, &key.mesh, &pod.name));
+        let mut inbounds = dataplane.into_iter().flat_map(Dataplane::inbounds);
+        inbounds.all(|inbound| inbound.port != u32::from(port) || inbound.parsed_protocol().is_http())
+    })
+}
+
+/// `None` if nothing of it waits any more.
+fn mark_ready(state: &State, key: &Key, pending: &Pending) -> Option<Txn> {
+    let current = Pending::read(state, key);
+    let is_done = current.pods.is_disjoint(&pending.pods) && current.ports.is_disjoint(&pending.ports);
+    let service = state.get(key).filter(|_| !is_done)?;
     let mut status = service.status::<MeshServiceStatus>()?.clone();
-    for pod in status.endpoints.as_mut()?.pods.iter_mut().filter(|pod| pods.contains(&**pod)) {
+    let listed = status.endpoints.as_mut()?;
+    for pod in listed.pods.iter_mut().filter(|pod| pending.pods.contains(&**pod)) {
         pod.state = EndpointState::Ready;
+    }
+    for (_, change) in listed.protocol_changes.iter_mut().filter(|(section, _)| pending.ports.contains(*section)) {
+        change.acknowledged = true;
     }
     Some(
         Txn::new()

@@ -23,6 +23,8 @@ settings! {
     KUBERNETES_ALLOWED_USERS: Strings = &[], "runtime.kubernetes.allowedUsers", "RUNTIME_KUBERNETES_ALLOWED_USERS";
     /// Only Pods and Services in these namespaces can be in a mesh. If empty, all can.
     KUBERNETES_NAMESPACE_ALLOW_LIST: Strings = &[], "runtime.kubernetes.namespaceAllowList", "RUNTIME_KUBERNETES_NAMESPACE_ALLOW_LIST";
+    /// A port without a declared protocol gets that of its name, such as `http-web` or `grpc`. If this is not set, it is on only in installations that had no Pods or Services in a mesh before release 0.3.
+    KUBERNETES_PROTOCOL_FROM_PORT_NAME: bool = true, "runtime.kubernetes.protocolFromPortName", "RUNTIME_KUBERNETES_PROTOCOL_FROM_PORT_NAME";
     /// Less secure: users of a namespace may choose the addresses and identities of Dataplanes and services.
     KUBERNETES_ALLOW_USER_ADDRESSES: bool = false, "runtime.kubernetes.allowUserAddresses", "RUNTIME_KUBERNETES_ALLOW_USER_ADDRESSES";
     KUBERNETES_MARSHALING_CACHE_EXPIRATION_TIME: Duration = "5m", "runtime.kubernetes.marshalingCacheExpirationTime", "RUNTIME_KUBERNETES_MARSHALING_CACHE_EXPIRATION_TIME";
@@ -106,7 +108,7 @@ settings! {
     UNIVERSAL_SPIRE_SOCKET_PATH: str = "/tmp/spire-agent/public/api.sock", "runtime.universal.spire.socketPath", "RUNTIME_UNIVERSAL_SPIRE_SOCKET_PATH";
     UNIVERSAL_WORKLOAD_GENERATION_INTERVAL: Duration = "2s", "runtime.universal.workload.generationInterval", "RUNTIME_UNIVERSAL_WORKLOAD_GENERATION_INTERVAL";
     /// Delay before the first readiness probe of the sidecar.
-    SIDECAR_READINESS_PROBE_INITIAL_DELAY_SECONDS: u32 = 1, "runtime.kubernetes.injector.sidecarContainer.readinessProbe.initialDelaySeconds", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_READINESS_PROBE_INITIAL_DELAY_SECONDS";
+    SIDECAR_READINESS_PROBE_INITIAL_DELAY_SECONDS: u32 = 0, "runtime.kubernetes.injector.sidecarContainer.readinessProbe.initialDelaySeconds", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_READINESS_PROBE_INITIAL_DELAY_SECONDS";
     /// Timeout of the readiness probe of the sidecar.
     SIDECAR_READINESS_PROBE_TIMEOUT_SECONDS: u32 = 3, "runtime.kubernetes.injector.sidecarContainer.readinessProbe.timeoutSeconds", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_READINESS_PROBE_TIMEOUT_SECONDS";
     /// Interval of the readiness probe of the sidecar.
@@ -124,13 +126,13 @@ settings! {
     /// Number of consecutive failures after which the liveness probe of the sidecar has failed.
     SIDECAR_LIVENESS_PROBE_FAILURE_THRESHOLD: u32 = 12, "runtime.kubernetes.injector.sidecarContainer.livenessProbe.failureThreshold", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_LIVENESS_PROBE_FAILURE_THRESHOLD";
     /// Delay before the first startup probe of the sidecar.
-    SIDECAR_STARTUP_PROBE_INITIAL_DELAY_SECONDS: u32 = 1, "runtime.kubernetes.injector.sidecarContainer.startupProbe.initialDelaySeconds", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_STARTUP_PROBE_INITIAL_DELAY_SECONDS";
+    SIDECAR_STARTUP_PROBE_INITIAL_DELAY_SECONDS: u32 = 0, "runtime.kubernetes.injector.sidecarContainer.startupProbe.initialDelaySeconds", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_STARTUP_PROBE_INITIAL_DELAY_SECONDS";
     /// Timeout of the startup probe of the sidecar.
     SIDECAR_STARTUP_PROBE_TIMEOUT_SECONDS: u32 = 3, "runtime.kubernetes.injector.sidecarContainer.startupProbe.timeoutSeconds", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_STARTUP_PROBE_TIMEOUT_SECONDS";
     /// Interval of the startup probe of the sidecar.
-    SIDECAR_STARTUP_PROBE_PERIOD_SECONDS: u32 = 5, "runtime.kubernetes.injector.sidecarContainer.startupProbe.periodSeconds", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_STARTUP_PROBE_PERIOD_SECONDS";
+    SIDECAR_STARTUP_PROBE_PERIOD_SECONDS: u32 = 1, "runtime.kubernetes.injector.sidecarContainer.startupProbe.periodSeconds", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_STARTUP_PROBE_PERIOD_SECONDS";
     /// Number of consecutive failures after which the startup probe of the sidecar has failed.
-    SIDECAR_STARTUP_PROBE_FAILURE_THRESHOLD: u32 = 360, "runtime.kubernetes.injector.sidecarContainer.startupProbe.failureThreshold", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_STARTUP_PROBE_FAILURE_THRESHOLD";
+    SIDECAR_STARTUP_PROBE_FAILURE_THRESHOLD: u32 = 1800, "runtime.kubernetes.injector.sidecarContainer.startupProbe.failureThreshold", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_STARTUP_PROBE_FAILURE_THRESHOLD";
     /// CPU request of the sidecar.
     SIDECAR_RESOURCES_REQUESTS_CPU: str = "50m", "runtime.kubernetes.injector.sidecarContainer.resources.requests.cpu", "INJECTOR_SIDECAR_CONTAINER_RESOURCES_REQUESTS_CPU";
     /// Memory request of the sidecar.

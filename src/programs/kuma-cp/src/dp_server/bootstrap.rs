@@ -44,6 +44,8 @@ pub(crate) struct BootstrapService {
     /// Parameters from the settings. Host, CA and address family are set for each request. If the host is
     /// empty, the host of the request is used.
     pub(crate) params: BootstrapParams,
+    /// Whether the zone runs on Kubernetes.
+    pub(crate) kubernetes: bool,
     /// Whether proxies must have a token.
     pub(crate) token_required: bool,
     /// Whether inline Dataplanes may have any labels.
@@ -134,6 +136,8 @@ struct Subject {
 impl BootstrapService {
     async fn bootstrap(&self, host: &str, body: Bytes) -> Result<Made, BootstrapError> {
         let xds_host = match self.params.xds_host.as_str() {
+            // A machine reaches a cluster at any address, and verifies the name of its Service.
+            "" if self.kubernetes => Ok(host),
             "" => self.check_host(host).map(|()| host),
             configured => Ok(configured),
         };
@@ -168,8 +172,15 @@ impl BootstrapService {
             without_private_keys(&request.ca_cert)
         };
         let ca_pem = ca_pem.filter(|pem| !lacks_authority(pem)).ok_or(BootstrapError::NoAuthority)?;
-        let params =
+        let mut params =
             BootstrapParams { xds_host: xds_host.to_owned(), xds_host_is_ipv4_only, ca_pem, ..self.params.clone() };
+        if self.kubernetes && model::crd::has_namespace(&request.name) {
+            // Kubernetes probes its Pods.
+            params.hds_enabled = false;
+        } else if self.kubernetes {
+            // These settings are meant for Pods.
+            (params.admin_unix_socket, params.xds_host) = (false, host.to_owned());
+        }
         let proxy = BootstrapDataplane {
             dataplane: &subject.dataplane,
             workload: subject.workload.as_deref(),

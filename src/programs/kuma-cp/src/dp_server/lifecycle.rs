@@ -70,6 +70,10 @@ pub(super) async fn check_inbounds(
     let checked = proxies.check_inbounds(&headers, &id, client.peer()).await;
     let why = match checked.map_err(|error| (StatusCode::FORBIDDEN, server::limits::short_reason(&error) + "\n"))? {
         InboundReachability::Reachable => return Ok((StatusCode::NO_CONTENT, String::new())),
+        InboundReachability::UnreachableFromCluster(socket, error) => format!(
+            "Pods cannot connect to {socket} ({error}); check that the firewall lets them in. {}",
+            join_client::NOT_ROUTED_REMEDY
+        ),
         InboundReachability::Unreachable(socket, error) => {
             format!("the control plane cannot connect to {socket} ({error}); check that the firewall lets callers in")
         }
@@ -128,7 +132,7 @@ async fn change_drain(
         }
         MachineDrainError::NotRegistered(_) => StatusCode::FORBIDDEN,
         MachineDrainError::Refused(DrainRefusal::InvalidReason) => StatusCode::BAD_REQUEST,
-        MachineDrainError::Refused(_) | MachineDrainError::Kubernetes => StatusCode::CONFLICT,
+        MachineDrainError::Refused(_) => StatusCode::CONFLICT,
         MachineDrainError::Read(_) | MachineDrainError::Commit(_) => StatusCode::SERVICE_UNAVAILABLE,
     };
     Err((status, format!("{error}\n")))

@@ -142,7 +142,7 @@ async fn zones(
     let (store, mut joining) = (&api.store, axum::Router::new());
     if conf.tls_enabled {
         let certificate = context.certificate(conf.tls.as_ref(), settings)?;
-        joining = join_server::router(settings, api, &conf.listener, Arc::clone(&certificate));
+        joining = join_server::router(settings, api, &conf.listener, Arc::clone(&certificate), None);
         http.tls = Some(Arc::new(server_config(certificate, None, settings, TlsSection::ZONES)?));
     }
     let bound = bind(&conf.listener, http).await?;
@@ -177,11 +177,13 @@ async fn dataplanes(
         ..context.http_settings("dataplane server", Server::Proxies, versions, conf.graceful_shutdown_timeout)
     };
     let bound = bind(&conf.listener, http).await?.with_runtimes(proxies.runtimes());
-    let joining = join_server::router(settings, api, &conf.listener, Arc::clone(&certificate));
+    let cluster = context.machine_access.clone();
+    let joining = join_server::router(settings, api, &conf.listener, Arc::clone(&certificate), cluster);
     let bootstrap = BootstrapService {
         store: Arc::clone(store),
         certificate,
         params,
+        kubernetes: settings.kubernetes,
         token_required: conf.authentication != "none",
         trust_inline_dataplanes: conf.trust_inline_dataplanes,
     };

@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use webhooks::ControlPlaneWebhooks;
 use zones::global::{ConnectedZones, GlobalInstances};
 
+use crate::kubernetes::MachineAccess;
 use crate::readiness::{Part, Readiness};
 use crate::server::certificate_status::{CertificateStatus, REPLACE, ROTATE};
 use crate::server::certificates::{self, server_config};
@@ -41,6 +42,8 @@ pub(crate) struct ServerContext {
     /// The certificate of all servers that have none of their own, once one of them needs it.
     general: Option<Arc<ServedCertificate>>,
     pub(crate) certificate_status: CertificateStatus,
+    /// Set in a zone on Kubernetes.
+    pub(crate) machine_access: Option<MachineAccess>,
     /// Connections to the dataplane server.
     pub(crate) proxy_connections: OpenConnections,
     /// Connections to the zone server.
@@ -64,6 +67,7 @@ impl ServerContext {
             certificate_files: Vec::new(),
             group_certificate: None,
             general: None,
+            machine_access: None,
             certificate_status: CertificateStatus::default(),
             zone_connections: OpenConnections::default(),
             quorum: QuorumWatch::default(),

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use api::ApiState;
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
-use join_server::JoinServer;
+use join_server::{JoinCluster, JoinServer};
 use server::interfaces::host_addresses;
 use server::limits::BlockingPool;
 use server::tls_files::ServedCertificate;
 use settings::keys;
 
 use crate::dp_server::{ServerNames, read_limited};
+use crate::kubernetes::MachineAccess;
 use crate::settings::{Listener, Mode, Settings};
 
 /// Tells the API about this server, and returns the routes to add to it.
@@ -21,9 +22,10 @@ pub(super) fn router(
     api: &Arc<ApiState>,
     listener: &Listener,
     certificate: Arc<ServedCertificate>,
+    cluster: Option<MachineAccess>,
 ) -> Router {
     let (settings, interface, port) = (Arc::clone(settings), listener.interface, listener.port);
-    api.joining.set_server(MemberPort { settings, interface, port, certificate });
+    api.joining.set_server(MemberPort { settings, interface, port, certificate, cluster });
     api::joining::router(api)
         .route_layer(from_fn_with_state(BlockingPool::new("join"), server::http::run_in_pool))
         .route_layer(from_fn(read_limited))
@@ -34,11 +36,12 @@ struct MemberPort {
     interface: IpAddr,
     port: u16,
     certificate: Arc<ServedCertificate>,
+    cluster: Option<MachineAccess>,
 }
 
 impl JoinServer for MemberPort {
     fn certificates_pem(&self) -> String {
-        self.certificate.pem().to_string()
+        self.certificate.pem() + &self.cluster.as_ref().map(MachineAccess::read_cas).unwrap_or_default()
     }
 
     fn port(&self) -> u16 {
@@ -47,7 +50,7 @@ impl JoinServer for MemberPort {
 
     fn own_hosts(&self) -> Vec<String> {
         // A Pod changes its address, and the names of its Service mean nothing outside the cluster.
-        if self.settings.kubernetes || std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
+        if std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
             return Vec::new();
         }
         let names = ServerNames::from_pem(&self.certificate.pem());
@@ -71,16 +74,18 @@ impl JoinServer for MemberPort {
         let ask_for = |setting: String| format!("joining needs the setting {setting} on the control plane");
         let needed = match self.settings.mode {
             Mode::Global => [keys::ZONE_TOKEN_ENABLE_ISSUER, keys::ZONE_TOKEN_USE_SECRETS],
-            Mode::Zone { .. } if self.settings.dp_server.authentication == "dpToken" => {
+            Mode::Zone { .. } if self.settings.dp_server.authentication != "none" => {
                 [keys::DP_TOKEN_ENABLE_ISSUER, keys::DP_TOKEN_USE_SECRETS]
             }
-            // A zone authenticates all proxies in one way, so another setting would disconnect every Pod.
-            Mode::Zone { .. } if self.settings.tree.is_on_kubernetes() => return Some(MACHINES_NEED_ZONE.to_owned()),
-            Mode::Zone { .. } => return Some(ask_for(format!("{}: dpToken", keys::DP_AUTHN_TYPE))),
+            Mode::Zone { .. } => {
+                let method = if self.cluster.is_some() { "serviceAccountToken" } else { "dpToken" };
+                return Some(ask_for(format!("{}: {method}", keys::DP_AUTHN_TYPE)));
+            }
         };
         needed.into_iter().find(|key| !self.settings.tree.get(*key)).map(|key| ask_for(format!("{key}: true")))
     }
-}
 
-const MACHINES_NEED_ZONE: &str = "machines cannot join a zone on Kubernetes: run a control plane for them as a zone of their own, \
-    and connect both zones to a global control plane (see docs/operate/zones.md)";
+    fn cluster(&self) -> Option<&dyn JoinCluster> {
+        self.cluster.as_ref().map(|cluster| cluster as _)
+    }
+}

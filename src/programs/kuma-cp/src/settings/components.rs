@@ -215,6 +215,9 @@ impl Settings {
                 node_labels_to_copy: self.tree.get(keys::INJECTOR_NODE_LABELS_TO_COPY),
                 workload_labels: self.tree.get(keys::KUBERNETES_WORKLOAD_LABELS),
             },
+            protocol_from_port_name: Some(keys::KUBERNETES_PROTOCOL_FROM_PORT_NAME)
+                .filter(|key| self.tree.is_configured(key.path()))
+                .map(|key| self.tree.get(key)),
             allowed_namespaces: self.tree.get(keys::KUBERNETES_NAMESPACE_ALLOW_LIST),
             zone: self.site_name().to_owned(),
             concurrency: self.tree.get(keys::KUBERNETES_CONTROLLERS_CONCURRENCY_POD_CONTROLLER).max(1),

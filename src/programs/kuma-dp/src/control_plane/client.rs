@@ -24,7 +24,7 @@ pub(crate) fn connector(control_plane: &ControlPlane, ca_cert: &str) -> Result<C
     let trust = match ca_cert {
         _ if control_plane.tls_skip_verify => Trust::InsecureSkipVerify,
         "" => Trust::System,
-        pem => Trust::Pem(pem.to_owned()),
+        pem => Trust::for_server(pem.to_owned(), control_plane.server_name.as_deref()),
     };
     Ok(Connector::new(addresses(control_plane)?.shuffled(*ADDRESS_ORDER), client_config(&trust, None)?))
 }

@@ -9,8 +9,8 @@ use ipnet::IpNet;
 use crate::dynamic_config::Handler;
 use crate::machine::private_files::write;
 
-/// Enough for 80 ranges. A control plane has three, and the previous ones after a change.
-const FILE_LEN_MAX: usize = 4096;
+/// Enough for 20,000 ranges. A control plane has three, and a cluster adds one for each Pod of a headless Service.
+const FILE_LEN_MAX: usize = 1 << 20;
 
 /// A file with ranges in CIDR notation, separated by spaces.
 #[derive(Clone, Debug)]

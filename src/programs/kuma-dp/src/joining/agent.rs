@@ -97,6 +97,7 @@ async fn run_generation(state: &StateDir, mut proxy: JoinedProxy, flags: RunFlag
     let ports = DeclaredPort::list(&dataplane.spec);
     let link = JoinLink {
         url: Some(url.subscribe()),
+        server_name: membership.server_name.clone(),
         replicas_changed: Arc::default(),
         virtual_ranges: proxy.redirects_mesh_only().then(|| state.virtual_ranges()),
         rules: proxy.flags.transparent_proxy.then(|| Arc::new(RulesMonitor::new(state.rules_status_file()))),

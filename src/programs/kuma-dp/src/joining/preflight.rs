@@ -116,6 +116,8 @@ async fn discover(
     ensure!(is_own_address(address), "--address: no interface of this machine has the address {address}");
     let name = flags.name.clone().or(former.map(|former| former.name.clone()));
     let host_name = || Some(std::fs::read_to_string("/proc/sys/kernel/hostname").ok()?.trim().to_lowercase());
+    // In a cluster, what follows a dot is a namespace.
+    let host_name = || host_name().map(|name| if token.server_name.is_some() { name.replace('.', "-") } else { name });
     let mut proxy_flags = flags.proxy.clone();
     proxy_flags.dataplane_file = proxy_flags.dataplane_file.map(std::path::absolute).transpose()?;
     Ok(JoinedProxy {

@@ -19,7 +19,11 @@ pub(super) async fn post(
     query: &[(&str, &str)],
 ) -> Result<(StatusCode, String)> {
     let membership = state.membership()?.context(INCOMPLETE)?;
-    let control_plane = ControlPlane { url: membership.urls("https"), ..Settings::default().control_plane };
+    let control_plane = ControlPlane {
+        url: membership.urls("https"),
+        server_name: membership.server_name.clone(),
+        ..Settings::default().control_plane
+    };
     let node = format!("{}.{}", proxy.mesh(), proxy.name);
     let connector = connector(&control_plane, &membership.ca_pem)?;
     let (status, text) = post_as_proxy(&connector, &node, &membership.token, path, query).await?;

@@ -55,7 +55,8 @@ impl XdsDialer {
         };
         let origin = XdsServer::url(addresses.hosts().next().context("--cp-address has no host")?).parse()?;
         let own = self.credentials.ca_cert().await?;
-        let mut tls = client_config(&Trust::Pem(if own.is_empty() { self.server.ca_cert.clone() } else { own }), None)?;
+        let ca_cert = if own.is_empty() { self.server.ca_cert.clone() } else { own };
+        let mut tls = client_config(&Trust::for_server(ca_cert, self.control_plane.server_name.as_deref()), None)?;
         tls.alpn_protocols = vec![b"h2".to_vec()];
         let addresses = addresses.shuffled(*ADDRESS_ORDER).for_attempt(self.attempt);
         self.attempt += 1;

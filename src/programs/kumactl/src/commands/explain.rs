@@ -96,11 +96,12 @@ fn format_request(answer: &RequestExplanation) -> String {
 }
 
 fn format_observed(ObservedCalls { window_seconds, traffic, notes, .. }: &ObservedCalls) -> String {
-    let mut parts = match traffic.success_percent {
-        Some(_) => {
+    let mut parts = match (traffic.success_percent, traffic.connections) {
+        (Some(_), _) => {
             vec![format!("{} calls/s", format_rate(traffic.calls())), format!("{} succeeded", format_success(traffic))]
         }
-        None => vec!["no completed calls".to_owned()],
+        (None, Some(connections)) => vec![format!("{} TCP connections/s", format_rate(connections))],
+        (None, None) => vec!["no completed calls".to_owned()],
     };
     parts.extend(traffic.latency.as_ref().map(|latency| format!("p99 {}", format_latency(latency.p99_ms))));
     parts.extend(Some(format_causes(traffic)).filter(|causes| !causes.is_empty()));

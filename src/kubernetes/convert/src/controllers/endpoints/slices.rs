@@ -128,5 +128,5 @@ pub(in crate::controllers) fn within_limit(mut pods: Vec<PodEndpoint>, has_selec
         pods.truncate(fitting(&pods));
     }
     pods.sort();
-    (ServiceEndpoints { pods, partial: is_too_long && has_selector }, is_too_long)
+    (ServiceEndpoints { pods, partial: is_too_long && has_selector, ..ServiceEndpoints::default() }, is_too_long)
 }

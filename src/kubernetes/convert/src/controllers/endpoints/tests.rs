@@ -78,7 +78,7 @@ fn replaced_pods_keep_the_calls_while_others_join() {
         ("the first Pod", "", "1:1:Ready", "1:1:Ready"),
         ("a switch to nothing", "1:1:Ready", "", ""),
     ] {
-        let stored = ServiceEndpoints { pods: endpoints(stored), partial: false };
+        let stored = ServiceEndpoints { pods: endpoints(stored), ..Default::default() };
         assert_eq!(next_step(&stored, endpoints(wanted), &by_name(&pods())), endpoints(expected), "{case}");
     }
 }
@@ -86,8 +86,11 @@ fn replaced_pods_keep_the_calls_while_others_join() {
 #[test]
 fn a_long_list_keeps_the_pods_that_the_selector_cannot_find() {
     let pods = |count| endpoints(&("1:1:Ready ".repeat(count) + "3:1:Ready:plain"));
-    assert_eq!(within_limit(pods(1000), true), (ServiceEndpoints { pods: pods(1000), partial: false }, false));
-    assert_eq!(within_limit(pods(5000), true), (ServiceEndpoints { pods: pods(0), partial: true }, true));
+    assert_eq!(within_limit(pods(1000), true), (ServiceEndpoints { pods: pods(1000), ..Default::default() }, false));
+    assert_eq!(
+        within_limit(pods(5000), true),
+        (ServiceEndpoints { pods: pods(0), partial: true, ..Default::default() }, true)
+    );
     let (cut, is_too_long) = within_limit(pods(5000), false);
     assert!(is_too_long && !cut.partial && (1000..5000).contains(&cut.pods.len()));
 }

@@ -128,10 +128,11 @@ fn ignored_annotation(service: &ServiceView) -> Option<String> {
     })
 }
 
-/// A port that declares no protocol conflicts with none, as in the headless Service beside a regular one.
+/// A port without a protocol conflicts with none, as in the headless Service beside a regular one.
 fn conflicting_protocols(service: &ServiceView, facts: &ServiceWarningFacts<'_>) -> Option<String> {
     let protocols = |service: &ServiceView| -> Vec<(u16, Protocol)> {
-        let ports = proxied_ports(service, facts).into_iter().filter(|(port, _)| declared(service, port).count() > 0);
+        let has_protocol = |port| declared(service, port).count() > 0 || protocol_of(service, port).is_http();
+        let ports = proxied_ports(service, facts).into_iter().filter(|(port, _)| has_protocol(port));
         ports.map(|(port, target)| (target, protocol_of(service, port).to_service_protocol())).collect()
     };
     let on_the_wire = |protocol| if protocol == Protocol::Grpc { Protocol::Http2 } else { protocol };

@@ -15,7 +15,7 @@ use crate::resource::Resource;
 
 /// The Pods in the EndpointSlices of a Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
+#[serde(rename_all = "camelCase", default)]
 pub struct ServiceEndpoints {
     /// Sorted by name. A Pod can have several entries, with different ports.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -23,13 +23,28 @@ pub struct ServiceEndpoints {
     /// Whether the Pods with sidecars are left out, because there are too many. The selector finds them instead.
     #[serde(skip_serializing_if = "is_default")]
     pub partial: bool,
+    /// The ports that are changing between TCP and HTTP, by section name. Meanwhile callers use TCP and the inbounds use HTTP,
+    /// because only that combination works with both the previous and the next protocol.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub protocol_changes: BTreeMap<String, ProtocolChange>,
 }
 
-/// A Pod of the Service's namespace.
+/// A change of a port between TCP and HTTP.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ProtocolChange {
+    /// The protocol of the inbounds during the change: `http`, `http2` or `grpc`.
+    pub inbound: String,
+    /// Whether the proxies have acknowledged the intermediate state, so that the change can be completed.
+    #[serde(skip_serializing_if = "is_default")]
+    pub acknowledged: bool,
+}
+
+/// A Pod of the Service's namespace, or a machine that the Service includes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PodEndpoint {
-    /// `pod.namespace`, which is also the name of its Dataplane.
+    /// The name of its Dataplane: `pod.namespace`, or the name of a machine.
     pub name: String,
     /// An IP address from the status of the Pod. With a sidecar, it is the address of the Dataplane.
     pub address: String,

@@ -86,7 +86,7 @@ impl ServiceEndpoints {
             without_sidecar: true,
             ..PodEndpoint::default()
         });
-        Some(Self { pods: instances.collect(), partial: true })
+        Some(Self { pods: instances.collect(), partial: true, ..Self::default() })
     }
 }
 

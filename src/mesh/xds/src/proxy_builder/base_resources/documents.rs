@@ -18,6 +18,7 @@ use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_builder::mesh_cache::{InputsHash, digest};
 use crate::proxy_config::ProxyVariable;
 use crate::resource_set::ResourceSet;
+use crate::view::list_cluster_names;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -84,9 +85,15 @@ impl ProxyContext<'_> {
     /// The virtual IP ranges, separated by spaces, for a machine that redirects only these.
     fn redirected_ranges(&self) -> Option<String> {
         self.entry.spec.redirects_mesh_only().then(|| {
-            let ranges: BTreeSet<_> = self.view.settings().all_virtual_ranges().map(ToString::to_string).collect();
+            let of_cluster = self.is_in_cluster().then(|| &self.view.service_addresses().cluster_ranges);
+            let ranges = self.view.settings().all_virtual_ranges().chain(of_cluster.into_iter().flatten());
+            let ranges: BTreeSet<_> = ranges.map(ToString::to_string).collect();
             Vec::from_iter(ranges).join(" ")
         })
+    }
+
+    fn is_in_cluster(&self) -> bool {
+        self.view.is_machine_in_cluster(self.entry)
     }
 
     /// Usually a placeholder, because kuma-dp chooses a random directory.
@@ -98,7 +105,8 @@ impl ProxyContext<'_> {
     /// `None` if the proxy needs no DNS names.
     fn records_key(&self) -> Option<InputsHash> {
         let asks_for_names = self.is_transparent && !self.binds_outbounds && self.redirection.redirect.dns.enabled;
-        asks_for_names.then(|| digest((self.outbounds.hash, self.outbounds.hostnames, self.redirection.enabled_ipv6())))
+        let traits = (self.redirection.enabled_ipv6(), self.is_in_cluster());
+        asks_for_names.then(|| digest((self.outbounds.hash, self.outbounds.hostnames, traits)))
     }
 
     /// Adds the DNS names of the destinations if the proxy needs them, and returns the shared records.
@@ -115,9 +123,14 @@ impl ProxyContext<'_> {
         let mut last: Option<&Key> = None;
         let destinations = named.filter_map(|outbound| self.view.destination(&outbound.destination));
         let distinct = destinations.filter(|destination| last.replace(&destination.key) != Some(&destination.key));
-        let vips = distinct.filter_map(|destination| {
-            Some(VipDomains { address: destination.vips.first()?, domains: &destination.hostnames })
-        });
-        DnsRecords::new(&addresses, self.redirection.enabled_ipv6(), vips)
+        let with_address: Vec<_> =
+            distinct.filter_map(|destination| Some((destination, destination.vips.first()?))).collect();
+        let vips =
+            with_address.iter().map(|(destination, address)| VipDomains { address, domains: &destination.hostnames });
+        let of_cluster = with_address.iter().filter(|_| self.is_in_cluster());
+        let of_cluster: Vec<_> =
+            of_cluster.map(|(destination, address)| (address, list_cluster_names(destination))).collect();
+        let shared = of_cluster.iter().map(|(address, domains)| VipDomains { address, domains });
+        DnsRecords::with_shared_names(&addresses, self.redirection.enabled_ipv6(), vips, shared)
     }
 }

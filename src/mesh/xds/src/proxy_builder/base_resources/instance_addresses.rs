@@ -43,7 +43,7 @@ impl ProxyContext<'_> {
     /// The identity of the proxy, if it is the sidecar of a Pod.
     pub(super) fn pod_identity(&self) -> Option<&TlsIdentity> {
         let is_sidecar = self.passthrough.is_some() && !self.inbounds.is_empty();
-        self.identity.as_ref().filter(|_| is_sidecar && self.view.settings().kubernetes)
+        self.identity.as_ref().filter(|_| is_sidecar && self.view.is_pod(self.entry))
     }
 
     /// Whether it calls the addresses of instances with mTLS.

@@ -145,7 +145,7 @@ fn unmatched_direct_access<'a>(
 fn missing_service(view: &MeshView, entry: &DataplaneEntry) -> Option<Fault> {
     const WHY: &str = "its workload gets no MeshService, because the name ends like those of other zones; rename it";
     let workload = entry.resource.label(WORKLOAD).filter(|name| names::is_like_synced(name))?;
-    let needs_one = !view.settings().kubernetes && !entry.spec.inbounds().is_empty();
+    let needs_one = !view.is_pod(entry) && !entry.spec.inbounds().is_empty();
     let is_missing = view.resource(&Key::new(registry::MESH_SERVICE, view.mesh(), workload)).is_none();
     (needs_one && is_missing).then(|| Fault::new(&entry.resource.key, NotGenerated, WHY))
 }

@@ -1,6 +1,6 @@
 //! The addresses of all services. Proxies with a limited scope do not let calls to them through the passthrough.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
@@ -19,6 +19,8 @@ pub(crate) struct ServiceAddresses {
     pub(crate) by_port: BTreeMap<Option<u16>, Vec<IpNet>>,
     /// A hash of `by_port`.
     pub(crate) hash: InputsHash,
+    /// What a machine in a cluster redirects besides the virtual ranges.
+    pub(crate) cluster_ranges: BTreeSet<IpNet>,
 }
 
 /// The addresses of a destination outside the virtual ranges.
@@ -42,7 +44,7 @@ impl MeshView {
                 ranges.sort_unstable();
                 ranges.dedup();
             }
-            ServiceAddresses { hash: digest(&by_port), by_port }
+            ServiceAddresses { hash: digest(&by_port), by_port, cluster_ranges: self.find_cluster_ranges() }
         })
     }
 }

@@ -140,7 +140,7 @@ impl MeshView {
 
     /// Whether a proxy is known to need a scope before it connects. The metadata of other proxies can also ask for one.
     pub(crate) fn is_declared_transparent(&self, entry: &DataplaneEntry) -> bool {
-        self.settings().kubernetes
+        self.is_pod(entry)
             || entry.spec.networking.as_ref().is_some_and(|networking| networking.transparent_proxying.is_some())
     }
 

@@ -91,10 +91,15 @@ impl MeshedInstances {
 }
 
 impl MeshView {
+    /// Whether a dataplane is a Pod of this zone. A cluster can also have machines.
+    pub fn is_pod(&self, entry: &DataplaneEntry) -> bool {
+        self.settings.kubernetes && !model::labels::is_universal(&entry.labels)
+    }
+
     /// The SPIFFE IDs that the table of a caller has for an address; `None` if it lacks the instance, or the port bypasses its
     /// sidecar.
     pub fn find_ids_at(&self, caller: &DataplaneEntry, address: IpAddr, port: u16) -> Option<BTreeSet<String>> {
-        let has_table = self.settings.kubernetes || caller.secures_instance_addresses();
+        let has_table = self.is_pod(caller) || caller.secures_instance_addresses();
         let table = has_table.then(|| self.reachable_instances(caller, policy::Shadow::Excluded))?;
         let mut groups = table.shards[shard_of(address)].0.chunk_by(|a, b| a.address == b.address);
         collect_ids(groups.find(|group| group[0].address == address)?, port)
@@ -137,7 +142,7 @@ impl MeshView {
 
     /// `None` if no port accepts mTLS. A machine chooses its own address, which must not take over local or virtual ones.
     fn find_meshed_ports(&self, entry: &DataplaneEntry, address: IpAddr) -> Option<MeshedPorts> {
-        if self.settings.kubernetes {
+        if self.is_pod(entry) {
             let excluded = entry.spec.redirection().map(|it| it.excluded_inbound_ports.clone()).unwrap_or_default();
             return (!excluded.contains(&0)).then_some(MeshedPorts::Pod { excluded });
         }

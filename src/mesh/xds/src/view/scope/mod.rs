@@ -4,6 +4,7 @@ mod access;
 mod addresses;
 mod authorizers;
 mod callers;
+pub(crate) mod cluster_access;
 mod groups;
 mod instances;
 mod update;

@@ -146,8 +146,8 @@ impl Call<'_> {
         let has_port =
             |it: &DataplaneEntry| it.spec.inbounds().iter().any(|it| it.port == u32::from(self.connection.port));
         // Proxies on a machine can share an address. Of two Pods, the older one has released it.
-        let is_shared = !self.proxy.facts.view.settings().kubernetes;
-        owners.max_by_key(|it| (is_shared && has_port(it), it.resource.meta.creation_time)).map(|it| &**it)
+        let view = &self.proxy.facts.view;
+        owners.max_by_key(|it| (!view.is_pod(it) && has_port(it), it.resource.meta.creation_time)).map(|it| &**it)
     }
 
     fn with_backend(

@@ -196,7 +196,10 @@ fn with_default_port(mut probe: ServiceProbe, port: Option<u16>) -> ServiceProbe
 fn read_outbound(flag: &OutboundFlag) -> Outbound {
     let name = flag.service.as_str();
     let (kind, labels) = match (flag.location.as_deref(), name.split_once('.')) {
-        (None, _) => ("MeshService", vec![(DISPLAY_NAME, name), (ORIGIN, ORIGIN_ZONE)]),
+        (None, None) => ("MeshService", vec![(DISPLAY_NAME, name), (ORIGIN, ORIGIN_ZONE)]),
+        (None, Some((name, namespace))) => {
+            ("MeshService", vec![(DISPLAY_NAME, name), (NAMESPACE, namespace), (ORIGIN, ORIGIN_ZONE)])
+        }
         (Some("any"), _) => ("MeshMultiZoneService", vec![(DISPLAY_NAME, name)]),
         (Some("external"), _) => ("MeshExternalService", vec![(DISPLAY_NAME, name)]),
         (Some(zone), Some((name, namespace))) => {

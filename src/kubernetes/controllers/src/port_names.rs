@@ -1,0 +1,50 @@
+//! Decides whether the name of a port gives its protocol.
+//!
+//! It does in a new installation. In an older one, that would change running services, so it waits for the setting.
+
+use kubernetes_client::API_BACKOFF;
+use model::kinds::config::Config;
+use model::registry::{CONFIG, DATAPLANE, MESH_SERVICE};
+use model::{Key, Labels, Spec};
+use store::{Store, Txn};
+
+use crate::plan::is_generated;
+
+/// The Config that exists if the installation was new when a control plane first asked.
+const MARKER: &str = "kuma-protocol-from-port-name";
+
+/// What the names of ports mean.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum PortNames {
+    /// They give the protocol.
+    Used,
+    /// The setting has turned that off.
+    #[default]
+    Ignored,
+    /// They are ignored, and `kumactl check` lists the ports that would change.
+    Undecided,
+}
+
+impl PortNames {
+    /// `setting` is `runtime.kubernetes.protocolFromPortName`, if it is set. Call this before any resource is generated.
+    pub(crate) async fn decide(store: &dyn Store, setting: Option<bool>) -> Self {
+        let (marker, mut backoff) = (Key::global(CONFIG, MARKER), API_BACKOFF);
+        loop {
+            let state = store.snapshot();
+            let is_used = |kind| state.list_kind(kind).any(|resource| is_generated(resource));
+            match (setting, state.get(&marker)) {
+                (Some(false), _) => return Self::Ignored,
+                (_, Some(_)) => return Self::Used,
+                (Some(true), None) if is_used(DATAPLANE) || is_used(MESH_SERVICE) => return Self::Used,
+                (None, None) if is_used(DATAPLANE) || is_used(MESH_SERVICE) => return Self::Undecided,
+                (_, None) => {}
+            }
+            let Ok(spec) = Spec::from_typed(Config { config: "true".to_owned() }) else { return Self::Undecided };
+            match store.commit(Txn::new().put(marker.clone(), Labels::new(), spec)).await {
+                Ok(_) => return Self::Used,
+                Err(error) => tracing::warn!(%error, "could not record that this installation is new, will retry"),
+            }
+            tokio::time::sleep(backoff.next_pause()).await;
+        }
+    }
+}
