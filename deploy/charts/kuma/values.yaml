@@ -17,9 +17,20 @@ namespaceAllowList: []
 # Whether roles and their bindings are made by somebody else.
 skipRBAC: false
 gateways:
-  # Whether the control plane runs Gateways of the Gateway API. For them it may get Secrets by name, and write Deployments, Services
-  # and ServiceAccounts, in the namespaces of namespaceAllowList. Routes of Services work without it.
+  # Whether the control plane runs Gateways of the Gateway API. Routes of Services work without it.
   enabled: true
+  # The namespaces of Gateways and of their certificates, beside that of the control plane. They must exist. There it may get Secrets
+  # by name, and write Deployments, Services and ServiceAccounts. ["*"]: all of namespaceAllowList.
+  namespaces: []
+# For clusters that deny traffic by default.
+networkPolicies:
+  # Allows the traffic of the Pods of this chart.
+  enabled: false
+  # Allows the traffic between the control plane and the sidecars of these namespaces. List only namespaces that have a default-deny
+  # policy: in others, Kubernetes would start to deny all other traffic.
+  namespaces: []
+  # The directions that these namespaces deny by default.
+  policyTypes: [Ingress, Egress]
 # Whether a change of the configuration restarts the control plane.
 restartOnSecretChange: true
 # Turns the Job off that updates the CustomResourceDefinitions before an upgrade.
@@ -124,6 +135,16 @@ controlPlane:
     apiServer:
       http: {nodePort: 30681}
       https: {nodePort: 30682}
+  # A Service with only the port 5678, through which machines join this zone.
+  machineService:
+    enabled: false
+    # LoadBalancer or NodePort.
+    type: LoadBalancer
+    # Such as those that make the load balancer an internal one.
+    annotations: {}
+    nodePort: 30678
+    # Further fields, such as loadBalancerSourceRanges.
+    spec: {}
   ingress:
     enabled: false
     ingressClassName: ""
@@ -137,6 +158,9 @@ controlPlane:
     # Needs the definitions of the Prometheus operator.
     enabled: false
     annotations: {}
+
+  # Whether a port without appProtocol gets the protocol of its name, such as http-web. Default: true, but not after an upgrade.
+  protocolFromPortName: ""
 
   defaults:
     skipMeshCreation: false

@@ -24,6 +24,12 @@
 {{- if and $cp.kdsGlobalAddress (not $cp.zone) }}
 {{- fail "controlPlane.zone: the global control plane knows a zone by its name, set one" }}
 {{- end }}
+{{- if not (has ($cp.protocolFromPortName | default "" | quote) (list (quote "") (quote "true") (quote "false"))) }}
+{{- fail (printf "controlPlane.protocolFromPortName: expected true or false, got %v" $cp.protocolFromPortName) }}
+{{- end }}
+{{- if not (kindIs "slice" ((.Values.gateways).namespaces | default list)) }}
+{{- fail "gateways.namespaces: expected a list, such as --set 'gateways.namespaces={edge}'" }}
+{{- end }}
 {{- $tls := $cp.tls.general }}
 {{- if include "kuma.usesPostgres" . }}
 {{- if $cp.raft.secretName }}

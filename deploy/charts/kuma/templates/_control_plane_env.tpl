@@ -104,6 +104,9 @@ KUMA_RUNTIME_KUBERNETES_ALLOWED_USERS: {{ include "kuma.controlPlane.user" . | q
 KUMA_RUNTIME_KUBERNETES_NAMESPACE_ALLOW_LIST: "{{ range $i, $name := . }}{{ if $i }},{{ end }}{{ $name }}{{ end }}"
 {{- end }}
 KUMA_RUNTIME_KUBERNETES_CONTROL_PLANE_SERVICE_NAME: {{ include "kuma.controlPlane.service" . | quote }}
+{{- if has (quote $cp.protocolFromPortName) (list (quote "true") (quote "false")) }}
+KUMA_RUNTIME_KUBERNETES_PROTOCOL_FROM_PORT_NAME: {{ $cp.protocolFromPortName | quote }}
+{{- end }}
 {{- if include "kuma.tls.isMounted" . }}
 KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_CERT_DIR: /var/run/secrets/kuma.io/tls-cert
 KUMA_RUNTIME_KUBERNETES_INJECTOR_CA_CERT_FILE: /var/run/secrets/kuma.io/tls-cert/ca.crt
@@ -136,10 +139,37 @@ KUMA_INJECTOR_{{ $container }}_CONTAINER_RESOURCES_LIMITS_MEMORY: {{ $of.resourc
 {{- end }}
 {{- end }}
 
+{{/* Variables of the separate injector. It gets those of the user too, but of the Secrets only what configures injection. */}}
 {{- define "kuma.injector.standaloneEnv" -}}
+{{- $cp := .Values.controlPlane }}
+{{- $env := mergeOverwrite (include "kuma.injector.defaultEnv" . | fromYaml) $cp.envVars }}
+{{- range $name, $value := mergeOverwrite $env (include "kuma.injector.fixedEnv" . | fromYaml) }}
+- name: {{ $name }}
+  value: {{ $value | quote }}
+{{- end }}
+{{- range $cp.secrets }}
+{{- if contains "INJECTOR" .Env }}
+- name: {{ .Env }}
+  valueFrom: {secretKeyRef: {name: {{ .Secret }}, key: {{ .Key }}}}
+{{- end }}
+{{- end }}
+{{- range $cp.envVarEntries }}
+{{- if or (contains "INJECTOR" .name) (not (.valueFrom).secretKeyRef) }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "kuma.injector.defaultEnv" -}}
 KUMA_STORE_KUBERNETES_SYSTEM_NAMESPACE: {{ .Release.Namespace | quote }}
 KUMA_RUNTIME_KUBERNETES_CONTROL_PLANE_SERVICE_NAME: {{ include "kuma.controlPlane.service" . | quote }}
+{{ include "kuma.injector.env" . }}
+{{- end }}
+
+{{/* Variables that must match the volumes and ports of the separate injector. */}}
+{{- define "kuma.injector.fixedEnv" -}}
+KUMA_DIAGNOSTICS_SERVER_PORT: "5680"
+KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_PORT: "5443"
 KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_CERT_DIR: /var/run/secrets/kuma.io/tls-cert
 KUMA_RUNTIME_KUBERNETES_INJECTOR_CA_CERT_FILE: /var/run/secrets/kuma.io/tls-cert/ca.crt
-{{ include "kuma.injector.env" . }}
 {{- end }}

@@ -49,8 +49,9 @@ sections:
     insertRedirectInsteadOfAppend]
   values: [nameOverride, global, namespaceAllowList, skipRBAC, restartOnSecretChange, noHelmHooks, installCrdsOnUpgrade,
     controlPlane, injector, dataPlane, transparentProxy, meshes, meshZoneProxyDefaults, zoneProxyImage, kumactl,
-    hooks, cni, postgres, gateways, enabled]
-  values.gateways: [enabled]
+    hooks, cni, postgres, gateways, networkPolicies, enabled]
+  values.gateways: [enabled, namespaces]
+  values.networkPolicies: [enabled, namespaces, policyTypes]
   values.postgres: [port, tls]
   values.postgres.tls: [mode, disableSSLSNI, caSecretName, secretName]
   values.cni: [enabled, chained, netDir, binDir, confName, logLevel, namespace, nodeSelector, tolerations, affinity,
@@ -62,13 +63,15 @@ sections:
     affinity, topologySpreadConstraints, nodeSelector, tolerations, priorityClassName, hostNetwork, dns, lifecycle,
     terminationGracePeriodSeconds, resources, podSecurityContext, containerSecurityContext, extraLabels,
     deploymentAnnotations, podAnnotations, serviceAccountAnnotations, skipClusterRoleCreation, service, ingress,
-    serviceMonitor, defaults, injectorFailurePolicy, admissionServerPort, webhooks, tls, raft]
+    serviceMonitor, defaults, injectorFailurePolicy, admissionServerPort, webhooks, tls, raft, machineService,
+    protocolFromPortName]
   values.controlPlane.autoscaling: [enabled, minReplicas, maxReplicas, metrics, behavior]
   values.controlPlane.defaults: [skipMeshCreation]
   values.controlPlane.dns: [policy, config]
   values.controlPlane.extraConfigMaps: [name, mountPath, readOnly, values]
   values.controlPlane.image: [registry, repository, tag, pullPolicy]
   values.controlPlane.ingress: [enabled, ingressClassName, hostname, annotations, path, pathType, servicePort]
+  values.controlPlane.machineService: [enabled, type, annotations, nodePort, spec]
   values.controlPlane.podDisruptionBudget: [enabled, maxUnavailable]
   values.controlPlane.raft: [secretName, storage]
   values.controlPlane.raft.storage: [size, className]
@@ -146,7 +149,7 @@ successors:
   controlPlane.globalZoneSyncService: use controlPlane.service
   controlPlane.madsServer: set KUMA_MONITORING_ASSIGNMENT_SERVER_ENABLED in controlPlane.envVars
   controlPlane.runtime: the control plane has no Go runtime
-  controlPlane.supportGatewaySecretsInAllNamespaces: use gateways.enabled
+  controlPlane.supportGatewaySecretsInAllNamespaces: use gateways.namespaces
   controlPlane.tls.apiServer.clientCertsSecretName: use user tokens
   controlPlane.tls.kdsGlobalServer: use controlPlane.tls.general
   dataPlane.dnsLogging: kuma-dp has its own DNS server instead of CoreDNS

@@ -106,3 +106,31 @@ spec:
   endpoints:
     - {port: diagnostics, scheme: http, path: /metrics}
 {{- end }}
+{{- if and ($cp.machineService).enabled (ne $cp.mode "global") }}
+---
+# Only the port for proxies. The control plane puts the address of this Service into join tokens.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "kuma.controlPlane.service" . }}-machines
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "kuma.controlPlane.labels" . | nindent 4 }}
+  {{- with $cp.machineService.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ $cp.machineService.type }}
+  {{- with $cp.machineService.spec }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+  selector:
+    {{- include "kuma.controlPlane.selector" . | nindent 4 }}
+  ports:
+    - name: dp-server
+      port: 5678
+      {{- if eq $cp.machineService.type "NodePort" }}
+      nodePort: {{ $cp.machineService.nodePort }}
+      {{- end }}
+{{- end }}

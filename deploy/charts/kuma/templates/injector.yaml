@@ -76,6 +76,8 @@ metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
   labels:
+    # The control plane reports when the Service with this label has no ready Pod.
+    app.kubernetes.io/component: injector
     {{- include "kuma.labels" . | nindent 4 }}
 spec:
   selector: {app: {{ $name }}}
@@ -112,6 +114,10 @@ spec:
       labels:
         app: {{ $name }}
         {{- include "kuma.labels" . | nindent 8 }}
+      {{- if .Values.restartOnSecretChange }}
+      annotations:
+        checksum/config: {{ .Values.controlPlane.config | sha256sum }}
+      {{- end }}
     spec:
       serviceAccountName: {{ $name }}
       securityContext:
@@ -134,10 +140,7 @@ spec:
           imagePullPolicy: {{ .Values.injector.image.pullPolicy }}
           args: [run, --log-level={{ .Values.controlPlane.logLevel }}, --config-file=/etc/kuma.io/kuma-injector/config.yaml]
           env:
-            {{- range $variable, $value := include "kuma.injector.standaloneEnv" . | fromYaml }}
-            - name: {{ $variable }}
-              value: {{ $value | quote }}
-            {{- end }}
+            {{- include "kuma.injector.standaloneEnv" . | nindent 12 }}
           ports:
             - {name: admission, containerPort: 5443}
             - {name: diagnostics, containerPort: 5680}

@@ -152,17 +152,10 @@ rules:
   - apiGroups: [gateway.networking.k8s.io]
     resources: [backendtlspolicies/status, gateways/status, listenersets/status, tcproutes/status, tlsroutes/status]
     verbs: [patch]
-  # The certificates and CAs that Gateways name.
+  # The CAs and parameters that BackendTLSPolicies and Gateways name.
   - apiGroups: [""]
-    resources: [configmaps, secrets]
+    resources: [configmaps]
     verbs: [get]
-  # What runs a Gateway.
-  - apiGroups: [""]
-    resources: [serviceaccounts, services]
-    verbs: [create, patch, delete]
-  - apiGroups: [apps]
-    resources: [deployments]
-    verbs: [create, patch, delete]
   {{- end }}
 {{- if .Values.namespaceAllowList }}
 {{- range .Values.namespaceAllowList }}

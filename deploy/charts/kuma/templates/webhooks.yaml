@@ -24,61 +24,12 @@ webhooks:
       {{- with $cp.webhooks.ownerReference.additionalRules }}
       {{- . | nindent 6 }}
       {{- end }}
-  # All Pods of a namespace that asks for sidecars, but for those that want none.
-  - name: namespace-kuma-injector.kuma.io
-    {{- include "kuma.webhooks.common" (dict "root" . "path" "/inject-sidecar" "service" (include "kuma.injector.service" .)) | nindent 4 }}
-    failurePolicy: {{ $cp.injectorFailurePolicy }}
-    rules:
-      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
-    namespaceSelector:
-      matchExpressions:
-        - {key: kuma.io/sidecar-injection, operator: In, values: [enabled, "true", "yes"]}
-        {{- include "kuma.webhooks.ofWorkloads" . | nindent 8 }}
-    objectSelector:
-      matchExpressions:
-        - {key: kuma.io/sidecar-injection, operator: NotIn, values: [disabled, "false", "no"]}
-  # Pods that ask for a sidecar where others get none.
-  - name: pods-kuma-injector.kuma.io
-    {{- include "kuma.webhooks.common" (dict "root" . "path" "/inject-sidecar" "service" (include "kuma.injector.service" .)) | nindent 4 }}
-    failurePolicy: {{ $cp.injectorFailurePolicy }}
-    rules:
-      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
-    namespaceSelector:
-      matchExpressions:
-        - {key: kuma.io/sidecar-injection, operator: Exists}
-        - {key: kuma.io/sidecar-injection, operator: NotIn, values: [enabled, "true", "yes"]}
-        {{- include "kuma.webhooks.ofWorkloads" . | nindent 8 }}
-    objectSelector:
-      matchExpressions:
-        - {key: kuma.io/sidecar-injection, operator: In, values: [enabled, "true", "yes"]}
-  # Zone proxies live beside the control plane.
-  - name: mesh-zoneproxy-kuma-injector.kuma.io
-    {{- include "kuma.webhooks.common" (dict "root" . "path" "/inject-sidecar" "service" (include "kuma.injector.service" .)) | nindent 4 }}
-    failurePolicy: {{ $cp.injectorFailurePolicy }}
-    rules:
-      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
-    namespaceSelector:
-      matchExpressions:
-        - {key: kubernetes.io/metadata.name, operator: In, values: [{{ .Release.Namespace }}]}
-    objectSelector:
-      matchExpressions:
-        - {key: kuma.io/sidecar-injection, operator: In, values: [enabled]}
-        - {key: kuma.io/mesh, operator: Exists}
-        - {key: k8s.kuma.io/zone-proxy-type, operator: Exists}
-  # The Pod of a gateway is nothing without its proxy, and its namespace needs no label.
-  - name: gateway-kuma-injector.kuma.io
-    {{- include "kuma.webhooks.common" (dict "root" . "path" "/inject-sidecar" "service" (include "kuma.injector.service" .)) | nindent 4 }}
-    failurePolicy: Fail
-    rules:
-      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
-    {{- with .Values.namespaceAllowList }}
-    namespaceSelector:
-      matchExpressions:
-        - {key: kubernetes.io/metadata.name, operator: In, values: {{ toJson . }}}
-    {{- end }}
-    objectSelector:
-      matchExpressions:
-        - {key: gateways.kuma.io/name, operator: Exists}
+  {{- range $name := list "namespace" "pods" "mesh-zoneproxy" "gateway" }}
+  {{- /* The Pod of a gateway cannot work without its proxy. */}}
+  {{- $failurePolicy := ternary "Fail" $cp.injectorFailurePolicy (eq $name "gateway") }}
+  {{- $selectors := include (printf "kuma.webhooks.selectors.%s" $name) $ }}
+  {{- include "kuma.webhooks.injection" (dict "root" $ "name" $name "failurePolicy" $failurePolicy "selectors" $selectors) | nindent 2 }}
+  {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use kubernetes_client::ApiError;
+use kubernetes_convert::objects::ObjectMeta;
 use model::Resource;
 use serde_json::{Map, Value, json};
 
@@ -33,6 +34,8 @@ pub(crate) enum Action {
     Annotate { namespace: String, name: String, keys: Vec<&'static str> },
     /// End the sidecar of a finished Pod, so that its Job completes.
     EndSidecar(Arc<Resource>),
+    /// Delete the Pod of a gateway that has no proxy, so that its ReplicaSet creates one that has.
+    DeletePod(ObjectMeta),
     /// Replace the taints of a Node that still has this version.
     Taint { node: String, version: String, taints: Vec<Value> },
 }
@@ -43,6 +46,7 @@ impl fmt::Display for Action {
         match self {
             Self::Annotate { namespace, name, .. } => write!(f, "annotate Service {namespace}/{name}"),
             Self::EndSidecar(dataplane) => write!(f, "end the sidecar of {}", dataplane.key.name),
+            Self::DeletePod(pod) => write!(f, "delete Pod {}/{}", pod.namespace, pod.name),
             Self::Taint { node, .. } => write!(f, "change the taints of Node {node}"),
         }
     }
@@ -76,6 +80,10 @@ impl TaskContext {
                 self.sidecars.end(dataplane).await?;
                 tracing::info!(name = %dataplane.key.name, "ended the sidecar of a finished Pod");
             }
+            Action::DeletePod(ObjectMeta { namespace, name, uid, .. }) => {
+                let path = format!("/api/v1/namespaces/{namespace}/pods/{name}");
+                ignore_unwritable(&path, self.api.delete(&path, json!({"uid": uid})).await)?;
+            }
             Action::Taint { node, version, taints } => {
                 let changes = json!({"metadata": {"resourceVersion": version}, "spec": {"taints": taints}});
                 self.mark(&format!("/api/v1/nodes/{node}"), &changes).await?;
@@ -87,13 +95,17 @@ impl TaskContext {
 
     /// Changes an object of somebody else.
     async fn mark(&self, path: &str, changes: &Value) -> Result<(), ApiError> {
-        match self.api.merge::<serde::de::IgnoredAny>(path, changes).await {
-            // It was deleted, or is in a namespace where the control plane may not write (`namespaceAllowList`).
-            Err(error) if error.status().is_some_and(|status| [403, 404].contains(&status.code)) => {
-                tracing::debug!(path, %error, "an object is not marked");
-                Ok(())
-            }
-            answer => answer.map(drop),
+        ignore_unwritable(path, self.api.merge::<serde::de::IgnoredAny>(path, changes).await)
+    }
+}
+
+/// Accepts that an object was deleted, or is in a namespace where the control plane may not write.
+fn ignore_unwritable<T>(path: &str, answer: Result<T, ApiError>) -> Result<(), ApiError> {
+    match answer {
+        Err(error) if error.status().is_some_and(|status| [403, 404].contains(&status.code)) => {
+            tracing::debug!(path, %error, "an object is not changed");
+            Ok(())
         }
+        answer => answer.map(drop),
     }
 }

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use kubernetes_convert::annotations::GATEWAY_BACKEND;
 use kubernetes_convert::controllers::{
     DataplaneFacts, DataplaneSettings, Derived, DerivedObject, MeshServiceFacts, MeshServices, MeshZoneAddressFacts,
-    ObjectWarning, WorkloadOutcome, dataplane, is_only_sidecar_left, mesh_services, mesh_zone_address,
-    missing_annotations, pod_warnings, sidecar_failure, too_many_excluded_ports, workload,
+    ObjectWarning, WorkloadOutcome, dataplane, is_incomplete_gateway, is_only_sidecar_left, mesh_services,
+    mesh_zone_address, missing_annotations, pod_warnings, sidecar_failure, too_many_excluded_ports, workload,
 };
 use kubernetes_convert::objects::{ObjectMeta, PodView};
 use model::kinds::dataplane::Dataplane;
@@ -209,6 +209,7 @@ impl Planner<'_> {
         };
         let mut plan = self.plan_dataplane(pod, space, metadata, &stored);
         plan.warnings.extend(pod_warnings(pod, &metadata.labels, &space.services));
+        plan.actions.extend(is_incomplete_gateway(pod).then(|| Action::DeletePod(pod.metadata.clone())));
         if !plan.warnings.is_empty() {
             plan.source.get_or_insert_with(|| ("Pod", pod.metadata.clone()));
         }
@@ -309,7 +310,8 @@ impl Planner<'_> {
         let mut wanted = mesh_services(service, &facts);
         let newest = self.newest_meshed_pod(space, &slices);
         let warnings = self.service_warnings(space, service, &wanted, newest);
-        let findings = self.list_service_findings(service, &wanted);
+        let mut findings = self.list_service_findings(service, &wanted);
+        findings.extend(self.find_injector_outage(service, &slices));
         // Other zones have no DNS of this cluster, so they need a service for the name of a headless Service.
         let for_zones = wanted.find_stateful_set_mesh().filter(|_| self.settings.site.is_federated_zone());
         let for_gateways =

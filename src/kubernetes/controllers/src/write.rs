@@ -26,6 +26,13 @@ pub(crate) enum WriteError {
     Api(#[from] ApiError),
     #[error("{0} exists and does not belong to this Gateway: delete it, or rename the Gateway")]
     NameTaken(String),
+    #[error("the control plane may not run gateways in this namespace: add {0} to the Helm value gateways.namespaces")]
+    NoGatewayRights(String),
+    #[error(
+        "Kubernetes refuses {object}: fix the ConfigMap of parametersRef. If a field cannot change, delete {object}, which is then \
+         created again. {source}"
+    )]
+    InfrastructureRefused { object: String, source: ApiError },
     #[error(transparent)]
     Invalid(#[from] InvalidObject),
     #[error("mesh {0:?} does not exist")]

@@ -12,7 +12,7 @@ const OBSOLETE: &[(&str, &str)] = &[
     ("experimental", "delta xDS and native sidecars need no setting, and eBPF was removed"),
     ("legacy", "traffic is redirected as set in transparentProxy"),
     ("controlPlane.runtime", "the control plane has no Go runtime"),
-    ("controlPlane.supportGatewaySecretsInAllNamespaces", "gateways.enabled grants the rights for Gateways"),
+    ("controlPlane.supportGatewaySecretsInAllNamespaces", "gateways.namespaces grants the rights for Gateways"),
     ("dataPlane.dnsLogging", "kuma-dp has its own DNS server"),
     ("dataPlane.features", "unified resource naming is always on"),
     ("cni.experimental", "traffic is redirected with iptables"),

@@ -74,7 +74,8 @@ async fn run(Cli { names, list, keep, init }: Cli) -> Result<()> {
     }
     match std::env::var_os(CLUSTER_VARIABLE).map(PathBuf::from) {
         None => {
-            if cases.iter().any(|case| case.name.starts_with("gateway-api") || case.name == "zones") {
+            if cases.iter().any(|case| case.name.starts_with("gateway-api") || ["chart", "zones"].contains(&case.name))
+            {
                 cases::gateway_api::conformance::download().await?;
             }
             host::run(&cases, keep).await
@@ -92,7 +93,7 @@ async fn start_and_run(directory: &Path, cases: &[&Case], keep: bool) -> Result<
     cluster.say("a cluster with two nodes is ready");
     let run = async {
         if !cases.iter().any(|case| case.needs_own_cluster()) {
-            cluster.install(&[]).await?;
+            cluster.install(&["--set=gateways.namespaces={*}"]).await?;
             cluster.enable_mtls().await?;
         }
         run_cases(&cluster, cases, keep).await

@@ -2,15 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kubernetes_client::ApiError;
 use kubernetes_convert::controllers::gateway_api::gateways::{
     CertificateFacts, ConvertedGateway, DEFAULT_CLASS, GRANTED_COPY_PREFIX, GatewayLayout, InfrastructureKind,
-    build_default_class, convert_gateway, is_owned_by_gateway, name_infrastructure,
+    build_default_class, convert_gateway, is_owned_by_gateway, may_adopt, name_infrastructure,
 };
 use kubernetes_convert::objects::{MetadataView, ObjectMeta};
 use model::Key;
 use model::kinds::secret::Secret;
 use model::registry::{MESH, MESH_GATEWAY, SECRET};
 use serde::de::IgnoredAny;
+use serde_json::{Value, json};
 use store::Store;
 
 use super::cluster::Cluster;
@@ -115,13 +117,35 @@ impl Reconciler<'_> {
                 continue;
             }
             let existing = self.api.find::<MetadataView>(&path).await?;
-            if existing.is_some_and(|it| !is_owned_by_gateway(&it.metadata, &gateway.name)) {
+            let service = cluster.services.get(&(gateway.namespace.clone(), name.clone()));
+            let is_adopted = *kind == InfrastructureKind::Service && service.is_some_and(|it| may_adopt(it));
+            if !is_adopted && existing.is_some_and(|it| !is_owned_by_gateway(&it.metadata, &gateway.name)) {
                 return Err(WriteError::NameTaken(format!("the {kind:?} {name}")));
             }
-            self.api.apply(&path, FIELD_MANAGER, object).await?;
+            if let Err(error) = self.api.apply(&path, FIELD_MANAGER, object).await {
+                return Err(self.explain_refusal(error, &gateway.namespace, format!("the {kind:?} {name}")).await);
+            }
             self.applied.extend(current.map(|it| (key, it)));
         }
         Ok(())
+    }
+
+    /// Adds the remedy to an error for `object`. A quota or an admission policy also answers with 403.
+    async fn explain_refusal(&mut self, error: ApiError, namespace: &str, object: String) -> WriteError {
+        if error.status().is_some_and(|it| it.is_forbidden()) && self.lacks_gateway_rights(namespace).await {
+            WriteError::NoGatewayRights(namespace.to_owned())
+        } else if error.is_about_content() {
+            WriteError::InfrastructureRefused { object, source: error }
+        } else {
+            error.into()
+        }
+    }
+
+    async fn lacks_gateway_rights(&mut self, namespace: &str) -> bool {
+        let review = json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": {
+            "resourceAttributes": {"namespace": namespace, "verb": "patch", "group": "apps", "resource": "deployments"}}});
+        let answer = self.api.create::<Value>("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", &review).await;
+        answer.is_ok_and(|review| review["status"]["allowed"] == false)
     }
 
     async fn report_gateway(

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use futures::stream::{self, BoxStream, StreamExt};
 use kubernetes_client::{ApiError, KubernetesApi};
-use kubernetes_convert::controllers::gateway_api::gateways::{PemContent, PemSource, PemSourceError, PemSources};
+use kubernetes_convert::controllers::gateway_api::gateways::{
+    SourceContent, SourceContents, SourceError, SourceObject,
+};
 
 use super::queue::{Subject, SubjectQueue};
 
@@ -17,12 +19,12 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 pub(super) struct SourceCache {
-    pub(super) contents: PemSources,
-    users: BTreeMap<Subject, BTreeSet<PemSource>>,
+    pub(super) contents: SourceContents,
+    users: BTreeMap<Subject, BTreeSet<SourceObject>>,
     /// Valid objects that were unusable at the last read. That counts only when it repeats: they may be being recreated.
-    doubted: BTreeSet<PemSource>,
+    doubted: BTreeSet<SourceObject>,
     /// Reads each object once more.
-    round: Option<BoxStream<'static, (PemSource, PemContent)>>,
+    round: Option<BoxStream<'static, (SourceObject, SourceContent)>>,
 }
 
 impl SourceCache {
@@ -31,7 +33,7 @@ impl SourceCache {
         &mut self,
         api: &KubernetesApi,
         user: Subject,
-        sources: BTreeSet<PemSource>,
+        sources: BTreeSet<SourceObject>,
     ) -> Result<bool, ApiError> {
         let known = self.contents.len();
         for source in &sources {
@@ -56,7 +58,7 @@ impl SourceCache {
                 self.round = None;
                 continue;
             };
-            let is_valid = |it: &PemContent| matches!(it, PemContent::Valid(_));
+            let is_valid = |it: &SourceContent| matches!(it, SourceContent::Valid(_));
             if !self.doubted.remove(&source) && !is_valid(&content) && self.contents.get(&source).is_some_and(is_valid)
             {
                 self.doubted.insert(source);
@@ -70,9 +72,9 @@ impl SourceCache {
     }
 }
 
-fn read_all(api: KubernetesApi, sources: Vec<PemSource>) -> BoxStream<'static, (PemSource, PemContent)> {
+fn read_all(api: KubernetesApi, sources: Vec<SourceObject>) -> BoxStream<'static, (SourceObject, SourceContent)> {
     let pause = INTERVAL.div_f32(sources.len() as f32).max(PAUSE_MIN);
-    let read_one = move |source: PemSource| {
+    let read_one = move |source: SourceObject| {
         // The retries also cover the refusals of an API server that is starting.
         let api = api.retrying(Duration::from_secs(60));
         async move {
@@ -83,11 +85,11 @@ fn read_all(api: KubernetesApi, sources: Vec<PemSource>) -> BoxStream<'static, (
     stream::iter(sources).filter_map(read_one).boxed()
 }
 
-async fn read(api: &KubernetesApi, source: &PemSource) -> Result<PemContent, ApiError> {
+async fn read(api: &KubernetesApi, source: &SourceObject) -> Result<SourceContent, ApiError> {
     match api.find(&source.path()).await {
         Err(error) if error.status().is_some_and(|it| it.is_forbidden()) => {
-            Ok(PemContent::Unusable(PemSourceError::Forbidden))
+            Ok(SourceContent::Unusable(SourceError::Forbidden))
         }
-        found => Ok(found?.map_or(PemContent::Missing, |object| source.parse(&object))),
+        found => Ok(found?.map_or(SourceContent::Missing, |object| source.parse(&object))),
     }
 }

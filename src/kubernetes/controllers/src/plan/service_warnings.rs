@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kubernetes_convert::controllers::{
     MeshServices, ObjectWarning, ServiceWarningFacts, describe_unused_port_names, service_warnings,
 };
-use kubernetes_convert::objects::{EndpointSliceView, PodView, ServiceView};
+use kubernetes_convert::objects::{EndpointSliceView, ObjectMeta, PodView, ServiceView};
 use model::kinds::dataplane::Dataplane;
 use model::registry::DATAPLANE;
 use model::{FaultReason, Resource};
@@ -55,6 +55,20 @@ impl Planner<'_> {
         };
         let of_machines = wanted.machines_warning.clone().map(|note| ObjectWarning { reason: "MachinesNotUsed", note });
         service_warnings(service, &facts).into_iter().chain(of_endpoints).chain(of_machines).collect()
+    }
+
+    /// The warning that the Service of the separate injector has no ready Pod.
+    pub(super) fn find_injector_outage(
+        &self,
+        service: &ServiceView,
+        slices: &[&EndpointSliceView],
+    ) -> Option<(FaultReason, String)> {
+        let ObjectMeta { namespace, name, labels, .. } = &service.metadata;
+        let is_injector = *namespace == self.settings.system_namespace
+            && labels.get("app.kubernetes.io/component").is_some_and(|component| component == "injector");
+        let is_ready = || slices.iter().flat_map(|slice| &slice.endpoints).any(|it| it.conditions.ready != Some(false));
+        (is_injector && !is_ready())
+            .then(|| (FaultReason::InjectorUnavailable, format!("the injector {namespace}/{name} has no ready Pod")))
     }
 
     /// The warnings about a Service in the mesh that `kumactl check` shows.

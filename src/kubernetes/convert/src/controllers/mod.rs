@@ -27,7 +27,7 @@ pub use finished_pod::is_only_sidecar_left;
 pub use mesh_service::{MeshServiceFacts, MeshServices, mesh_services};
 pub use mesh_zone_address::{MeshZoneAddressFacts, UnreachableIngress, mesh_zone_address};
 pub use node_taint::CniPods;
-pub use pod_problems::{pod_warnings, sidecar_failure};
+pub use pod_problems::{is_incomplete_gateway, pod_warnings, sidecar_failure};
 pub use service_fields::protocol::describe_unused_port_names;
 pub use service_fields::refusals::{
     OutsideCall, RefusalFacts, RefusedCallers, StrictPorts, is_prometheus, is_scraped, pod_refusal, service_refusals,

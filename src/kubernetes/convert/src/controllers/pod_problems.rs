@@ -26,9 +26,13 @@ pub fn pod_warnings(pod: &PodView, namespace_labels: &Labels, services: &[Servic
 
 /// Why the injected containers of a Pod do not run, from its status. The text stays the same while the kubelet retries.
 pub fn sidecar_failure(pod: &PodView) -> Option<String> {
-    let is_injected = Annotations(&pod.metadata.annotations).enabled(SIDECAR_INJECTED) == Ok(Some(true));
+    if is_incomplete_gateway(pod) {
+        return Some(
+            "it was created while the injector was not installed, so its gateway cannot run: delete the Pod".to_owned(),
+        );
+    }
     let has = |name| pod.container(name).is_some();
-    let is_ours = has(INIT) || has(VALIDATION) || is_injected && has(SIDECAR);
+    let is_ours = has(INIT) || has(VALIDATION) || is_injected(pod) && has(SIDECAR);
     // A Pod has a reason if it was evicted, or stopped in another way from outside.
     if !is_ours || pod.metadata.deletion_timestamp.is_some() || !pod.status.reason.is_empty() {
         return None;
@@ -45,6 +49,21 @@ pub fn sidecar_failure(pod: &PodView) -> Option<String> {
     // The sidecar of a Job may be killed after the work is done.
     let mut names = INJECTED_CONTAINERS.into_iter().filter(|name| *name != SIDECAR || !pod.status.has_ended());
     names.find_map(|name| Some(format!("container {name} {}", describe(statuses().find(|it| it.name == name)?)?)))
+}
+
+/// Whether a Pod is the unchanged placeholder of a Gateway, and has exited. Only a new Pod gets a proxy.
+pub fn is_incomplete_gateway(pod: &PodView) -> bool {
+    let has_exited =
+        |status: &ContainerStatus| status.state.terminated.is_some() || status.last_state.terminated.is_some();
+    pod.is_gateway()
+        && !is_injected(pod)
+        && pod.metadata.deletion_timestamp.is_none()
+        && pod.metadata.owner_references.iter().any(|owner| owner.kind == "ReplicaSet")
+        && pod.status.container_statuses.iter().any(|status| status.name == SIDECAR && has_exited(status))
+}
+
+fn is_injected(pod: &PodView) -> bool {
+    Annotations(&pod.metadata.annotations).enabled(SIDECAR_INJECTED) == Ok(Some(true))
 }
 
 fn describe(status: &ContainerStatus) -> Option<String> {

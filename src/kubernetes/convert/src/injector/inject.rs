@@ -20,7 +20,7 @@ use crate::annotations::{
     Annotations, ENVOY_ADMIN_PORT, FIELD_WARNINGS, PROBE_PROXY_PORT, PROBE_WARNINGS, SIDECAR_INJECTED,
     TRANSPARENT_PROXY_CONFIG,
 };
-use crate::objects::{PodView, ServiceView, check_object, read};
+use crate::objects::{PodView, ServiceView, check_object, merge, read};
 
 /// Which container `kubectl logs` means.
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
@@ -157,7 +157,7 @@ fn add_sidecar(
     Ok(pod)
 }
 
-/// Replaces the placeholder in the Pod of a gateway, but keeps its resources. No traffic is redirected.
+/// Completes the placeholder in the Pod of a gateway. No traffic is redirected.
 fn add_gateway_proxy(
     mut pod: Value,
     view: &PodView,
@@ -170,8 +170,9 @@ fn add_gateway_proxy(
     (options.ports.probe_proxy, options.transparent_proxy_config_map) = (0, None);
     let (patches, _) = container_patch::find(&options.container_patches, facts.container_patches)?;
     let mut proxy = sidecar::container(view, mesh, &BTreeSet::new(), facts.constraints, &options, settings, defaults)?;
-    if let Some(own) = view.container(SIDECAR).filter(|it| it.resources.as_object().is_some_and(|it| !it.is_empty())) {
-        proxy["resources"] = own.resources.clone();
+    let mut containers = pod["spec"]["containers"].as_array().into_iter().flatten();
+    if let Some(declared) = containers.find(|container| container["name"] == SIDECAR) {
+        keep_declared_fields(&mut proxy, declared, copies::is_copy(view));
     }
     let mut proxy = patches.apply(restricted(proxy, &pod))?;
 
@@ -185,6 +186,25 @@ fn add_gateway_proxy(
     append(&mut pod["spec"]["volumes"], volumes.chain(sidecar::mount_token(&mut proxy)).collect());
     prepend(&mut pod["spec"]["containers"], vec![proxy]);
     Ok(pod)
+}
+
+/// Gives the proxy of a gateway the fields of its placeholder. In a copy of a Pod, the injected fields may be outdated.
+fn keep_declared_fields(proxy: &mut Value, declared: &Value, is_copy: bool) {
+    let fields = declared.as_object().into_iter().flatten().filter(|(_, value)| **value != json!({}));
+    for (key, value) in fields {
+        match key.as_str() {
+            "env" => {
+                let names = Vec::from_iter(proxy[key].as_array().into_iter().flatten().map(|it| it["name"].clone()));
+                let variables = value.as_array().into_iter().flatten();
+                // The last variable of a name counts.
+                let kept = variables.filter(|variable| !is_copy || !names.contains(&variable["name"]));
+                append(&mut proxy[key], kept.cloned().collect());
+            }
+            "volumeMounts" | "securityContext" => merge(&mut proxy[key], value),
+            _ if is_copy && key != "resources" && proxy.get(key).is_some() => {}
+            _ => proxy[key] = value.clone(),
+        }
+    }
 }
 
 /// Writes as much as fits into an event. A copy of a Pod may have outdated warnings.

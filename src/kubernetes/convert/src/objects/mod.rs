@@ -2,6 +2,7 @@
 
 mod caller;
 mod cluster;
+mod merge;
 mod metadata;
 mod pod;
 mod pod_status;
@@ -13,6 +14,7 @@ pub use cluster::{
     EndpointConditions, EndpointHints, EndpointSliceView, HintTarget, MetadataView, NodeAddress, NodeSpec, NodeStatus,
     NodeView, SliceEndpoint, SlicePort, TargetObject,
 };
+pub(crate) use merge::merge;
 pub use metadata::{BadObject, ObjectMeta, OwnerReference, escapes_len, read, stored_len};
 pub(crate) use metadata::{check_object, or_default};
 pub use pod::{

@@ -217,7 +217,7 @@ codes! {
         "check that they can reach port 5678, and read the logs of `kuma-dp`";
     SIDECAR_DISCONNECTED = Error "SidecarDisconnected":
         "the Pod is ready, but its sidecar is offline and misses changes",
-        "after a restart of the control plane, wait a minute; otherwise read the logs of `kuma-sidecar`";
+        "after a restart of the control plane, wait a minute; otherwise check that NetworkPolicies let the Pod reach port 5678 of the control plane, and read the logs of `kuma-sidecar`";
     PROXY_STUCK = Error "ProxyStuck":
         "the proxy has not acknowledged its configuration for over a minute",
         "read the logs of `kuma-dp`, and check its CPU and memory";

@@ -264,6 +264,10 @@ reasons! {
         "a port is TCP although its name has another protocol, because this installation is older than that rule",
         "give the ports with a wrong name an `appProtocol`, and set the value `controlPlane.protocolFromPortName` of the chart to true; false ends this warning",
         "tasks/kubernetes/services.md#after-an-upgrade";
+    InjectorUnavailable:
+        "the separate sidecar injector has no ready Pod, so new Pods depend on the control plane",
+        "see why with `kubectl -n kuma-system describe deployment kuma-injector`",
+        "install/kubernetes.md#a-separate-injector";
     CaRenewalFailed:
         "the control plane cannot get an intermediate CA from Vault",
         "do what the message says; the control plane retries at least every minute",

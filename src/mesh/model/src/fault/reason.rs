@@ -165,6 +165,8 @@ reasons! {
     NotHttp,
     /// Warning: a port is TCP although its name has another protocol, because the installation is older than that rule.
     PortNamesNotUsed,
+    /// Warning: the separate sidecar injector has no ready Pod.
+    InjectorUnavailable,
     /// Warning: a proxy may need more memory than it has.
     HighMemoryUse,
     /// Warning: the replica of a zone ingress has another release than its zone, and generates another configuration.
@@ -211,6 +213,7 @@ impl FaultReason {
                 | Self::RouteOverlaps
                 | Self::NotHttp
                 | Self::PortNamesNotUsed
+                | Self::InjectorUnavailable
                 | Self::OfflineEndpoints
                 | Self::PlaintextEndpoints
                 | Self::PlaintextCallers

@@ -73,7 +73,9 @@ enum RequestError {
     Tls(#[from] ClientTlsError),
     #[error(transparent)]
     Http(#[from] reqwest::Error),
-    #[error(transparent)]
+    #[error(
+        "{0}; firewalls and NetworkPolicies must let the control plane reach the admin port of the proxy, 9901 by default"
+    )]
     Connect(ConnectFailure),
     #[error("no answer in time")]
     Timeout,

@@ -28,6 +28,8 @@ pub(super) const FUNCTIONS: &[(&str, Function)] = &[
         other => Err(format!("kindIs: {other} is not supported")),
     }),
     ("list", |args| Ok(args.into())),
+    // As with `helm template`, no cluster is asked.
+    ("lookup", |_| Ok(json!({}))),
     ("lower", |args| Ok(text(at(args, 0)).to_lowercase().into())),
     ("mergeOverwrite", |args| Ok(args.iter().skip(1).fold(at(args, 0).clone(), merged))),
     ("nindent", nindent),

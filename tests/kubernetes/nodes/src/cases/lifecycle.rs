@@ -2,7 +2,8 @@
 
 pub(super) mod autoscaler;
 mod changes;
-mod helm;
+pub(super) mod chart;
+pub(super) mod helm;
 mod job;
 pub(super) mod releases;
 mod shop;

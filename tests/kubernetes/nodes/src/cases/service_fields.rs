@@ -1,5 +1,7 @@
 //! The types and fields of Services: sidecars choose the same endpoints as kube-proxy, or an event explains the difference.
 
+pub(super) mod protocol;
+
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use test_support::until;

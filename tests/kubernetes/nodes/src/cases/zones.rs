@@ -1,6 +1,7 @@
 //! A cluster and a zone of machines in one mesh, set up with the commands of the manual.
 
 pub(super) mod evacuation;
+pub(super) mod joined_machines;
 mod setup;
 
 use anyhow::{Context, Result, ensure};

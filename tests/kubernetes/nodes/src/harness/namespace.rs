@@ -37,6 +37,11 @@ impl Namespace {
         Self::create_for_run(cluster, &name, name.clone(), has_sidecars).await
     }
 
+    /// Creates the namespace `name` with sidecars, for the commands of the manual.
+    pub(crate) async fn create_exactly(cluster: &Cluster, name: &str) -> Result<Self> {
+        Self::create_for_run(cluster, name, name.to_owned(), true).await
+    }
+
     /// Creates one more namespace, which is deleted with this one. Observations are recorded on `self` only.
     pub(crate) async fn sibling(&self, suffix: &str, has_sidecars: bool) -> Result<Self> {
         Self::create_for_run(&self.cluster, &self.name, format!("{}-{suffix}", self.name), has_sidecars).await

@@ -36,6 +36,7 @@ fn service() -> (tempfile::TempDir, Arc<BootstrapService>) {
     let variable = |_: &str| None;
     let settings = crate::settings::load(None, &variable).unwrap().settings;
     let service = BootstrapService {
+        kubernetes: false,
         store: Arc::new(store),
         certificate: ServedCertificate::load(files).unwrap(),
         params: settings.bootstrap_params(),

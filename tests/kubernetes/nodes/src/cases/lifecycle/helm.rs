@@ -3,8 +3,16 @@
 use anyhow::Result;
 
 use super::shop::Shop;
+use crate::harness::Cluster;
 
-pub(super) const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../deploy/charts/kuma");
+pub(crate) const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../deploy/charts/kuma");
+
+/// Installs or upgrades the chart with these values and the previous ones, and waits for its Pods.
+pub(crate) async fn set_values(cluster: &Cluster, values: &str) -> Result<()> {
+    let flags = "--install --namespace=kuma-system --create-namespace --reset-then-reuse-values --force-conflicts --wait --timeout=180s";
+    let arguments = ["upgrade", "kuma", CHART, "--set", values].into_iter().chain(flags.split(' '));
+    cluster.helm(&Vec::from_iter(arguments)).await.map(drop)
+}
 
 /// The control plane is upgraded under traffic; before that, a Job of the chart updates the definitions. Then the
 /// injector has Pods of its own, and the mesh an egress.

@@ -30,6 +30,7 @@ pub(super) async fn install_zone(cluster: &Cluster, token: &str) -> Result<()> {
     cluster.kubectl(&secret, token).await?;
     let flags = [
         "--zone=k8s",
+        "--set=gateways.namespaces={*}",
         "--set=controlPlane.joinToken.secretName=join-token",
         "--set=meshes[0].name=default,meshes[0].ingress.enabled=true",
         "--set=meshZoneProxyDefaults.ingress.service.type=NodePort",

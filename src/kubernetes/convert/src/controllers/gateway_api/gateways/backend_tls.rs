@@ -11,8 +11,9 @@ use super::super::conditions::{
     Conditions, EntrySubject, ReferenceError, StatusEntry, find_conditions, is_own, refuse_fields, replace_entries,
 };
 use super::super::route_objects::{GATEWAY_GROUP, ParentObject};
-use super::certificates::{PemSource, PemSources, join_cas};
+use super::certificates::join_cas;
 use super::objects::ObjectRef;
+use super::sources::{SourceContents, SourceObject};
 use crate::objects::{ObjectMeta, ServiceView, or_default};
 
 /// The limit of the CRD, for all controllers together.
@@ -67,14 +68,14 @@ impl BackendTlsPolicyView {
     }
 
     /// The objects that must have been read for [`BackendTlsPolicy::new`].
-    pub fn list_sources(&self) -> impl Iterator<Item = PemSource> {
+    pub fn list_sources(&self) -> impl Iterator<Item = SourceObject> {
         self.resolve_cas().flatten()
     }
 
-    fn resolve_cas(&self) -> impl Iterator<Item = Result<PemSource, ReferenceError>> {
+    fn resolve_cas(&self) -> impl Iterator<Item = Result<SourceObject, ReferenceError>> {
         let local =
             self.spec.validation.ca_certificate_refs.iter().map(|it| ObjectRef { namespace: None, ..it.clone() });
-        local.map(|it| PemSource::for_ca(&it, &self.metadata.namespace, "InvalidKind"))
+        local.map(|it| SourceObject::for_ca(&it, &self.metadata.namespace, "InvalidKind"))
     }
 
     /// The smaller one has precedence.
@@ -106,7 +107,7 @@ pub(in crate::controllers::gateway_api) fn find_tls_policy<'a>(
 }
 
 impl BackendTlsPolicy {
-    pub fn new(object: &Arc<BackendTlsPolicyView>, sources: &PemSources) -> Self {
+    pub fn new(object: &Arc<BackendTlsPolicyView>, sources: &SourceContents) -> Self {
         let (cas, unresolved) =
             join_cas(object.resolve_cas().map(|it| it?.look_up(sources, "InvalidCACertificateRef")));
         Self { object: Arc::clone(object), tls: convert(&object.spec, cas, unresolved.as_ref()), unresolved }

@@ -64,8 +64,10 @@ impl GatewayClassView {
     }
 
     pub(super) fn find_error(&self) -> Option<ReferenceError> {
-        let message =
-            format!("spec.parametersRef of the GatewayClass {} is not supported, remove it", self.metadata.name);
+        let message = format!(
+            "spec.parametersRef of the GatewayClass {} is not supported: move it to spec.infrastructure of its Gateways",
+            self.metadata.name
+        );
         self.spec.get("parametersRef").map(|_| ReferenceError::new("InvalidParameters", message))
     }
 

@@ -72,6 +72,14 @@ pub fn is_owned_by_gateway(object: &ObjectMeta, gateway: &str) -> bool {
         .any(|it| it.api_version.starts_with(GATEWAY_GROUP) && it.kind == "Gateway" && it.name == gateway)
 }
 
+/// Whether a Gateway may take over a Service of its name. GitOps tools apply a partial Service before the Gateway. It selects
+/// no Pods, so nothing else uses it.
+pub fn may_adopt(service: &ServiceView) -> bool {
+    service.metadata.owner_references.is_empty()
+        && service.spec.selector.is_empty()
+        && ["LoadBalancer", "NodePort"].contains(&service.spec.service_type.as_str())
+}
+
 pub(super) fn build(
     gateway: &GatewayView,
     mesh: &str,
@@ -123,9 +131,9 @@ fn check_metadata(given: &InfrastructureSpec, workload_labels: &[String]) -> Res
     };
     let label = given.labels.keys().find(|key| is_reserved(key) || workload_labels.contains(key));
     match label.or_else(|| given.annotations.keys().find(is_reserved)) {
-        Some(key) => {
-            Err(invalid(format!("spec.infrastructure: {key} is reserved, remove it or set it in the Deployment")))
-        }
+        Some(key) => Err(invalid(format!(
+            "spec.infrastructure: {key} is reserved, remove it or set it in the ConfigMap of parametersRef"
+        ))),
         None => Ok(()),
     }
 }
@@ -142,6 +150,7 @@ fn build_pod_spec(account: &str, image: &str) -> Value {
         "containers": [{
             "name": SIDECAR,
             "image": image,
+            "imagePullPolicy": "IfNotPresent",
             "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
         }],
     })

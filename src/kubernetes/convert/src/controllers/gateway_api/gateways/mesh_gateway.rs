@@ -9,12 +9,14 @@ use serde_json::{Value, json};
 
 use super::super::conditions::{ReferenceError, refuse_fields};
 use super::annotations;
-use super::certificates::{CertificateFacts, PemSource, SecretCopies};
+use super::certificates::{CertificateFacts, SecretCopies};
 use super::class::GatewayClassView;
 use super::infrastructure::{self, GatewayPodSettings, InfrastructureKind};
 use super::listeners::{GatewayLayout, Listener};
 use super::names::name_mesh_gateway;
 use super::objects::GatewayView;
+use super::parameters;
+use super::sources::SourceObject;
 use crate::controllers::dataplane::DataplaneSettings;
 use crate::controllers::derived::{DerivedObject, set_managed};
 
@@ -23,8 +25,8 @@ pub struct ConvertedGateway {
     pub mesh_gateway: DerivedObject,
     /// The Secrets of the MeshGateway in PEM, by name.
     pub secrets: BTreeMap<String, String>,
-    /// The objects that these come from. The result counts only if all of them had been read.
-    pub sources: BTreeSet<PemSource>,
+    /// The objects that these and the parameters come from. The result counts only if all of them had been read.
+    pub sources: BTreeSet<SourceObject>,
     /// In the order of their creation. Empty if the Gateway is not accepted: those that exist then stay as they are.
     pub infrastructure: Vec<(InfrastructureKind, Value)>,
     pub(super) refusal: Option<ReferenceError>,
@@ -67,7 +69,12 @@ pub fn convert_gateway(
         if listeners.iter().flatten().all(|it| it.refusal.is_some()) {
             return Err(ReferenceError::new("ListenersNotValid", "no listener is valid"));
         }
-        infrastructure::build(gateway, mesh, &builder.conf, pods, &settings.workload_labels)
+        let mut objects = infrastructure::build(gateway, mesh, &builder.conf, pods, &settings.workload_labels)?;
+        if let Some(source) = parameters::find_source(gateway)? {
+            builder.secrets.used.insert(source.clone());
+            parameters::apply(&source, facts.sources, &mut objects)?;
+        }
+        Ok(objects)
     });
     let ConfBuilder { conf, secrets: SecretCopies { copies: secrets, used: sources, .. }, .. } = builder;
     let mut labels = Labels::from([(labels::GATEWAY.to_owned(), name.clone())]);

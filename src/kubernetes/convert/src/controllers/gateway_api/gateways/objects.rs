@@ -64,6 +64,7 @@ pub(super) struct RequestedAddress {
 pub(super) struct InfrastructureSpec {
     pub(super) labels: Labels,
     pub(super) annotations: Labels,
+    pub(super) parameters_ref: Option<ObjectRef>,
     /// Fields that are not known here.
     #[serde(flatten)]
     pub(super) other: Map<String, Value>,

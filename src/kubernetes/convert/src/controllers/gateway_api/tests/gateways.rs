@@ -40,10 +40,10 @@ fn with(mut object: Value, field: &str, value: Value) -> Value {
 /// Each object that it may read has this `content`.
 fn convert(
     layout: &GatewayLayout,
-    content: &PemContent,
+    content: &SourceContent,
     stored: &BTreeMap<String, String>,
 ) -> (ConvertedGateway, MeshGateway) {
-    let run = |sources: &PemSources| {
+    let run = |sources: &SourceContents| {
         convert_gateway(
             layout,
             None,
@@ -52,14 +52,21 @@ fn convert(
             &settings(),
         )
     };
-    let converted = run(&run(&PemSources::new()).sources.into_iter().map(|it| (it, content.clone())).collect());
+    let converted = run(&run(&SourceContents::new()).sources.into_iter().map(|it| (it, content.clone())).collect());
     let spec: MeshGateway = read(&converted.mesh_gateway.spec).unwrap();
     assert!(spec.conf.violations().is_empty(), "{spec:?}");
     (converted, spec)
 }
 
 fn report(layout: &GatewayLayout, seen: &GatewayObservations<'_>) -> Value {
-    json!(convert(layout, &PemContent::Missing, &BTreeMap::new()).0.report(layout, seen, NOW).remove(0).status.unwrap())
+    json!(
+        convert(layout, &SourceContent::Missing, &BTreeMap::new())
+            .0
+            .report(layout, seen, NOW)
+            .remove(0)
+            .status
+            .unwrap()
+    )
 }
 
 #[test]
@@ -85,7 +92,7 @@ fn an_invalid_listener_does_not_affect_the_others() {
 #[test]
 fn an_invalid_listener_keeps_its_hostname_from_others() {
     let layout = lay_out(json!({"listeners": [with(https(443, "shop"), "future", json!(1))]}), &[https(443, "zoo")]);
-    let listeners = convert(&layout, &PemContent::Missing, &BTreeMap::new()).1.conf.listeners;
+    let listeners = convert(&layout, &SourceContent::Missing, &BTreeMap::new()).1.conf.listeners;
     assert_eq!(
         json!(listeners),
         json!([{"name": "tls", "port": 443, "protocol": "TLS", "tls": {"mode": "PASSTHROUGH"}}])
@@ -95,7 +102,7 @@ fn an_invalid_listener_keeps_its_hostname_from_others() {
 #[test]
 fn listener_sets_cannot_make_a_gateway_too_large_to_store() {
     let many = Vec::from_iter((1000..4000).map(|port| with(https(port, "zoo"), "name", port.to_string().into())));
-    let (converted, spec) = convert(&lay_out(json!({}), &many), &PemContent::Missing, &BTreeMap::new());
+    let (converted, spec) = convert(&lay_out(json!({}), &many), &SourceContent::Missing, &BTreeMap::new());
     assert!(spec.conf.listeners.len() > 500 && converted.mesh_gateway.spec.to_string().len() < 300 << 10);
 }
 
@@ -123,7 +130,7 @@ fn the_author_of_a_gateway_chooses_no_identity_and_no_environment() {
         ("labels", "k8s.kuma.io/zone-proxy-type", false),
     ] {
         let layout = lay_out(json!({"infrastructure": {field: {key: "a"}}}), &[]);
-        let objects = convert(&layout, &PemContent::Missing, &BTreeMap::new()).0.infrastructure;
+        let objects = convert(&layout, &SourceContent::Missing, &BTreeMap::new()).0.infrastructure;
         let with_key = Vec::from_iter(objects.iter().map(|(_, it)| it["metadata"][field][key] == "a"));
         assert_eq!(with_key, if is_allowed { vec![false, true, true] } else { Vec::new() }, "{key}");
     }
@@ -132,13 +139,13 @@ fn the_author_of_a_gateway_chooses_no_identity_and_no_environment() {
 #[test]
 fn a_copy_outlasts_a_broken_update_and_serves_only_those_who_may_read_it() {
     let layout = lay_out(json!({"listeners": [https(443, "shop")]}), &[https(444, "shop")]);
-    let (first, spec) = convert(&layout, &PemContent::Valid("old".to_owned()), &BTreeMap::new());
+    let (first, spec) = convert(&layout, &SourceContent::Valid("old".to_owned()), &BTreeMap::new());
     let has_key = spec.conf.list_certificates().map(|it| first.secrets.contains_key(it.name()));
     assert_eq!(Vec::from_iter(has_key), [true, false]);
     for (content, expected) in [
-        (PemContent::Valid("new".to_owned()), "new"),
-        (PemContent::Unusable(PemSourceError::Forbidden), "old"),
-        (PemContent::Missing, "old"),
+        (SourceContent::Valid("new".to_owned()), "new"),
+        (SourceContent::Unusable(SourceError::Forbidden), "old"),
+        (SourceContent::Missing, "old"),
     ] {
         assert_eq!(String::from_iter(convert(&layout, &content, &first.secrets).0.secrets.into_values()), expected);
     }
@@ -210,7 +217,7 @@ fn requests_fail_rather_than_skip_a_check() {
         let spec = json!({"targetRefs": [{"name": name}], "validation": with(cas, "hostname", json!("a.example.com"))});
         BackendTlsPolicy::new(
             &Arc::new(read(&json!({"metadata": {"namespace": "shop"}, "spec": spec})).unwrap()),
-            &PemSources::new(),
+            &SourceContents::new(),
         )
     });
     let auth = |name: &str, path: &str| {
