@@ -102,7 +102,7 @@ pub enum InboundReachability {
 }
 
 /// Connects to the inbounds of a proxy, but only at `peer`, so that a proxy cannot make the control plane connect to other machines.
-/// A Kubernetes Service hides the peer. There, the address of the Dataplane counts: its machine can reach all Pods anyway.
+/// A Kubernetes Service hides the peer. There, the address of the Dataplane counts. Nothing is sent on the connection.
 pub(crate) async fn check_inbounds(
     shared: &SharedContext,
     headers: &HeaderMap,

@@ -1,6 +1,6 @@
 {{- $cp := .Values.controlPlane }}
 {{- $hasRoles := not (or .Values.skipRBAC $cp.skipClusterRoleCreation (include "kuma.isUniversal" .)) }}
-{{- if and $hasRoles (.Values.gateways).enabled }}
+{{- if and $hasRoles (.Values.gateways).enabled (ne $cp.mode "global") }}
 {{- $name := printf "%s-gateways" (include "kuma.controlPlane.name" .) }}
 {{- $subject := printf "{kind: ServiceAccount, name: %s, namespace: %s}" (include "kuma.controlPlane.name" .) .Release.Namespace }}
 {{- $listed := .Values.gateways.namespaces | default list }}

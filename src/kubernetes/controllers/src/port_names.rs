@@ -28,7 +28,8 @@ pub(crate) enum PortNames {
 impl PortNames {
     /// `setting` is `runtime.kubernetes.protocolFromPortName`, if it is set. Call this before any resource is generated.
     pub(crate) async fn decide(store: &dyn Store, setting: Option<bool>) -> Self {
-        let (marker, mut backoff) = (Key::global(CONFIG, MARKER), API_BACKOFF);
+        let marker = Key::global(CONFIG, MARKER);
+        let mut backoff = API_BACKOFF;
         loop {
             let state = store.snapshot();
             let is_used = |kind| state.list_kind(kind).any(|resource| is_generated(resource));

@@ -8,6 +8,7 @@ mod members;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kubernetes_client::{ObjectList, WatchEvent};
+use kubernetes_convert::annotations::ALLOWED_MACHINE_WORKLOADS;
 use kubernetes_convert::annotations::mesh_of;
 use kubernetes_convert::controllers::{CniPods, is_scraped};
 use kubernetes_convert::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, PodView, ServiceView};
@@ -270,7 +271,10 @@ impl ClusterView {
                 known.chain(all.items.into_iter().map(present)).collect()
             }
         };
-        let matters = |metadata: &ObjectMeta| (metadata.labels.clone(), metadata.deletion_timestamp.is_some());
+        let matters = |metadata: &ObjectMeta| {
+            let machine_workloads = metadata.annotations.get(ALLOWED_MACHINE_WORKLOADS).cloned();
+            (metadata.labels.clone(), machine_workloads, metadata.deletion_timestamp.is_some())
+        };
         for (name, metadata) in news {
             let space = self.namespaces.entry(name.clone()).or_default();
             if space.metadata.as_ref().map(matters) != metadata.as_ref().map(matters) {

@@ -21,6 +21,8 @@ pub const GATEWAY_BACKEND: &str = "gateways.kuma.io/backend";
 pub const EXCLUDE_INBOUND_PORTS: &str = "traffic.kuma.io/exclude-inbound-ports";
 /// On a Service: the workload whose machines get its calls, together with its Pods.
 pub const MACHINE_WORKLOAD: &str = "kuma.io/machine-workload";
+/// On a Namespace: the workloads, separated by commas, whose machines its Services may include.
+pub const ALLOWED_MACHINE_WORKLOADS: &str = "kuma.io/allowed-machine-workloads";
 /// Whether a Service is left alone.
 pub const IGNORE: &str = "kuma.io/ignore";
 /// Set by the injector: the probes and hooks that may behave differently with a sidecar. It becomes an event.

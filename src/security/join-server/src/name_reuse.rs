@@ -15,15 +15,17 @@ const START_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
 /// Checks that the holder of a name is gone, and that the new machine is its successor: it has the same purpose or the same
 /// address. Otherwise any join token could lock out the machines of other workloads while they reboot.
+///
+/// `address` is `None` if it says nothing about the machine.
 pub(crate) fn check_name_is_free(
     state: &State,
     holder: &JoinedMember,
     grant: &JoinGrant,
-    address: IpAddr,
+    address: Option<IpAddr>,
     now: Timestamp,
 ) -> Result<(), JoinRefusal> {
     let (mesh, name) = (holder.grant.mesh(), &holder.name);
-    let has_its_address = holder.address == Some(address) && !address.is_loopback();
+    let has_its_address = address.is_some_and(|address| holder.address == Some(address) && !address.is_loopback());
     let is_successor = holder.grant.has_same_purpose(grant) || has_its_address || holder.expires <= now;
     let key = Key::new(DATAPLANE, mesh, name);
     let is_connected = state.is_proxy_online(&key);

@@ -74,12 +74,12 @@ pub(crate) fn redeem(
         }
     } else if kept.is_none() {
         check_machine_name(name)?;
-        if attempt.is_in_cluster && model::crd::has_namespace(name) {
-            return Err(JoinRefusal::Invalid(
-                "--name: in a zone on Kubernetes, only the names of Pods have dots".to_owned(),
-            ));
+        if attempt.is_in_cluster {
+            check_name_in_cluster(state, mesh, name)?;
         }
-        other.map(|holder| check_name_is_free(state, holder, grant, attempt.address, now)).transpose()?;
+        // A Kubernetes Service replaces the source address with that of a node.
+        let address = Some(attempt.address).filter(|_| !attempt.is_in_cluster);
+        other.map(|holder| check_name_is_free(state, holder, grant, address, now)).transpose()?;
         if drained.is_none() {
             txn = records::free_dataplane(txn, state, mesh, name, previous.as_ref())?;
         }
@@ -121,6 +121,22 @@ fn check_meshes(state: &State, request: &RedeemRequest) -> Result<(), JoinRefusa
     }
     let missing: Vec<_> = request.meshes.iter().filter(|mesh| is_missing(mesh)).cloned().collect();
     if missing.is_empty() { Ok(()) } else { Err(JoinRefusal::MeshesMissing(missing)) }
+}
+
+/// In a cluster, the Dataplanes of the machines of all meshes are objects of one namespace.
+fn check_name_in_cluster(state: &State, mesh: &str, name: &str) -> Result<(), JoinRefusal> {
+    if model::crd::has_namespace(name) {
+        return Err(JoinRefusal::Invalid(
+            "--name: in a zone on Kubernetes, only the names of Pods have dots".to_owned(),
+        ));
+    }
+    let mut other_meshes = state.list_kind(MESH).map(|other| &*other.key.name).filter(|other| *other != mesh);
+    if other_meshes.any(|other| records::member(state, other, name).is_some()) {
+        return Err(JoinRefusal::Invalid(format!(
+            "a machine of another mesh has joined as {name:?}: choose another --name"
+        )));
+    }
+    Ok(())
 }
 
 /// The global control plane refuses a Dataplane with a longer name.

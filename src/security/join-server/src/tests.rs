@@ -100,6 +100,23 @@ fn a_join_takes_nothing_that_belongs_to_another() {
 }
 
 #[test]
+fn in_a_cluster_a_machine_takes_no_name_of_a_pod_or_of_another_machine() {
+    let state = &mut State::new();
+    let [web, db] = ["web", "db"].map(|name| token(state, workload(name), 9));
+    store(state, Key::global(MESH, "other"), Spec::from_typed(json!({})).unwrap());
+    let grant = JoinGrant::Workload { mesh: "other".to_owned(), workload: "api".to_owned(), labels: [].into() };
+    let of_other_mesh = token(state, grant, 9);
+    join(state, &request(&web, "a")).unwrap();
+    let in_cluster = JoinAttempt { is_in_cluster: true, ..attempt(1, NOW) };
+    for (token, name, expected) in
+        [(&web, "web-1.shop", "have dots"), (&db, "a", "another machine has"), (&of_other_mesh, "a", "another mesh")]
+    {
+        let refusal = redeem(state, &request(token, name), &in_cluster).unwrap_err();
+        assert!(refusal.to_string().contains(expected), "{refusal}");
+    }
+}
+
+#[test]
 fn a_machine_that_joins_with_other_labels_keeps_its_id_and_gets_the_new_labels() {
     let state = &mut State::new();
     let first = request(&token(state, workload("web"), 1), "a");

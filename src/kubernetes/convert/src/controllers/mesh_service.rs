@@ -186,7 +186,7 @@ pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> Mes
     let stored = (facts.find_mesh_service)(&meta.name);
     let is_called_with_http =
         |section: &str| stored.and_then(|it| find_called_protocol(it, section)).is_some_and(Protocol::is_http);
-    let machines = ListedMachines::read(service, &mut ports, &of_mesh, is_called_with_http);
+    let machines = ListedMachines::read(service, facts.namespace, &mut ports, &of_mesh, is_called_with_http);
     let ((mut own, endpoints_warning), is_headless) = match service.spec.cluster_ip.as_str() {
         "" => return MeshServices::default(),
         "None" => ((headless(service, &endpoints, &listed, &pods), None), "true"),

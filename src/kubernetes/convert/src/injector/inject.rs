@@ -172,7 +172,8 @@ fn add_gateway_proxy(
     let mut proxy = sidecar::container(view, mesh, &BTreeSet::new(), facts.constraints, &options, settings, defaults)?;
     let mut containers = pod["spec"]["containers"].as_array().into_iter().flatten();
     if let Some(declared) = containers.find(|container| container["name"] == SIDECAR) {
-        keep_declared_fields(&mut proxy, declared, copies::is_copy(view));
+        let is_copy = view.spec.volumes.iter().any(|volume| volume.name == SIDECAR_TMP_VOLUME);
+        keep_declared_fields(&mut proxy, declared, is_copy);
     }
     let mut proxy = patches.apply(restricted(proxy, &pod))?;
 

@@ -234,10 +234,14 @@ fn the_cni_plugin_redirects_what_the_injector_prepares_for_it() {
 #[test]
 fn the_proxy_of_a_gateway_replaces_its_placeholder_and_redirects_nothing() {
     let resources = json!({"limits": {"memory": "2Gi"}});
+    let variable = json!({"name": "OWN", "value": "1"});
+    let ports = json!([{"containerPort": 80, "hostPort": 80}]);
     let pod = injected(&json!({
         "metadata": {"labels": {"gateways.kuma.io/name": "edge.shop", "kuma.io/sidecar-injection": "disabled"}},
-        "spec": {"containers": [{"name": "kuma-sidecar", "resources": resources}]},
+        "spec": {"containers": [{"name": "kuma-sidecar", "resources": resources, "env": [variable], "ports": ports}]},
     }));
+    assert_eq!(pod["spec"]["containers"][0]["env"].as_array().unwrap().last(), Some(&variable));
+    assert_eq!(pod["spec"]["containers"][0]["ports"], ports);
     assert_eq!(names(&pod["spec"]["containers"]), ["kuma-sidecar"]);
     assert_eq!(pod["spec"]["containers"][0]["resources"], resources);
     assert!(pod["spec"]["initContainers"].is_null() && !pod.to_string().contains("transparent"), "{pod}");

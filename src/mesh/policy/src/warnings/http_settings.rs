@@ -94,7 +94,8 @@ fn list_inbounds<'a>(policy: &Policy, dataplane: &'a Resource) -> Vec<Port<'a>> 
     let (Some(spec), Ok(subject)) = (dataplane.spec::<Dataplane>(), ProxySubject::read(dataplane)) else {
         return Vec::new();
     };
-    let (name, selection) = (&dataplane.key.name, select(policy, &subject));
+    let name = &dataplane.key.name;
+    let selection = select(policy, &subject);
     if spec.is_zone_proxy() || dataplane.label(GATEWAY).is_some() {
         return vec![(true, 0, name)];
     }
@@ -116,7 +117,8 @@ mod tests {
     use super::*;
 
     fn build(kind: Kind, name: &str, spec: Value) -> Arc<Resource> {
-        let (key, meta) = (Key::new(kind, "default", name), Meta::new(Timestamp::UNIX_EPOCH));
+        let key = Key::new(kind, "default", name);
+        let meta = Meta::new(Timestamp::UNIX_EPOCH);
         Arc::new(Resource { key, meta, spec: kind.codec.admit(spec).unwrap(), status: None })
     }
 

@@ -136,8 +136,6 @@ struct Subject {
 impl BootstrapService {
     async fn bootstrap(&self, host: &str, body: Bytes) -> Result<Made, BootstrapError> {
         let xds_host = match self.params.xds_host.as_str() {
-            // A machine reaches a cluster at any address, and verifies the name of its Service.
-            "" if self.kubernetes => Ok(host),
             "" => self.check_host(host).map(|()| host),
             configured => Ok(configured),
         };
@@ -152,7 +150,10 @@ impl BootstrapService {
         if self.token_required && !has_token {
             return Err(BootstrapError::NoToken);
         }
-        let xds_host = xds_host?;
+        // A machine reaches a cluster at any address, and verifies the name of its Service. Anybody can choose that address, so
+        // it was not resolved above.
+        let is_machine_in_cluster = self.kubernetes && !model::crd::has_namespace(&request.name);
+        let xds_host = if is_machine_in_cluster { host } else { xds_host? };
         if !["", "dataplane"].contains(&request.proxy_type.as_str()) {
             return Err(BootstrapError::ProxyType(request.proxy_type.clone()));
         }
@@ -174,12 +175,12 @@ impl BootstrapService {
         let ca_pem = ca_pem.filter(|pem| !lacks_authority(pem)).ok_or(BootstrapError::NoAuthority)?;
         let mut params =
             BootstrapParams { xds_host: xds_host.to_owned(), xds_host_is_ipv4_only, ca_pem, ..self.params.clone() };
-        if self.kubernetes && model::crd::has_namespace(&request.name) {
+        if is_machine_in_cluster {
+            // The chart turns this on for Pods.
+            params.admin_unix_socket = false;
+        } else if self.kubernetes {
             // Kubernetes probes its Pods.
             params.hds_enabled = false;
-        } else if self.kubernetes {
-            // These settings are meant for Pods.
-            (params.admin_unix_socket, params.xds_host) = (false, host.to_owned());
         }
         let proxy = BootstrapDataplane {
             dataplane: &subject.dataplane,

@@ -1,4 +1,7 @@
 //! The machines among the endpoints of a Service, which names their workload in an annotation.
+//!
+//! The policies of a Service apply to all its callers, so its owner could reach the machines with the identities of these callers.
+//! The Namespace must therefore allow the workload. Kubernetes does not let the users of a namespace change that object.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +11,8 @@ use model::kinds::int_or_string::IntOrString;
 use model::kinds::mesh_service::{EndpointState, PodEndpoint};
 use model::kinds::protocol::Protocol;
 
-use crate::annotations::MACHINE_WORKLOAD;
-use crate::objects::{PortRef, ServicePortView, ServiceView};
+use crate::annotations::{ALLOWED_MACHINE_WORKLOADS, MACHINE_WORKLOAD};
+use crate::objects::{ObjectMeta, PortRef, ServicePortView, ServiceView};
 
 /// The endpoints of the machines of a Service.
 #[derive(Debug, Default)]
@@ -24,23 +27,25 @@ impl ListedMachines {
     /// protocol. Once its callers use HTTP, such a machine is left out instead.
     pub(in crate::controllers) fn read(
         service: &ServiceView,
+        namespace: &ObjectMeta,
         ports: &mut [(&ServicePortView, Protocol)],
         machines: &[&Resource],
         is_called_with_http: impl Fn(&str) -> bool,
     ) -> Self {
         let Some(workload) = service.machine_workload() else { return Self::default() };
         let describe = |problem: &str| format!("annotation {MACHINE_WORKLOAD}: {problem}");
-        if service.spec.addresses().next().is_none() {
-            let warning = describe("a Service without a cluster IP cannot include machines: use another Service");
-            return Self { warning: Some(warning), ..Self::default() };
+        if let Some(refusal) = explain_refusal(service, namespace, workload) {
+            return Self { warning: Some(describe(&refusal)), ..Self::default() };
         }
         let machines = Vec::from_iter(machines.iter().filter_map(|it| Some((*it, it.spec::<Dataplane>()?))));
         let mut problem = machines.is_empty().then(|| {
             format!("no machine of the workload {workload:?} has joined this mesh: correct the name, or remove the annotation")
         });
-        let (mut by_machine, is_only_port) = (BTreeMap::<_, PodEndpoint>::new(), ports.len() == 1);
+        let mut by_machine = BTreeMap::<_, PodEndpoint>::new();
+        let is_only_port = ports.len() == 1;
         for (port, protocol) in ports {
-            let (target, number) = (read_target(port), port.port);
+            let target = read_target(port);
+            let number = port.port;
             let found =
                 machines.iter().filter_map(|(it, spec)| Some((*it, *spec, find_inbound(spec, &target, is_only_port)?)));
             let mut serving = Vec::from_iter(found);
@@ -78,6 +83,23 @@ impl ListedMachines {
     }
 }
 
+/// Why a Service cannot include the machines of a workload, with the remedy.
+fn explain_refusal(service: &ServiceView, namespace: &ObjectMeta, workload: &str) -> Option<String> {
+    let listed = namespace.annotations.get(ALLOWED_MACHINE_WORKLOADS).into_iter().flat_map(|list| list.split(','));
+    let mut allowed = Vec::from_iter(listed.map(str::trim).filter(|name| !name.is_empty()));
+    if !allowed.contains(&workload) {
+        allowed.push(workload);
+        return Some(format!(
+            "this namespace may not include the machines of {workload:?}: an administrator must add the annotation \
+             {ALLOWED_MACHINE_WORKLOADS}={} to the Namespace {}",
+            allowed.join(","),
+            namespace.name
+        ));
+    }
+    let is_headless = service.spec.addresses().next().is_none();
+    is_headless.then(|| "a Service without a cluster IP cannot include machines: use another Service".to_owned())
+}
+
 fn read_target(port: &ServicePortView) -> IntOrString {
     match &port.target_port {
         PortRef::Number(0) => IntOrString::Int(port.port.into()),
@@ -104,7 +126,7 @@ fn find_inbound<'a>(machine: &'a Dataplane, target: &IntOrString, is_only_port: 
 mod tests {
     use model::registry::DATAPLANE;
     use model::{Key, Meta, Timestamp};
-    use serde_json::{from_value, json};
+    use serde_json::{Value, from_value, json};
 
     use super::*;
 
@@ -122,23 +144,46 @@ mod tests {
             (json!(80), Protocol::Tcp, &json!({"port": 80, "state": "NotReady"}), Ok((80, NotReady))),
             (json!("primary"), Protocol::Tcp, &replica, Ok((5432, NotReady))),
         ] {
-            let spec = json!({"clusterIP": "10.96.0.1", "ports": [{"name": "web", "port": 80, "targetPort": target}]});
-            let service = json!({"metadata": {"annotations": {MACHINE_WORKLOAD: "ledger"}}, "spec": spec});
-            let service: ServiceView = from_value(service).unwrap();
-            let spec = (DATAPLANE.codec.decode)(json!({"networking": {"address": "10.0.0.1", "inbound": [inbound]}}));
-            let key = Key::new(DATAPLANE, "default", "ledger-1");
-            let machine = Resource { key, meta: Meta::new(Timestamp::UNIX_EPOCH), spec: spec.unwrap(), status: None };
-            let listed =
-                ListedMachines::read(&service, &mut [(&service.spec.ports[0], protocol)], &[&machine], |_| true);
+            let service = build_service(&target);
+            let machine = build_machine(inbound);
+            let namespace = build_namespace("db, ledger");
+            let mut ports = [(&service.spec.ports[0], protocol)];
+            let listed = ListedMachines::read(&service, &namespace, &mut ports, &[&machine], |_| true);
             let found = listed.endpoints.first().map(|endpoint| (endpoint.ports["web"], endpoint.state));
             assert_eq!(found, expected.ok(), "{target}");
             assert_eq!(listed.warning.is_some(), expected.is_err(), "{target}");
             assert!(listed.warning.unwrap_or_default().contains(expected.err().unwrap_or_default()), "{target}");
-            let mut ports = [(&service.spec.ports[0], protocol)];
-            let listed = ListedMachines::read(&service, &mut ports, &[&machine], |_| false);
+            let listed = ListedMachines::read(&service, &namespace, &mut ports, &[&machine], |_| false);
             if expected == Err("--protocol http") {
                 assert_eq!((listed.endpoints.len(), ports[0].1), (1, Protocol::Tcp));
             }
         }
+    }
+
+    #[test]
+    fn a_namespace_includes_only_the_machines_that_it_is_allowed() {
+        let service = build_service(&json!(80));
+        let machine = build_machine(&json!({"port": 80}));
+        for (allowed, remedy) in [("", "=ledger to"), ("ledger-2,db", "=ledger-2,db,ledger to")] {
+            let mut ports = [(&service.spec.ports[0], Protocol::Tcp)];
+            let listed = ListedMachines::read(&service, &build_namespace(allowed), &mut ports, &[&machine], |_| true);
+            assert_eq!(listed.endpoints, []);
+            assert!(listed.warning.unwrap().contains(remedy), "{allowed}");
+        }
+    }
+
+    fn build_service(target: &Value) -> ServiceView {
+        let spec = json!({"clusterIP": "10.96.0.1", "ports": [{"name": "web", "port": 80, "targetPort": target}]});
+        from_value(json!({"metadata": {"annotations": {MACHINE_WORKLOAD: "ledger"}}, "spec": spec})).unwrap()
+    }
+
+    fn build_namespace(allowed: &str) -> ObjectMeta {
+        from_value(json!({"name": "shop", "annotations": {ALLOWED_MACHINE_WORKLOADS: allowed}})).unwrap()
+    }
+
+    fn build_machine(inbound: &Value) -> Resource {
+        let spec = (DATAPLANE.codec.decode)(json!({"networking": {"address": "10.0.0.1", "inbound": [inbound]}}));
+        let key = Key::new(DATAPLANE, "default", "ledger-1");
+        Resource { key, meta: Meta::new(Timestamp::UNIX_EPOCH), spec: spec.unwrap(), status: None }
     }
 }

@@ -24,7 +24,8 @@ impl MeshView {
 
     /// The ranges with the cluster IPs of all services, and the addresses of the Pods of headless Services.
     pub(super) fn find_cluster_ranges(&self) -> BTreeSet<IpNet> {
-        let (mut cluster_ips, mut ranges) = (Vec::new(), BTreeSet::new());
+        let mut cluster_ips = Vec::new();
+        let mut ranges = BTreeSet::new();
         for service in self.destinations().filter(|service| find_service_name(service).is_some()) {
             let addresses = service.vips.iter().filter_map(|vip| vip.parse::<IpAddr>().ok());
             let addresses = addresses.filter(|address| self.settings.is_remote(*address));

@@ -20,7 +20,8 @@ pub(crate) async fn from_install_to_uninstall(cluster: &Cluster) -> Result<()> {
     set_values(cluster, "controlPlane.envVars.KUMA_RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_DRAIN_TIME=17s")
         .await?;
     cluster.enable_mtls().await?;
-    let (shop, admin) = (Namespace::create_exactly(cluster, "shop").await?, ClusterUser::admin().await?);
+    let shop = Namespace::create_exactly(cluster, "shop").await?;
+    let admin = ClusterUser::admin().await?;
     admin.kumactl("connect").await?;
     grant_rights(&shop).await.context("rights")?;
     declare_parameters(&shop).await.context("parameters")?;

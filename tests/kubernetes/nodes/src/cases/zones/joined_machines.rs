@@ -20,7 +20,8 @@ const MACHINES: [&str; 2] = ["ledger-a", "ledger-b"];
 const TELLER_ID: &str = "spiffe://default.default.mesh.local/workload/teller";
 
 pub(crate) async fn move_into_pods(cluster: &Cluster) -> Result<()> {
-    let (cluster, runtime) = (cluster.clone(), Handle::current());
+    let cluster = cluster.clone();
+    let runtime = Handle::current();
     // The functions of a fleet block, and panic when they fail.
     tokio::task::spawn_blocking(move || {
         let fleet = Fleet::new().context("machines need root and iptables")?;
@@ -29,6 +30,7 @@ pub(crate) async fn move_into_pods(cluster: &Cluster) -> Result<()> {
         runtime.block_on(operator.follow("helm upgrade"))?;
         join(&fleet, &operator, &runtime)?;
         call_pods(&fleet, &operator, &runtime)?;
+        runtime.block_on(refuse_other_namespace(&operator))?;
         replace_machines(&fleet, &operator, &runtime)
     })
     .await?
@@ -102,7 +104,8 @@ fn join(fleet: &Fleet, operator: &Operator, runtime: &Handle) -> Result<()> {
 
 fn call_pods(fleet: &Fleet, operator: &Operator, runtime: &Handle) -> Result<()> {
     let printed = runtime.block_on(operator.user.kumactl("generate join-token --workload teller --uses 2"))?;
-    let (teller, transparent) = (fleet.machine("teller"), fleet.machine("transparent"));
+    let teller = fleet.machine("teller");
+    let transparent = fleet.machine("transparent");
     teller.start("dp", &format!("{} --outbound 20001=web.shop:80 --outbound 20002=ledger:8080", printed.trim()));
     transparent.start("dp", &format!("{} --transparent-proxy", printed.trim()));
     let call = |machine: &FleetMachine, host: &str| {
@@ -121,12 +124,26 @@ fn call_pods(fleet: &Fleet, operator: &Operator, runtime: &Handle) -> Result<()>
     Ok(())
 }
 
+async fn refuse_other_namespace(operator: &Operator) -> Result<()> {
+    let other = operator.shop.sibling("other", true).await?;
+    let annotations = json!({"metadata": {"annotations": {"kuma.io/machine-workload": "ledger"}}});
+    other.apply(&[with(service("thief"), annotations)]).await?;
+    let check = async || Ok(operator.user.check().await);
+    test_support::until("check names the remedy", check, |text| text.contains("allowed-machine-workloads")).await?;
+    let listed = other.kubectl(&["get", "meshservice/thief", "--output=json"]).await?;
+    ensure!(!listed.contains(MACHINES[0]), "a namespace includes machines that it is not allowed");
+    other.kubectl(&["delete", "service/thief"]).await.map(drop)
+}
+
 fn replace_machines(fleet: &Fleet, operator: &Operator, runtime: &Handle) -> Result<()> {
-    let (shop, teller) = (&operator.shop, fleet.machine("teller"));
+    let shop = &operator.shop;
+    let teller = fleet.machine("teller");
     until("the machine reaches ledger", || (0..10).all(|_| teller.call(20002).is_ok()));
-    let (of_machine, started) = (teller.traffic(CallKind::Post, 20002), Instant::now());
+    let of_machine = teller.traffic(CallKind::Post, 20002);
+    let started = Instant::now();
     let mut of_pod = runtime.block_on(async {
         let mut load = shop.load("client", &format!("--post --keep-alive {LEDGER}")).await?;
+        operator.follow("allowed-machine-workloads=").await?;
         operator.follow("kind: MeshHTTPRoute").await?;
         shop.kubectl(&["create", "serviceaccount", "ledger"]).await?;
         let mut ledger =

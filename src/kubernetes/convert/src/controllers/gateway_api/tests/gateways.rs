@@ -137,6 +137,36 @@ fn the_author_of_a_gateway_chooses_no_identity_and_no_environment() {
 }
 
 #[test]
+fn parameters_are_merged_into_the_objects_of_a_gateway_or_refused_as_a_whole() {
+    let reference = json!({"group": "", "kind": "ConfigMap", "name": "edge"});
+    let layout = lay_out(json!({"infrastructure": {"parametersRef": reference}}), &[]);
+    let convert_with = |data: Value| convert(&layout, &SourceContent::Valid(data.to_string()), &BTreeMap::new()).0;
+    let objects = convert_with(json!({
+        "deployment": "spec: {replicas: 3, template: {spec: {containers: [{name: kuma-sidecar, workingDir: /tmp}]}}}",
+        "service": "spec: {loadBalancerClass: internal}",
+    }))
+    .infrastructure;
+    let find_spec = |kind| &objects.iter().find(|(own, _)| *own == kind).unwrap().1["spec"];
+    let deployment = find_spec(InfrastructureKind::Deployment);
+    let proxy = &deployment["template"]["spec"]["containers"][0];
+    assert!(deployment["replicas"] == 3 && proxy["workingDir"] == "/tmp" && proxy["image"].is_string(), "{deployment}");
+    assert_eq!(find_spec(InfrastructureKind::Service)["loadBalancerClass"], "internal");
+    for (data, expected) in [
+        (json!({"deploymnet": "spec: {}"}), "unknown key \"deploymnet\""),
+        (json!({"service": "spec: ["}), "invalid YAML in service"),
+        (json!({"service": "spec: {externalIPs: [10.0.0.1]}"}), "spec.externalIPs"),
+        (json!({"deployment": "spec: {template: {spec: {serviceAccountName: admin}}}"}), "serviceAccountName"),
+        (json!({"deployment": "spec: {selector: null}"}), "spec.selector"),
+    ] {
+        let converted = convert_with(data);
+        assert!(converted.infrastructure.is_empty(), "{expected}");
+        let status =
+            json!(converted.report(&layout, &GatewayObservations::default(), NOW).remove(0).status).to_string();
+        assert!(status.contains("InvalidParameters") && status.contains(&expected.replace('"', "\\\"")), "{status}");
+    }
+}
+
+#[test]
 fn a_copy_outlasts_a_broken_update_and_serves_only_those_who_may_read_it() {
     let layout = lay_out(json!({"listeners": [https(443, "shop")]}), &[https(444, "shop")]);
     let (first, spec) = convert(&layout, &SourceContent::Valid("old".to_owned()), &BTreeMap::new());
