@@ -12,7 +12,8 @@ manifests=$target/tools/manifests
 mkdir -p "$manifests"
 kumactl() { tests/isolate.sh "$target/debug/kumactl" "$@"; }
 install() { kumactl install control-plane --skip-crds "${@:2}" >"$manifests/$1.yaml"; }
-install zone --set injector.enabled=true \
+install zone --set injector.enabled=true,controlPlane.machineService.enabled=true \
+    --set 'gateways.namespaces={edge},networkPolicies.enabled=true,networkPolicies.namespaces={shop}' \
     --set 'meshes[0].name=default,meshes[0].ingress.enabled=true,meshes[0].egress.enabled=true'
 install global --set controlPlane.environment=universal --mode global --set controlPlane.replicas=3 \
     --tls-general-secret tls --set controlPlane.raft.secretName=group

@@ -13,7 +13,6 @@
 //! - `addresses` finds stored resources that still have an address which Kubernetes has released.
 //! - `events` writes the Events that `kubectl describe` shows.
 //! - `gateway_api` reconciles the Gateways and routes of the Gateway API.
-//! - `port_names` decides whether the name of a port gives its protocol.
 //! - `staged_namespaces` stores the labels with which namespaces ask for stages.
 //! - `network_definitions` maintains the NetworkAttachmentDefinitions through which Multus calls the CNI plugin.
 
@@ -25,7 +24,6 @@ mod gateway_api;
 mod network_definitions;
 mod objects;
 mod plan;
-mod port_names;
 mod runner;
 mod staged_namespaces;
 mod task;

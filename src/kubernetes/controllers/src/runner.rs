@@ -1,6 +1,7 @@
 //! Follows the cluster and the store, and does the work that their changes cause, while this control plane leads.
 
 pub(crate) mod errors;
+mod port_names;
 mod watches;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -33,7 +34,6 @@ use crate::actions::Sidecars;
 use crate::events::SentWarnings;
 use crate::objects::ClusterNews;
 use crate::plan::{Plan, Planner, is_generated};
-use crate::port_names::PortNames;
 use crate::task::{Outcome, TaskContext, measured};
 use crate::view::ClusterView;
 use crate::work::{Work, follow_protocol_change, source_of};
@@ -80,7 +80,7 @@ pub async fn run(
 ) {
     let (store, settings) = (&store, &settings);
     let mut view = ClusterView::new(settings.dataplane.ignored_selector_labels.clone(), settings.cni_pods.clone());
-    view.port_names = PortNames::decide(store, settings.protocol_from_port_name).await;
+    view.port_names = port_names::decide(store, settings.protocol_from_port_name).await;
     let (work, queue, running, unfinished, later, faults, warnings) = Default::default();
     let context = TaskContext { api: api.clone(), sidecars, instance: settings.instance.clone() };
     tokio::join!(

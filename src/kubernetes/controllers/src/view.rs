@@ -21,8 +21,19 @@ use self::indexed::{HasTerms, Indexed};
 use self::members::StoredMembers;
 use crate::addresses::Addresses;
 use crate::objects::{Arriving, ClusterNews};
-use crate::port_names::PortNames;
 use crate::work::{self, Unsearched, Work};
+
+/// What the names of ports mean.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum PortNames {
+    /// The name of a port gives its protocol.
+    Used,
+    /// The setting has turned that off.
+    #[default]
+    Ignored,
+    /// The names are ignored, and `kumactl check` lists the ports that would change.
+    Undecided,
+}
 
 /// The objects of a namespace.
 #[derive(Debug, Default)]

@@ -11,8 +11,7 @@ use model::registry::DATAPLANE;
 use model::{FaultReason, Resource};
 
 use super::Planner;
-use crate::port_names::PortNames;
-use crate::view::NamespaceView;
+use crate::view::{NamespaceView, PortNames};
 
 /// A Pod with its Dataplane.
 pub(super) type MeshedPod<'a> = (&'a PodView, &'a Arc<Resource>);

@@ -13,6 +13,7 @@ fn gateways_and_ingresses_are_reconciled() {
     let Some(shared) = SharedCluster::start(cluster()) else { return };
     shared.run(excluded_ports_are_no_inbounds_and_an_ignored_service_is_not_in_the_mesh);
     shared.run(other_zones_are_told_the_public_address_of_an_ingress_while_it_is_ready);
+    shared.run(crate::port_names::only_a_new_installation_takes_protocols_from_names_by_default);
 }
 
 async fn excluded_ports_are_no_inbounds_and_an_ignored_service_is_not_in_the_mesh(cluster: &TestCluster) {

@@ -6,5 +6,6 @@ mod gateways;
 mod http_routes;
 mod nodes;
 mod pods;
+mod port_names;
 mod refusals;
 mod running;

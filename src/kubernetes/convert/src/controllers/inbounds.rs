@@ -114,7 +114,7 @@ fn choose_protocol(
     let ObjectMeta { name, namespace, .. } = &service.metadata;
     let of_pod = service.spec.addresses().next().is_none().then(|| headless_name(&pod.metadata.name, name, namespace));
     let mut stored = [name].into_iter().chain(&of_pod).filter_map(|name| (facts.find_mesh_service)(name));
-    stored.find_map(|stored| find_kept_protocol(stored, &port.section_name())).unwrap_or(wanted)
+    stored.find_map(|stored| find_kept_protocol(stored, port.port)).unwrap_or(wanted)
 }
 
 fn rank(state: InboundState) -> u8 {

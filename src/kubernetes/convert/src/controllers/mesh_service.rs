@@ -80,10 +80,9 @@ impl OwnFields {
     fn follow_protocol_changes(&mut self, ports: &[(&ServicePortView, Protocol)], facts: &MeshServiceFacts<'_>) {
         let has_sidecars = self.endpoints.partial || self.endpoints.pods.iter().any(|pod| !pod.without_sidecar);
         let Some(stored) = (facts.find_mesh_service)(&self.name).filter(|_| has_sidecars) else { return };
-        let changes = ports.iter().filter_map(|(port, wanted)| {
-            let section = port.section_name();
-            next_change(stored, &section, *wanted).map(|change| (section, change))
-        });
+        let changes = ports
+            .iter()
+            .filter_map(|(port, wanted)| Some((port.section_name(), next_change(stored, port.port, *wanted)?)));
         self.endpoints.protocol_changes = changes.collect();
     }
 }
@@ -185,7 +184,7 @@ pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> Mes
     let of_mesh = Vec::from_iter(facts.machines.iter().copied().filter(|machine| *machine.key.mesh == *mesh));
     let stored = (facts.find_mesh_service)(&meta.name);
     let is_called_with_http =
-        |section: &str| stored.and_then(|it| find_called_protocol(it, section)).is_some_and(Protocol::is_http);
+        |number| stored.and_then(|it| find_called_protocol(it, number)).is_some_and(Protocol::is_http);
     let machines = ListedMachines::read(service, facts.namespace, &mut ports, &of_mesh, is_called_with_http);
     let ((mut own, endpoints_warning), is_headless) = match service.spec.cluster_ip.as_str() {
         "" => return MeshServices::default(),

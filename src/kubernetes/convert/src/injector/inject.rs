@@ -10,7 +10,9 @@ use transparent_proxy::TproxySettings;
 use super::container_patch::{self, ContainerPatchSpec};
 use super::decision::{self, SkipReason};
 use super::error::InjectionError;
-use super::names::{BASE_VOLUME, CUSTOM_VOLUME, INIT_TMP_VOLUME, SIDECAR, SIDECAR_TMP_VOLUME, SPIRE_VOLUME};
+use super::names::{
+    BASE_VOLUME, CUSTOM_VOLUME, INIT_TMP_VOLUME, INJECTED_VOLUMES, SIDECAR, SIDECAR_TMP_VOLUME, SPIRE_VOLUME,
+};
 use super::options::PodOptions;
 use super::pod_fields::resources::ResourceConstraints;
 use super::pod_fields::{conflicts, copies, dns, warnings};
@@ -201,7 +203,12 @@ fn keep_declared_fields(proxy: &mut Value, declared: &Value, is_copy: bool) {
                 let kept = variables.filter(|variable| !is_copy || !names.contains(&variable["name"]));
                 append(&mut proxy[key], kept.cloned().collect());
             }
-            "volumeMounts" | "securityContext" => merge(&mut proxy[key], value),
+            "volumeMounts" => {
+                let mounts = value.as_array().into_iter().flatten();
+                let own = mounts.filter(|mount| INJECTED_VOLUMES.iter().all(|name| mount["name"] != *name));
+                own.for_each(|mount| merge(&mut proxy[key], &json!([mount])));
+            }
+            "securityContext" => merge(&mut proxy[key], value),
             _ if is_copy && key != "resources" && proxy.get(key).is_some() => {}
             _ => proxy[key] = value.clone(),
         }

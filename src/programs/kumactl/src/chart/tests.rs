@@ -67,6 +67,7 @@ fn crd_reference_is_current() {
 #[test]
 fn what_is_installed_by_default() {
     let expected = "ClusterRole kuma-control-plane
+ClusterRole kuma-control-plane-gateways
 ClusterRole kuma-control-plane-workloads
 ClusterRoleBinding kuma-control-plane
 ClusterRoleBinding kuma-control-plane-workloads
@@ -78,6 +79,7 @@ Namespace kuma-system
 PodDisruptionBudget kuma-control-plane
 Role kuma-control-plane
 RoleBinding kuma-control-plane
+RoleBinding kuma-control-plane-gateways
 Service kuma-control-plane
 ServiceAccount kuma-control-plane
 ValidatingWebhookConfiguration kuma-validating-webhook-configuration";
@@ -313,6 +315,8 @@ fn helm_makes_the_same_of_the_chart() {
         "controlPlane.autoscaling.enabled=true,controlPlane.ingress.enabled=true,controlPlane.serviceMonitor.enabled=true",
         "controlPlane.tls.general.certManager.enabled=true,nameOverride=mesh,controlPlane.envVars.A=1,controlPlane.zone=east",
         "cni.enabled=true,cni.chained=true,meshes[0].name=a,meshes[0].egress.enabled=true,zoneProxyImage.registry=b",
+        "gateways.namespaces={a,b},networkPolicies.enabled=true,networkPolicies.namespaces={a},controlPlane.machineService.enabled=true",
+        "gateways.namespaces={*},controlPlane.protocolFromPortName=false",
         "cni.enabled=true,cni.podAnnotations.a=1,cni.affinity.nodeAffinity.a=1",
         "controlPlane.environment=universal,controlPlane.mode=global,controlPlane.replicas=3,controlPlane.raft.secretName=a,controlPlane.tls.general.secretName=b",
         "controlPlane.environment=universal,controlPlane.envVars.KUMA_STORE_POSTGRES_HOST=db,postgres.tls.mode=verifyFull,postgres.tls.caSecretName=ca,postgres.tls.secretName=client",

@@ -30,7 +30,7 @@ impl ListedMachines {
         namespace: &ObjectMeta,
         ports: &mut [(&ServicePortView, Protocol)],
         machines: &[&Resource],
-        is_called_with_http: impl Fn(&str) -> bool,
+        is_called_with_http: impl Fn(u16) -> bool,
     ) -> Self {
         let Some(workload) = service.machine_workload() else { return Self::default() };
         let describe = |problem: &str| format!("annotation {MACHINE_WORKLOAD}: {problem}");
@@ -55,7 +55,7 @@ impl ListedMachines {
             }
             if protocol.is_http() && serving.iter().any(|(.., inbound)| !inbound.parsed_protocol().is_http()) {
                 let remedy = format!("join it again with --protocol {protocol}");
-                let effect = if is_called_with_http(&port.section_name()) {
+                let effect = if is_called_with_http(number) {
                     serving.retain(|(.., inbound)| inbound.parsed_protocol().is_http());
                     "it gets no calls to"
                 } else {

@@ -16,9 +16,9 @@ const UNINSTALL_PAGE: &str = include_str!("../../../../../../docs/install/uninst
 const SYSTEM: &str = "kubectl --namespace=kuma-system";
 
 pub(crate) async fn from_install_to_uninstall(cluster: &Cluster) -> Result<()> {
-    install_crds(cluster).await?;
     set_values(cluster, "controlPlane.envVars.KUMA_RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_DRAIN_TIME=17s")
         .await?;
+    install_crds(cluster).await?;
     cluster.enable_mtls().await?;
     let shop = Namespace::create_exactly(cluster, "shop").await?;
     let admin = ClusterUser::admin().await?;

@@ -5,28 +5,31 @@ use serde_json::json;
 use test_support::until;
 
 use crate::cases::kubeconfig::ClusterUser;
-use crate::harness::{Namespace, pod, service, with};
+use crate::harness::{Namespace, pod, service};
 
-/// A port is renamed to HTTP and back under load. Then a port whose name is wrong is reported.
+/// Under load, a port changes to the protocol of its name and back to a declared one. Then a port whose name is wrong is reported.
 pub(crate) async fn follow_port_name(ns: &Namespace) -> Result<()> {
-    let with_port = |name: &str, port_name: &str, target: u16| {
-        with(service(name), json!({"spec": {"ports": [{"name": port_name, "port": 80, "targetPort": target}]}}))
+    let with_port = |name: &str, declared: Option<&str>, target: u16| {
+        let port = json!({"name": "http-web", "port": 80, "targetPort": target, "appProtocol": declared});
+        let mut service = service(name);
+        service["spec"]["ports"] = json!([port]);
+        service
     };
     let mut misnamed = pod("misnamed");
     misnamed["spec"]["containers"][0] = json!({"name": "app", "image": "workload:test",
         "command": ["sh", "-c", "exec nc -ll -p 5432 -e echo not HTTP"]});
-    ns.apply(&[with_port("web", "web", 8080), with_port("misnamed", "http", 5432)]).await?;
+    ns.apply(&[with_port("web", Some("tcp"), 8080), with_port("misnamed", None, 5432)]).await?;
     ns.apply(&[pod("web"), pod("client"), misnamed]).await?;
     ns.ready(&["web", "client", "misnamed"]).await?;
     ns.curl_until("client", "http://web", "200").await?;
     let mut load = ns.load("client", "--post http://web").await?;
-    for (port_name, is_http) in [("http-web", true), ("web", false)] {
-        ns.apply(&[with_port("web", port_name, 8080)]).await?;
+    for (declared, is_http) in [(None, true), (Some("tcp"), false)] {
+        ns.apply(&[with_port("web", declared, 8080)]).await?;
         // Only HTTP sidecars tell the application who its client is.
         let read_identity = async || ns.curl("client", "http://web/identity").await;
         until("the protocol has changed", read_identity, |seen| seen.contains("spiffe://") == is_http).await?;
         let tally = load.more(400).await?;
-        ns.expect(&format!("failures with the name {port_name}"), tally.last_failure, "");
+        ns.expect(&format!("failures with appProtocol {declared:?}"), tally.last_failure, "");
     }
 
     let admin = ClusterUser::admin().await?;
