@@ -3,16 +3,14 @@
 use std::collections::BTreeMap;
 
 use api_types::{MeshRotationReport, MeshRotationStart, ZoneProgress};
-use controllers::identities::mesh_ca::{find_identity, has_provider};
-use controllers::identities::rotation::{check_rotatable, is_moving, published};
-use controllers::identities::rotation_request::{choose_name, find_old_cas, record_old_cas};
-use controllers::identities::zone_trust::{authorities, find_manual_copies};
+use controllers::identities::mesh_ca::find_identity;
+use controllers::identities::rotation::{is_moving, published};
+use controllers::identities::rotation_request::{choose_name, find_old_cas, list_obstacles, record_old_cas};
 use model::kinds::mesh_trust::rollout::{
-    ROTATING, ROTATION, SKIP_DURATION_S, SKIP_UNTIL, TRUST_ZONES, TrustStage, is_published, predates, time_label,
+    REQUESTED, ROTATING, ROTATION, SKIP_DURATION_S, SKIP_UNTIL, TrustStage, is_published, predates, time_label,
 };
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels::ZONE;
-use model::registry::MESH_IDENTITY;
 use model::{Resource, Timestamp};
 use store::{State, Txn};
 
@@ -44,15 +42,16 @@ async fn progress(call: Call) -> Answer {
     let (mesh, rotation) = (call.param("mesh"), time_label(&*call.mesh(&state)?, ROTATION));
     let asked = call.query.get("rotation").map_or(Ok(rotation), str::parse);
     let asked = asked.map_err(|_| Problem::bad_request("rotation: expected a number"))?;
+    let is_outdated = |trust: &Resource, rotation: i64| predates(trust, rotation.max(time_label(trust, REQUESTED)));
     let mut zones = BTreeMap::<_, ZoneProgress>::new();
     for trust in published(&state, mesh) {
         let zone = zones.entry(zone_of(&call, trust).unwrap_or_default().to_owned()).or_default();
         zone.stage = zone.stage.into_iter().chain(TrustStage::from_trust(trust)).min();
-        zone.outdated |= predates(trust, asked);
+        zone.outdated |= is_outdated(trust, asked);
         let name = zone_of(&call, trust).or(call.settings().site.zone()).unwrap_or_default();
         zone.outdated |= find_identity(&state, trust).is_some_and(|identity| is_moving(&state, identity, trust, name));
     }
-    let left = find_old_cas(&state, mesh).filter(|trust| !is_published(trust) || !predates(trust, rotation));
+    let left = find_old_cas(&state, mesh).filter(|trust| !is_published(trust) || !is_outdated(trust, rotation));
     let still_trusted_by = left.map(|trust| trust.key.name.to_string()).collect();
     Ok(json::response(&MeshRotationReport {
         rotation,
@@ -64,14 +63,20 @@ async fn progress(call: Call) -> Answer {
 
 /// Starts a rotation, unless one is in progress or `resume=true`. `skipUnreachable=true` holds until the next request.
 async fn request(call: Call) -> Answer {
+    let is_set = |name| call.query.get(name) == Some("true");
     if call.settings().site.is_federated_zone() {
+        if is_set("resume") && !is_set("skipUnreachable") {
+            let state = call.acknowledged_state().await?;
+            let rotation = time_label(&*call.mesh(&state)?, ROTATION);
+            return Ok(json::response(&MeshRotationStart { rotation, started: false }));
+        }
         return Err(Problem::invalid_because(TITLE, "run the command on the global control plane of this zone"));
     }
     if call.settings().read_only {
         return Err(Problem::read_only("the API is read-only (apiServer.readOnly)"));
     }
     let (state, now) = (call.acknowledged_state().await?, Timestamp::now().as_second());
-    let (mesh, is_set) = (call.mesh(&state)?, |name| call.query.get(name) == Some("true"));
+    let mesh = call.mesh(&state)?;
     let (mut labels, mut rotation) = (mesh.meta.labels.clone(), time_label(&mesh, ROTATION));
     let started = !is_set("resume") && !is_in_progress(&call, &state, rotation);
     let mut txn = Txn::new().require_as_in(&state, mesh.key.clone());
@@ -109,22 +114,5 @@ fn is_in_progress(call: &Call, state: &State, rotation: i64) -> bool {
 }
 
 fn obstacles(call: &Call, state: &State, mesh: &str) -> Vec<String> {
-    let identities = || state.in_mesh(MESH_IDENTITY, mesh).filter(|identity| has_provider(identity));
-    let describe = |identity: &Resource| Some(format!("{}: {}", identity.key, check_rotatable(state, identity).err()?));
-    let mut obstacles: Vec<_> = identities().filter_map(|identity| describe(identity)).collect();
-    let cas: Vec<_> = published(state, mesh).flat_map(|trust| authorities(trust)).collect();
-    if obstacles.is_empty() && (cas.is_empty() || identities().next().is_none()) {
-        obstacles.push(format!("the mesh {mesh:?} has no CA: create a MeshIdentity"));
-    }
-    // The owner of another mesh must not be able to prevent a rotation.
-    let copies =
-        find_manual_copies(state, &cas).filter(|trust| *trust.key.mesh == *mesh || call.permissions.may_read(trust));
-    obstacles.extend(copies.map(|trust| {
-        format!(
-            "{} is a manual copy of the old CA, and would not get the new one: delete it. If zones need it, first give the Mesh \
-             the label `{TRUST_ZONES}: enabled`",
-trust.key
-        )
-    }));
-    obstacles
+    list_obstacles(state, mesh, |trust| call.permissions.may_read(trust))
 }

@@ -32,7 +32,7 @@ pub(crate) async fn generate(call: Call) -> Answer {
         sources::check_received_keys(&call, grant.mesh())?;
     }
     let state = call.acknowledged_state().await?;
-    call.api.joining.check_token_request(&state, &request)?;
+    call.api.joining.check_token_request(&state, &request).await?;
     if call.settings().site.is_federated_zone() {
         ensure_own_key(&call, grant.mesh()).await?;
     }

@@ -1,7 +1,11 @@
 //! `POST /tokens/revoke`: revokes a member, a join token, or any other token.
 
-use api_types::{RevokeRequest, RevokeResponse};
+use api_types::{MachineRevocation, RevokeRequest, RevokeResponse};
+use diagnostics::{RevokeMachineAnswer, RevokeMachineQuestion};
 use identity::token::KeyRing;
+use model::Key;
+use model::labels::Site;
+use model::registry::ZONE;
 use store::CommitError;
 
 use crate::request::audit::with_detail;
@@ -17,12 +21,38 @@ const ATTEMPTS_MAX: usize = 5;
 
 pub(crate) async fn revoke(call: Call) -> Answer {
     let request: RevokeRequest = call.json_body()?;
-    let response = commit_revocation(&call, &request).await?;
+    let response = match &request {
+        RevokeRequest::Machine(machine @ MachineRevocation { zone: Some(zone), .. })
+            if call.settings().site == Site::Global =>
+        {
+            revoke_in_zone(&call, zone, machine).await?
+        }
+        _ => commit_revocation(&call, &request).await?,
+    };
     if let RevokeRequest::Joins { .. } = request {
         // Nobody can join any more, so this finds all who were faster than the first transaction.
         commit_revocation(&call, &request).await?;
     }
     Ok(with_detail(json::response(&response), response.revoked))
+}
+
+async fn revoke_in_zone(call: &Call, zone: &str, machine: &MachineRevocation) -> Result<RevokeResponse, Problem> {
+    if call.api.store.snapshot().get(&Key::global(ZONE, zone)).is_none() {
+        return Err(Problem::invalid_field(
+            REVOKE_TITLE,
+            "zone",
+            format!("there is no zone {zone:?}: see `kumactl get zones`"),
+        ));
+    }
+    let question =
+        RevokeMachineQuestion { machine: machine.clone(), author: call.user.name.clone(), address: call.address };
+    match call.api.status.ask_zone(zone, &question).await {
+        Ok(RevokeMachineAnswer::Revoked(response)) => Ok(response),
+        Ok(RevokeMachineAnswer::Refused(why)) => Err(Problem::invalid_because(REVOKE_TITLE, why)),
+        Err(why) => Err(Problem::unavailable(format!(
+            "zone {zone} has not confirmed the revocation ({why}): run the command on the control plane of that zone"
+        ))),
+    }
 }
 
 async fn commit_revocation(call: &Call, request: &RevokeRequest) -> Result<RevokeResponse, Problem> {

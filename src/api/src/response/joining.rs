@@ -21,10 +21,11 @@ impl From<RevokeError> for Problem {
     fn from(error: RevokeError) -> Self {
         match error {
             RevokeError::NoMesh => Self::invalid_field(REVOKE_TITLE, "mesh", error.to_string()),
-            RevokeError::UnknownMember { .. } | RevokeError::UnknownJoinToken => {
+            RevokeError::UnknownMachine { .. } | RevokeError::UnknownZone(_) | RevokeError::UnknownJoinToken => {
                 Self::not_found_because(REVOKE_TITLE, error.to_string())
             }
-            RevokeError::MachineAtGlobal
+            RevokeError::NoZone
+            | RevokeError::OtherZone(_)
             | RevokeError::NotAToken
             | RevokeError::UnknownMemberToken
             | RevokeError::NoTokenId

@@ -177,7 +177,10 @@ async fn after_a_restore_a_lost_member_returns_and_a_revoked_one_does_not() {
     assert!(returns(lost).await);
     revoke(&api, json!({"machine": {"mesh": "default", "name": "lost"}})).await;
     assert!(!returns(lost).await, "a member returns only once");
+    assert_eq!(post(&port, "renew", &revoked).await.json(), "revoked");
     revoke(&api, json!({"joins": {"withinSeconds": 0}})).await;
+    // A store without the ledger of a member cannot tell a revocation from a loss, so it must not stop the proxy.
+    assert!(post(&port, "renew", &revoked).await.json()["notRenewable"].is_string());
     assert!(!returns(late).await);
 }
 

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use identity::token::JoinGrant;
+use identity::token::{JoinGrant, PlatformRequirement};
 use model::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,9 @@ pub struct JoinTokenRequest {
     /// Each is `host` or `host:port`; empty means all replicas.
     #[serde(default)]
     pub addresses: Vec<String>,
+    /// If this is set, the join token works only together with a token of the machine's platform.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub platform: Option<PlatformRequirement>,
 }
 
 /// The response of `POST /tokens/join`.
@@ -38,7 +41,7 @@ pub enum RevokeRequest {
     /// A zone that has joined, by its name.
     Zone(String),
     /// A machine that has joined.
-    Machine { mesh: String, name: String },
+    Machine(MachineRevocation),
     /// A join token, by its id.
     JoinToken(String),
     /// A user, dataplane or zone token, by its text.
@@ -51,12 +54,47 @@ pub enum RevokeRequest {
     },
 }
 
+/// The machine to revoke.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct MachineRevocation {
+    pub mesh: String,
+    /// The name of its Dataplane in its zone.
+    pub name: String,
+    /// Its zone. A global control plane needs this, and passes the request on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// Whether its certificates and its identity at its platform are revoked too. The zone then replaces its CAs of the mesh.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_compromised: bool,
+}
+
+/// What happens to the certificates of a compromised machine.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum CertificateRevocation {
+    /// They are refused when its zone has completed this rotation. `GET /meshes/{mesh}/_ca-rotation` reports the progress.
+    Rotation(i64),
+    /// They stay valid, because the CAs cannot be replaced for these reasons.
+    Obstacles(Vec<String>),
+}
+
 /// The response of `POST /tokens/revoke`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RevokeResponse {
     /// What was revoked, for people.
     pub revoked: String,
     pub warnings: Vec<String>,
+    /// Only for a compromised machine in a mesh with mTLS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificates: Option<CertificateRevocation>,
+}
+
+impl RevokeResponse {
+    /// The response for anything but the certificates of a machine.
+    pub fn new(revoked: String, warnings: Vec<String>) -> Self {
+        Self { revoked, warnings, certificates: None }
+    }
 }
 
 /// The response of `GET /tokens/join`.
@@ -84,6 +122,9 @@ pub struct JoinTokenSummary {
     pub expires: Timestamp,
     /// `null` for a token of release 0.1.0.
     pub creator: Option<JoinTokenCreator>,
+    /// What it requires of the token of a machine's platform.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub platform: Option<PlatformRequirement>,
 }
 
 /// Who has asked for a join token.
@@ -127,6 +168,9 @@ pub struct JoinedMemberSummary {
     /// The source address of its join request; `null` if it joined release 0.1.0.
     pub address: Option<IpAddr>,
     pub join_token_id: String,
+    /// What identifies the machine at its platform, if it has joined with a token of that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub platform_id: Option<String>,
     /// When its newest known token expires.
     #[schemars(with = "String")]
     pub expires: Timestamp,

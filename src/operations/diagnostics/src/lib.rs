@@ -21,6 +21,7 @@
 //! | `preview` | the effects of writes before they are made |
 //! | `rollouts` | the proxies that a rollout would change, and the state of the proxies in its stages |
 //! | `history_questions` | the questions about the writes that users made in a zone |
+//! | `machine_revocation` | the only request of a global control plane that writes: it revokes a machine |
 //! | `proxy_clocks` | the certificates that are invalid by the clocks of a sample of proxies |
 //! | `proxy_in_zone` | the zone of a proxy, and its name there |
 
@@ -33,6 +34,7 @@ mod explain;
 mod failover;
 mod history_questions;
 mod inspector;
+mod machine_revocation;
 mod neighbors;
 mod preview;
 mod proxy_clocks;
@@ -52,6 +54,7 @@ pub use envoy_admin::direct_admin::DirectAdmin;
 pub use explain::ExplainFailure;
 pub use history_questions::{ChangeQuestion, HistoryQuestion};
 pub use inspector::{Inspector, ONLY_GLOBAL};
+pub use machine_revocation::{RevokeMachineAnswer, RevokeMachineQuestion};
 pub use neighbors::CollectedNeighbors;
 pub use preview::{DraftEffects, EffectsError, PreviewQuestion};
 pub use proxy_in_zone::ProxyInZone;

@@ -22,6 +22,7 @@ use crate::explain::{ArrivalTopic, DataplaneTopic, ExplainQuestion, RequestTopic
 use crate::failover::{PathsQuestion, RefusalsQuestion, RemainingCallsQuestion};
 use crate::history_questions::{ChangeQuestion, HistoryQuestion};
 use crate::inspector::Inspector;
+use crate::machine_revocation::RevokeMachineQuestion;
 use crate::neighbors::{DecisionsQuestion, ParticipantsQuestion};
 use crate::preview::PreviewQuestion;
 use crate::rollouts::{CandidatesQuestion, StageQuestion};
@@ -68,6 +69,7 @@ fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatch
         .on(|ChangeQuestion { revision, filter }| ready(zone.history.change(&state(), revision, &filter)))
         .try_on(|question: CandidatesQuestion| zone.list_own_candidates(question))
         .try_on(|StageQuestion(request)| zone.observe_own_stage(request))
+        .try_on(|question: RevokeMachineQuestion| zone.revoke_machine(question))
         .try_on(|PreviewQuestion(copies)| zone.preview_copies(copies))
 }
 

@@ -14,7 +14,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use zones::zone::GlobalStatus;
 
-use crate::kubernetes::{MachineAccess, OtherReplicas};
+use crate::kubernetes::OtherReplicas;
 use crate::log_levels::LogLevels;
 use crate::metrics::timed_store::TimedStore;
 use crate::replica::store::{OpenStore, is_new};
@@ -22,6 +22,7 @@ use crate::replica::{group_settings, replica_admin, restored_state};
 use crate::server::certificates::hostname;
 use crate::server::client_limits::{SharedLimits, raise_descriptors};
 use crate::server::context::ServerContext;
+use crate::server::machine_access::MachineAccess;
 use crate::server::proxy_mover::ProxyMover;
 use crate::server::startup::StartupServer;
 use crate::settings::{Loaded, Mode, Settings};

@@ -56,6 +56,7 @@ use command_docs::Documented;
 
 pub use dns::answer_from;
 
+use crate::joining::revocation::{MachineRevoked, REVOKED_EXIT_CODE};
 use crate::settings::flags::{Cli, Command};
 
 /// The program `kuma-dp`.
@@ -66,7 +67,7 @@ pub fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("Error: {error:#}");
-            ExitCode::FAILURE
+            if error.is::<MachineRevoked>() { REVOKED_EXIT_CODE.into() } else { ExitCode::FAILURE }
         }
     }
 }

@@ -70,6 +70,8 @@ pub(crate) struct JoinLink {
     pub(crate) redirect_request: Option<(PathBuf, BTreeSet<DeclaredPort>)>,
     /// Whether containers send their DNS queries to the proxy.
     pub(crate) serves_containers: bool,
+    /// Receives the state of the stream to the control plane.
+    pub(crate) stream: StreamStatus,
 }
 
 /// Runs the proxy until it is told to stop.
@@ -226,7 +228,7 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
         envoy,
         bootstrap,
         xds,
-        stream: StreamStatus::default(),
+        stream: join.stream.clone(),
         join,
         replica,
         dns,

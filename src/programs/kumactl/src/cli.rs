@@ -32,7 +32,7 @@ pub(crate) use explain::ExplainCommand;
 pub(crate) use generate::{GenerateCommand, OfflineFlags, PermissionsFlags};
 pub(crate) use history::{HistoryFlags, RollbackFlags};
 pub(crate) use install::{InstallCommand, MtlsFlags, UninstallCommand};
-pub(crate) use joining::{JoinTokenFlags, RevokeCommand};
+pub(crate) use joining::{JoinTokenFlags, PlatformFlags, RevokeCommand};
 pub(crate) use raft::{BackupCommand, RaftCommand};
 pub(crate) use resources::{
     ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, FilterFlags, GetFlags, InspectFlags, Subdirectories,

@@ -17,7 +17,8 @@ use tokio::net::TcpStream;
 
 use crate::error::{JoinError, JoinRefusal};
 use crate::messages::{
-    CA_PATH, LEAVE_PATH, MemberCredential, MemberProof, REDEEM_PATH, RENEW_PATH, RedeemRequest, ServerIntroduction,
+    CA_PATH, LEAVE_PATH, MemberCredential, MemberProof, PlatformToken, REDEEM_PATH, RENEW_PATH, RedeemRequest,
+    ServerIntroduction,
 };
 use crate::token::{JoinToken, MemberSecret};
 
@@ -128,12 +129,17 @@ impl fmt::Debug for Membership {
 ///
 /// # Errors
 /// See [`JoinError`].
-pub async fn join_machine(token: &JoinToken, name: &str, secret: &MemberSecret) -> Result<Membership, JoinError> {
+pub async fn join_machine(
+    token: &JoinToken,
+    platform_token: Option<PlatformToken>,
+    name: &str,
+    secret: &MemberSecret,
+) -> Result<Membership, JoinError> {
     if token.grant.zone().is_some() {
         return Err(JoinError::WrongKind(token.grant.clone()));
     }
     let (token, secret) = (token.clone(), secret.clone());
-    redeem(RedeemRequest { token, name: name.to_owned(), secret, meshes: Vec::new() }).await
+    redeem(RedeemRequest { token, name: name.to_owned(), secret, meshes: Vec::new(), platform_token }).await
 }
 
 /// The same for a zone. It is refused unless the global control plane has all of its `meshes`.
@@ -142,7 +148,7 @@ pub async fn join_machine(token: &JoinToken, name: &str, secret: &MemberSecret) 
 /// See [`JoinError`].
 pub async fn join_zone(token: &JoinToken, meshes: Vec<String>, secret: &MemberSecret) -> Result<Membership, JoinError> {
     let name = token.grant.zone().ok_or_else(|| JoinError::WrongKind(token.grant.clone()))?.to_owned();
-    redeem(RedeemRequest { token: token.clone(), name, secret: secret.clone(), meshes }).await
+    redeem(RedeemRequest { token: token.clone(), name, secret: secret.clone(), meshes, platform_token: None }).await
 }
 
 async fn redeem(request: RedeemRequest) -> Result<Membership, JoinError> {

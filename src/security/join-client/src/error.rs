@@ -29,7 +29,7 @@ pub enum JoinRefusal {
     Used(u32),
     #[error(
         "another machine has joined as {name:?}: choose another --name or, if that machine is gone, run \
-         `kumactl revoke machine {name} --mesh {mesh}`"
+         `kumactl revoke machine {name} --mesh {mesh} --token-only`"
     )]
     NameTaken {
         mesh: String,
@@ -56,6 +56,10 @@ pub enum JoinRefusal {
         .0.join(", ")
     )]
     MeshesMissing(Vec<String>),
+    /// With the reason and the remedy.
+    #[error("the token of the platform is refused: {0}")]
+    PlatformToken(String),
+    /// The control plane has known the member, and has removed it. The proxy of a machine then stops.
     #[error("the token was revoked: {JOIN_AGAIN}")]
     Revoked,
     /// It has expired, its key was deleted, or it was not issued to this member.

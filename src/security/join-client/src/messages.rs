@@ -2,6 +2,7 @@
 //!
 //! These paths are served on the ports for proxies and zones. Their errors are a [`crate::JoinRefusal`].
 
+use std::fmt;
 use std::net::SocketAddr;
 
 use jiff::Timestamp;
@@ -39,6 +40,19 @@ pub struct RedeemRequest {
     pub secret: MemberSecret,
     /// The meshes that a zone has already, and must not lose.
     pub meshes: Vec<String>,
+    /// See [`JoinToken::platform_audience`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub platform_token: Option<PlatformToken>,
+}
+
+/// An OpenID Connect token of a machine's platform. It is secret until it has been used.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct PlatformToken(pub String);
+
+impl fmt::Debug for PlatformToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("PlatformToken").finish_non_exhaustive()
+    }
 }
 
 /// How a member authenticates. Its token alone can neither be renewed nor end the membership.

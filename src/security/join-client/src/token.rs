@@ -52,6 +52,11 @@ pub struct JoinToken {
     /// The name in the certificate of a control plane on Kubernetes, which does not know its addresses outside the cluster.
     #[serde(rename = "n", default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
+    /// If this is set, the token is no secret: it works only with a token of the machine's platform that has this audience.
+    ///
+    /// A release that does not know the field computes another ID, so it admits nobody.
+    #[serde(rename = "o", default, skip_serializing_if = "Option::is_none")]
+    pub platform_audience: Option<String>,
     #[serde(rename = "s")]
     secret: MemberSecret,
 }
@@ -60,14 +65,15 @@ impl JoinToken {
     /// A token with a new secret.
     pub fn generate(addresses: Vec<String>, grant: JoinGrant, anchors: &TrustAnchors, expires: Timestamp) -> Self {
         let pins = anchors.0.iter().map(|anchor| short_hash(anchor.contents())).collect();
-        Self { addresses, grant, pins, expires, server_name: None, secret: MemberSecret::generate() }
-    }
-
-    /// The same for a zone on Kubernetes, whose certificate is for this name.
-    #[must_use]
-    pub fn for_cluster(mut self, server_name: Option<String>) -> Self {
-        self.server_name = server_name;
-        self
+        Self {
+            addresses,
+            grant,
+            pins,
+            expires,
+            server_name: None,
+            platform_audience: None,
+            secret: MemberSecret::generate(),
+        }
     }
 
     /// A hash of all fields. The control plane finds a token by it, so it does not know one that was edited.

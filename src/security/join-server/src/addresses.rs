@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use model::names::{is_unspecified, split_host_port};
 
-use crate::service::JoinServer;
+use crate::service::{ExposedAddresses, ExposureError, JoinServer};
 
 /// Why a join token can get no addresses.
 #[derive(Debug, thiserror::Error)]
@@ -14,9 +14,8 @@ pub enum JoinAddressError {
     Unknown,
     #[error("expected HOST or HOST:PORT, got {0:?}")]
     Malformed(String),
-    /// With the reason why the Service of the control plane has no usable address.
     #[error("{0}, or name the address with --address")]
-    NotExposed(String),
+    NotExposed(#[from] ExposureError),
     /// With the hosts that the user has chosen.
     #[error("{}: use one of its names, or add this one to the certificate", describe_uncovered(.0))]
     NotInCertificate(Vec<String>),
@@ -45,9 +44,9 @@ pub(crate) async fn choose_default(
     has_other_replicas: bool,
 ) -> Result<TokenAddresses, JoinAddressError> {
     if let Some(cluster) = server.cluster() {
-        let (exposed, warning) = cluster.find_addresses().await?;
-        let addresses = exposed.iter().map(|(host, port)| with_port(host, *port)).collect();
-        return Ok(TokenAddresses { addresses, warning, ..TokenAddresses::default() });
+        let ExposedAddresses { hosts, port, warning } = cluster.find_addresses().await?;
+        let addresses = hosts.iter().map(|host| with_port(host, port)).collect();
+        return Ok(TokenAddresses { addresses, warning: warning.map(str::to_owned), ..TokenAddresses::default() });
     }
     let addresses = list_replicas(server, replica_hosts);
     if !addresses.is_empty() {

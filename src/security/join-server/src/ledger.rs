@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use identity::token::MemberSerial;
+use identity::token::{JoinedMember, MemberSerial};
 use model::Key;
 use model::kinds::config::Config;
 use model::registry::CONFIG;
@@ -53,6 +53,15 @@ impl MemberLedger {
         let count = &mut self.series.entry(series.to_owned()).or_default().count;
         *count += 1;
         MemberSerial { ledger: self.id.clone(), series: series.to_owned(), number: *count }
+    }
+
+    /// Whether the stored ledger has counted the member that a token names. The token is not verified.
+    pub(crate) fn has_counted(state: &State, token: &str) -> bool {
+        let serial = JoinedMember::read_claim(token).and_then(|member| member.serial);
+        serial.is_some_and(|serial| {
+            Self::find(state).is_some_and(|ledger| ledger.id == serial.ledger)
+                && Self::count_lost(state, &serial).is_none()
+        })
     }
 
     /// The stored ledger with a lost member counted; `None` if the member is not lost.

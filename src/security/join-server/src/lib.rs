@@ -11,6 +11,7 @@
 //! | `new_token` | creates a join token |
 //! | `addresses` | the addresses of the control plane that tokens and members get |
 //! | `redeem` | decides whether a machine or zone may join |
+//! | `platform` | joins with the token of a machine's platform |
 //! | `name_reuse` | when a new machine may take the name of another one |
 //! | `ledger` | counts members, to distinguish revoked members from those that were lost in a restore |
 //! | `readmit` | stores the record of a lost member again |
@@ -26,6 +27,7 @@ mod listing;
 mod membership;
 mod name_reuse;
 mod new_token;
+mod platform;
 mod readmit;
 mod records;
 mod redeem;
@@ -41,7 +43,7 @@ pub use new_token::{JoinTokenDraft, JoinTokenError, NewJoinToken};
 pub use records::{belongs_to_joining, delete_expired, gateway_members, ingress_members, members};
 pub use refusals::RefusedJoins;
 pub use revoke::{RevokeError, plan_revocation};
-pub use service::{JoinCluster, JoinServer, JoinService};
+pub use service::{ExposedAddresses, ExposureError, JoinCluster, JoinServer, JoinService};
 pub use signing::{find_signing_key, key_ring};
 
 #[cfg(test)]

@@ -14,14 +14,24 @@ impl JoinService {
         let anchors = self.trust_anchors().ok();
         let mut items = Vec::new();
         for (id, created, record) in JoinTokenRecord::list(state) {
-            let JoinTokenRecord { uses, used, expires, grant, creator, pins, .. } = record;
+            let JoinTokenRecord { uses, used, expires, grant, creator, pins, platform, .. } = record;
             let state = match anchors.as_ref().zip(pins) {
                 _ if expires <= now => JoinTokenState::Expired,
                 _ if used >= uses => JoinTokenState::Used,
                 Some((anchors, pins)) if anchors.select_pinned(&pins).is_none() => JoinTokenState::CaReplaced,
                 _ => JoinTokenState::Usable,
             };
-            items.push(JoinTokenSummary { id: id.to_owned(), grant, state, uses, used, created, expires, creator });
+            items.push(JoinTokenSummary {
+                id: id.to_owned(),
+                grant,
+                state,
+                uses,
+                used,
+                created,
+                expires,
+                creator,
+                platform,
+            });
         }
         items.sort_by_key(|token| token.created);
         JoinTokenList { items }
@@ -30,14 +40,16 @@ impl JoinService {
 
 /// The machines and zones that have joined.
 pub fn list_members(state: &State) -> JoinedMemberList {
-    let summarize = |(joined, JoinedMember { name, grant, address, join_token_id, expires, .. })| JoinedMemberSummary {
-        name,
-        grant,
-        joined,
-        address,
-        join_token_id,
-        expires,
-    };
+    let summarize =
+        |(joined, JoinedMember { name, grant, address, join_token_id, expires, platform, .. })| JoinedMemberSummary {
+            name,
+            grant,
+            joined,
+            address,
+            join_token_id,
+            platform_id: platform.map(|identity| identity.id),
+            expires,
+        };
     let mut items: Vec<_> = records::members_with_join_times(state).map(summarize).collect();
     items.sort_by_key(|member| member.joined);
     JoinedMemberList { items }

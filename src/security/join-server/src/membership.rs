@@ -8,14 +8,16 @@ use join_client::JoinRefusal;
 use join_client::messages::{MemberCredential, MemberProof, RedeemRequest, ServerIntroduction};
 use logging::AUDIT_LOG;
 use model::Timestamp;
+use oidc::VerifiedPlatformToken;
 use store::{CommitError, State, Txn};
 
-use crate::addresses;
+use crate::ledger::MemberLedger;
 use crate::readmit::LostMember;
 use crate::records::{self, unavailable};
 use crate::redeem::{JoinAttempt, redeem};
 use crate::service::{JoinCluster, JoinService};
 use crate::signing::{find_issuer_key, key_ring, sign, validate_with_secrets};
+use crate::{addresses, platform};
 
 /// How long a request is repeated while others write the same record. Then the client is told to try again.
 const CONFLICT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -48,13 +50,16 @@ impl JoinService {
         address: IpAddr,
         replica_hosts: impl FnOnce() -> Vec<String>,
     ) -> Result<MemberCredential, JoinRefusal> {
-        let attempt = JoinAttempt {
+        let mut attempt = JoinAttempt {
             address,
             now: Timestamp::now(),
             anchors: &self.trust_anchors()?,
             series: &self.series,
             is_in_cluster: self.server()?.cluster().is_some(),
+            platform_token: None,
         };
+        let platform_token = self.verify_platform_token(&request, &attempt).await?;
+        attempt.platform_token = platform_token.as_ref();
         // The machines of an autoscaling group all write the record of their token. Anonymous clients never take a turn.
         let is_valid = redeem(&self.store.snapshot(), &request, &attempt).is_ok();
         let turn = if is_valid { self.turn.acquire().await.ok() } else { None };
@@ -67,8 +72,22 @@ impl JoinService {
             })
             .await?;
         drop(turn);
-        tracing::info!(target: AUDIT_LOG, name = member.name, grant = %member.grant, join_token = member.join_token_id, %address, "joined");
+        let platform_id = member.platform.as_ref().map(|identity| identity.id.as_str());
+        tracing::info!(target: AUDIT_LOG, name = member.name, grant = %member.grant, join_token = member.join_token_id, platform_id, %address, "joined");
         self.build_credential(&member, sign(&member, &key)?, CONFIRM_AFTER_S, replica_hosts)
+    }
+
+    async fn verify_platform_token(
+        &self,
+        request: &RedeemRequest,
+        attempt: &JoinAttempt<'_>,
+    ) -> Result<Option<VerifiedPlatformToken>, JoinRefusal> {
+        if request.platform_token.is_none() {
+            return Ok(None);
+        }
+        let state = self.store.caught_up().await.map_err(unavailable)?;
+        let verified = platform::verify(&self.platforms, &state, request).await;
+        verified.inspect_err(|cause| self.refusals.record(&state, request, attempt, cause))
     }
 
     /// Makes a token valid again if its member has joined after the backup or snapshot from which the store was restored. For
@@ -104,7 +123,13 @@ impl JoinService {
         let expires = expiry(&proof.token).unwrap_or_default();
         let (member, key) = self
             .commit(|state| {
-                let mut member = authenticate(state, &proof)?;
+                let mut member = authenticate(state, &proof).map_err(|refusal| match refusal {
+                    // A machine stops its proxy when it is revoked. A store that has lost its records must not cause that.
+                    JoinRefusal::Revoked if !MemberLedger::has_counted(state, &proof.token) => {
+                        JoinRefusal::NotRenewable("it was revoked, or the control plane has lost its record".to_owned())
+                    }
+                    other => other,
+                })?;
                 validate_with_secrets(state, key_ring(&member.grant), &proof.token).map_err(|error| match error {
                     TokenError::Revoked => JoinRefusal::Revoked,
                     TokenError::NotYetValid(_) | TokenError::Key(_) => unavailable(error),

@@ -13,6 +13,7 @@ use model::{Key, Labels, Timestamp, Violations, labels};
 use store::{State, Txn};
 
 use crate::addresses::{self, JoinAddressError, TokenAddresses};
+use crate::ledger;
 use crate::records::{self, JoinTokenRecord};
 use crate::service::{JoinCluster, JoinServer, JoinService};
 use crate::signing::find_issuer_key;
@@ -62,11 +63,18 @@ impl JoinService {
     ///
     /// # Errors
     /// [`JoinTokenError::Invalid`], also if only another control plane can issue such a token.
-    pub fn check_token_request(&self, state: &State, request: &JoinTokenRequest) -> Result<(), JoinTokenError> {
+    pub async fn check_token_request(&self, state: &State, request: &JoinTokenRequest) -> Result<(), JoinTokenError> {
         let mut violations = find_violations(request, self.zone.as_deref(), state);
         let is_in_cluster = self.server().is_ok_and(|server| server.cluster().is_some());
         if is_in_cluster && !matches!(request.grant, JoinGrant::Workload { .. } | JoinGrant::Zone { .. }) {
             violations.add("grant", ONLY_WORKLOADS);
+        }
+        match &request.platform {
+            Some(_) if request.grant.zone().is_some() => {
+                violations.add("platform", "only machines can join with the token of their platform: remove --issuer");
+            }
+            Some(requirement) => violations.append(self.platforms.check_requirement(requirement).await),
+            None => {}
         }
         Ok(violations.into_result()?)
     }
@@ -123,14 +131,20 @@ impl JoinTokenDraft<'_> {
             (!anchors.are_roots()).then(|| NO_ROOT.to_owned()),
         ];
         let expires = now + SignedDuration::from_secs(request.valid_for_seconds.into());
-        let token = JoinToken::generate(addresses.addresses, request.grant.clone(), &anchors, expires)
-            .for_cluster(server.cluster().map(JoinCluster::server_name));
+        let mut platform = request.platform.clone();
+        if let Some(requirement) = platform.as_mut().filter(|requirement| requirement.audience.is_empty()) {
+            requirement.audience = format!("kuma-join-{}", ledger::generate_id());
+        }
+        let mut token = JoinToken::generate(addresses.addresses, request.grant.clone(), &anchors, expires);
+        token.server_name = server.cluster().map(JoinCluster::server_name);
+        token.platform_audience = platform.as_ref().map(|requirement| requirement.audience.clone());
         let record = JoinTokenRecord {
             uses: request.uses,
             used: 0,
             expires,
             lifetime_s: request.credential_valid_for_seconds,
             follows_replicas: request.addresses.is_empty(),
+            platform,
             grant: Some(request.grant.clone()),
             pins: Some(token.pins.clone()),
             creator: Some(creator),

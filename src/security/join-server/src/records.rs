@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::JoinTokenCreator;
-use identity::token::{JoinGrant, JoinedMember};
+use identity::token::{JoinGrant, JoinedMember, PlatformRequirement};
 use jiff::SignedDuration;
 use join_client::JoinRefusal;
 use model::kinds::config::Config;
@@ -17,6 +17,8 @@ use store::{ExpiredRecords, State, Store, Txn};
 use crate::ledger::MemberLedger;
 
 const PREFIX: &str = "join-token-";
+/// Starts the name of a [`PlatformRecord`].
+pub(crate) const PLATFORM_PREFIX: &str = "join-platform-";
 
 /// How often the leader deletes expired records.
 const DELETE_INTERVAL: Duration = Duration::from_hours(1);
@@ -33,6 +35,8 @@ pub(crate) struct JoinTokenRecord {
     /// See [`JoinedMember`].
     pub(crate) lifetime_s: u32,
     pub(crate) follows_replicas: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) platform: Option<PlatformRequirement>,
     /// This and the following fields are only for lists. Release 0.1.0 did not record them.
     pub(crate) grant: Option<JoinGrant>,
     pub(crate) pins: Option<Vec<String>>,
@@ -61,9 +65,24 @@ impl JoinTokenRecord {
     }
 }
 
-/// Whether it is the key of the ledger, or of the record of a join token or a member.
+/// The record of a platform's token that was used, or of a machine that a join token no longer admits. Its name says which.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct PlatformRecord {
+    /// From this time on, nobody could join with that token anyway.
+    pub(crate) expires: Timestamp,
+}
+
+impl PlatformRecord {
+    fn read(resource: &Resource) -> Option<Self> {
+        let config = resource.spec::<Config>().filter(|_| resource.key.name.starts_with(PLATFORM_PREFIX))?;
+        serde_json::from_str(&config.config).ok()
+    }
+}
+
+/// Whether it is the key of the ledger, or of a record of this module.
 pub fn belongs_to_joining(key: &Key) -> bool {
-    key.kind == CONFIG && (JoinedMember::is_key(key) || key.name.starts_with(PREFIX) || *key == MemberLedger::key())
+    let has_prefix = [PREFIX, PLATFORM_PREFIX].iter().any(|prefix| key.name.starts_with(prefix));
+    key.kind == CONFIG && (JoinedMember::is_key(key) || has_prefix || *key == MemberLedger::key())
 }
 
 /// All machines and zones that have joined and were not revoked, including those whose tokens have expired.
@@ -188,7 +207,11 @@ pub(crate) fn expired(state: &State, now: Timestamp) -> Vec<(Key, Txn)> {
     let deletion = |record: &Arc<Resource>| {
         let txn = match JoinedMember::read(record) {
             Some(member) => (now.duration_since(member.expires) > MEMBER_KEPT).then(|| removal(state, &member))?,
-            None => (JoinTokenRecord::read(record)?.expires <= now).then(|| Txn::new().delete(record.key.clone()))?,
+            None => {
+                let of_join_token = JoinTokenRecord::read(record).map(|token| token.expires);
+                let expires = of_join_token.or_else(|| Some(PlatformRecord::read(record)?.expires))?;
+                (expires <= now).then(|| Txn::new().delete(record.key.clone()))?
+            }
         };
         Some((record.key.clone(), txn.require_as_in(state, record.key.clone())))
     };

@@ -10,10 +10,12 @@ use model::kinds::zone_insight::ZoneInsight;
 use model::names::{DISPLAY_NAME_LEN_MAX, check_name};
 use model::registry::MESH;
 use model::{Key, Timestamp};
+use oidc::VerifiedPlatformToken;
 use store::{State, Txn};
 
 use crate::ledger::MemberLedger;
 use crate::name_reuse::check_name_is_free;
+use crate::platform;
 use crate::records::{self, JoinTokenRecord};
 
 /// What the server knows about a join request, besides its body.
@@ -27,6 +29,8 @@ pub(crate) struct JoinAttempt<'a> {
     pub(crate) series: &'a str,
     /// Whether the zone runs on Kubernetes.
     pub(crate) is_in_cluster: bool,
+    /// The token of the machine's platform, if it meets the requirement of the join token.
+    pub(crate) platform_token: Option<&'a VerifiedPlatformToken>,
 }
 
 /// The member, and the transaction that counts the use and stores it. That is empty for a repeated request.
@@ -41,6 +45,9 @@ pub(crate) fn redeem(
         return Err(JoinRefusal::Expired(request.token.expires));
     }
     let mut record = JoinTokenRecord::find(state, &join_token_id).ok_or(JoinRefusal::UnknownToken)?;
+    if record.platform.is_some() && attempt.platform_token.is_none() {
+        return Err(JoinRefusal::PlatformToken("it is missing: pass it with --platform-token-file".to_owned()));
+    }
     // An honest client has checked this, but a thief skips it.
     if attempt.anchors.select_pinned(&request.token.pins).is_none() {
         return Err(JoinRefusal::CaReplaced);
@@ -58,6 +65,9 @@ pub(crate) fn redeem(
     record.used += 1;
     // The use comes first, for stores that write one resource after the other.
     let mut txn = records::put(Txn::new(), state, JoinTokenRecord::key(&join_token_id), &record)?;
+    if let Some(token) = attempt.platform_token {
+        txn = platform::use_token(txn, state, &join_token_id, token)?;
+    }
     let other = previous.as_ref().filter(|_| own.is_none());
     // A member that joins again for the same purpose keeps its id, and so its connection.
     let kept = own.filter(|own| own.grant.has_same_purpose(grant));
@@ -105,6 +115,7 @@ pub(crate) fn redeem(
         joined: Some(now),
         address: Some(attempt.address),
         serial,
+        platform: attempt.platform_token.map(|token| token.identity.clone()),
     };
     if let Some(drained) = drained {
         txn = records::hand_over(txn, drained, &member)?;

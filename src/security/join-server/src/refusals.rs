@@ -48,7 +48,10 @@ impl RefusedJoins {
         attempt: &JoinAttempt<'_>,
         cause: &JoinRefusal,
     ) {
-        let (grant, is_known) = (&request.token.grant, JoinTokenRecord::find(state, &request.token.id()).is_some());
+        let grant = &request.token.grant;
+        // A join token that needs the token of a platform is no secret.
+        let record = JoinTokenRecord::find(state, &request.token.id());
+        let is_known = record.is_some_and(|record| record.platform.is_none() || attempt.platform_token.is_some());
         let mesh = Key::global(MESH, grant.mesh());
         let key = match grant.zone() {
             Some(zone) => Key::global(ZONE, if is_known { zone } else { "(unknown)" }),

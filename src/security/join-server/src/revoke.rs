@@ -1,6 +1,7 @@
 //! Decides how to revoke a member, a join token, or any other token.
 
-use api_types::{RevokeRequest, RevokeResponse};
+use api_types::{CertificateRevocation, MachineRevocation, RevokeRequest, RevokeResponse};
+use controllers::identities::rotation_request::{issues_certificates, list_obstacles, request_in_zone};
 use identity::token::{JoinGrant, JoinedMember, JwtError, KeyRing, TokenError, claimed_ring, secret_data, token_id};
 use join_client::JoinRefusal;
 use model::kinds::mesh_trust::rollout::{TRUSTED_ZONE, is_managed_copy};
@@ -12,6 +13,7 @@ use model::{Key, Labels, Spec, Timestamp};
 use store::{Put, State, StatusChange, Txn};
 
 use crate::ledger::MemberLedger;
+use crate::platform;
 use crate::readmit::LostMember;
 use crate::records::{self, JoinTokenRecord};
 use crate::signing::validate_with_secrets;
@@ -21,15 +23,21 @@ use crate::signing::validate_with_secrets;
 pub enum RevokeError {
     #[error("a machine needs the name of its mesh")]
     NoMesh,
-    #[error("run the command on the control plane of the machine's zone")]
-    MachineAtGlobal,
-    /// `mesh` is empty for a zone.
+    #[error("this is a global control plane: name the zone of the machine with --zone")]
+    NoZone,
+    /// With the name of this zone.
+    #[error("this is the control plane of zone {0:?}: ask that of the machine's zone, or the global one")]
+    OtherZone(String),
     #[error(
-        "{} has not joined this control plane, or was revoked before. If it did not use a join token, run \
-         `kumactl revoke token FILE`",
-        describe(.mesh, .name)
+        "machine {name:?} of mesh {mesh:?} has not joined this zone, has left, or was revoked before. If it did not use a join \
+         token, run `kumactl revoke token FILE`. In any case, `kumactl rotate mesh-ca --mesh {mesh}` revokes its certificates"
     )]
-    UnknownMember { mesh: String, name: String },
+    UnknownMachine { mesh: String, name: String },
+    #[error(
+        "zone {0:?} has not joined this control plane, or was revoked before. If it did not use a join token, run \
+         `kumactl revoke token FILE`"
+    )]
+    UnknownZone(String),
     #[error("the join token has expired, was revoked before, or belongs to another control plane")]
     UnknownJoinToken,
     #[error("this is not a user, zone or dataplane token with a mesh")]
@@ -70,10 +78,11 @@ pub fn plan_revocation(
     has_offline_keys: impl Fn(&KeyRing) -> bool,
 ) -> Result<(RevokeResponse, Txn), RevokeError> {
     match request {
-        RevokeRequest::Zone(zone) => revoke_by_name(state, "", zone),
-        RevokeRequest::Machine { mesh, .. } if mesh.is_empty() => Err(RevokeError::NoMesh),
-        RevokeRequest::Machine { .. } if *site == Site::Global => Err(RevokeError::MachineAtGlobal),
-        RevokeRequest::Machine { mesh, name } => revoke_by_name(state, mesh, name),
+        RevokeRequest::Zone(zone) => {
+            let member = records::member(state, "", zone).ok_or_else(|| RevokeError::UnknownZone(zone.clone()))?;
+            Ok(revoke_member(state, &member))
+        }
+        RevokeRequest::Machine(machine) => revoke_machine(state, machine, site, Timestamp::now()),
         RevokeRequest::JoinToken(id) => revoke_join_token(state, id),
         RevokeRequest::Joins { within_seconds } => revoke_joins(state, *within_seconds, Timestamp::now()),
         RevokeRequest::Token(text) => revoke_token(state, text.trim(), site, has_offline_keys),
@@ -84,33 +93,84 @@ fn describe(mesh: &str, name: &str) -> String {
     if mesh.is_empty() { format!("zone {name:?}") } else { format!("machine {name:?} of mesh {mesh:?}") }
 }
 
-fn revoke_by_name(state: &State, mesh: &str, name: &str) -> Revocation {
-    let unknown = || RevokeError::UnknownMember { mesh: mesh.to_owned(), name: name.to_owned() };
-    Ok(revoke_member(state, &records::member(state, mesh, name).ok_or_else(unknown)?))
+pub(crate) fn revoke_machine(state: &State, machine: &MachineRevocation, site: &Site, now: Timestamp) -> Revocation {
+    let MachineRevocation { mesh, name, zone, is_compromised } = machine;
+    let own_zone = site.zone().ok_or(RevokeError::NoZone)?;
+    if mesh.is_empty() {
+        return Err(RevokeError::NoMesh);
+    }
+    if zone.as_ref().is_some_and(|zone| zone != own_zone) {
+        return Err(RevokeError::OtherZone(own_zone.to_owned()));
+    }
+    let unknown = || RevokeError::UnknownMachine { mesh: mesh.clone(), name: name.clone() };
+    let member = records::member(state, mesh, name).ok_or_else(unknown)?;
+    if *is_compromised { revoke_compromised(state, &member, now) } else { Ok(revoke_member(state, &member)) }
 }
 
+/// Revokes the tokens of a machine, and replaces the CAs that have signed its certificates. Both are in one transaction, so the
+/// machine cannot get a certificate from a new CA.
+fn revoke_compromised(state: &State, member: &JoinedMember, now: Timestamp) -> Revocation {
+    let mesh = member.grant.mesh();
+    let (mut txn, of_platform) = platform::revoke_identity(records::removal(state, member), state, member)?;
+    let of_join_token = warn_of_join_token(state, member).filter(|_| member.platform.is_none());
+    let warnings = [of_join_token, of_platform, warn_of_stored_keys(&member.grant)];
+    let mut response = RevokeResponse::new(describe(mesh, &member.name), warnings.into_iter().flatten().collect());
+    let obstacles = list_obstacles(state, mesh, |_| true);
+    if !issues_certificates(state, mesh) {
+        response
+            .warnings
+            .push("the mesh has no mTLS, so the machine can still call every port that it reaches".to_owned());
+    } else if obstacles.is_empty() {
+        let requested = request_in_zone(txn, state, mesh, now.as_second());
+        let (with_rotation, rotation) = requested.map_err(|error| RevokeError::Internal(error.into()))?;
+        txn = with_rotation;
+        response.certificates = Some(CertificateRevocation::Rotation(rotation));
+    } else {
+        response.certificates = Some(CertificateRevocation::Obstacles(obstacles));
+    }
+    Ok((response, txn))
+}
+
+/// Revokes only the tokens of a member.
 fn revoke_member(state: &State, member: &JoinedMember) -> (RevokeResponse, Txn) {
-    let id = &member.join_token_id;
-    let record = JoinTokenRecord::find(state, id);
-    let is_usable = record.is_some_and(|record| record.used < record.uses && record.expires > Timestamp::now());
-    let warning = is_usable.then(|| format!("it can join again until you run `kumactl revoke join-token {id}`"));
     let is_trusted = |zone: &&str| {
         state.list_kind(MESH_TRUST).any(|trust| is_managed_copy(trust) && trust.label(TRUSTED_ZONE) == Some(*zone))
     };
     let trusted = member.grant.zone().filter(is_trusted).map(|zone| {
         format!("other zones trust the CAs that it has published until you run `kumactl delete zone {zone}`")
     });
-    let certified = matches!(member.grant, JoinGrant::Workload { .. } | JoinGrant::Gateway { .. }).then(|| {
-        let remedy = format!("kumactl rotate mesh-ca --mesh {}", member.grant.mesh());
+    let mesh = member.grant.mesh();
+    let warnings = [
+        warn_of_join_token(state, member),
+        trusted,
+        warn_of_certificate(state, mesh),
+        warn_of_stored_keys(&member.grant),
+    ];
+    let response = RevokeResponse::new(describe(mesh, &member.name), warnings.into_iter().flatten().collect());
+    (response, records::removal(state, member))
+}
+
+fn warn_of_join_token(state: &State, member: &JoinedMember) -> Option<String> {
+    let id = &member.join_token_id;
+    let record = JoinTokenRecord::find(state, id)?;
+    let is_usable = record.used < record.uses && record.expires > Timestamp::now();
+    is_usable.then(|| format!("it can join again until you run `kumactl revoke join-token {id}`"))
+}
+
+fn warn_of_certificate(state: &State, mesh: &str) -> Option<String> {
+    issues_certificates(state, mesh).then(|| {
+        let remedy = format!("kumactl rotate mesh-ca --mesh {mesh}");
         format!("it can make calls until its certificate expires: if it was stolen, also run `{remedy}`")
-    });
-    let of_gateway = matches!(member.grant, JoinGrant::Gateway { .. }).then(|| {
-        "its disk has the private keys of the gateway: if it was stolen, replace and revoke these certificates"
-            .to_owned()
-    });
-    let revoked = describe(member.grant.mesh(), &member.name);
-    let warnings = warning.into_iter().chain(trusted).chain(certified).chain(of_gateway).collect();
-    (RevokeResponse { revoked, warnings }, records::removal(state, member))
+    })
+}
+
+fn warn_of_stored_keys(grant: &JoinGrant) -> Option<String> {
+    let keys = match grant {
+        JoinGrant::Gateway { .. } => "the private keys of the gateway",
+        JoinGrant::ZoneEgress { .. } => "the credentials for external services",
+        JoinGrant::Workload { .. } | JoinGrant::ZoneIngress { .. } | JoinGrant::Zone { .. } => return None,
+    };
+    Some(format!("its disk has {keys}: if it was stolen, replace and revoke these"))
 }
 
 fn revoke_join_token(state: &State, id: &str) -> Revocation {
@@ -123,7 +183,7 @@ fn revoke_join_token(state: &State, id: &str) -> Revocation {
     if txn.is_empty() && warnings.is_empty() {
         return Err(RevokeError::UnknownJoinToken);
     }
-    Ok((RevokeResponse { revoked: format!("join token {id}"), warnings }, txn))
+    Ok((RevokeResponse::new(format!("join token {id}"), warnings), txn))
 }
 
 /// The new ledger keeps out the members that could still return, and those that a thief of the signing key would forge.
@@ -148,7 +208,7 @@ pub(crate) fn revoke_joins(state: &State, within_seconds: u64, now: Timestamp) -
     ];
     let named =
         recent.iter().map(|(_, it)| format!("{} must join again if it is yours", describe(it.grant.mesh(), &it.name)));
-    Ok((RevokeResponse { revoked, warnings: named.chain(warnings.into_iter().flatten()).collect() }, txn))
+    Ok((RevokeResponse::new(revoked, named.chain(warnings.into_iter().flatten()).collect()), txn))
 }
 
 fn revoke_token(state: &State, text: &str, site: &Site, has_offline_keys: impl Fn(&KeyRing) -> bool) -> Revocation {
@@ -163,7 +223,7 @@ fn revoke_token(state: &State, text: &str, site: &Site, has_offline_keys: impl F
     if id.is_empty() || id.contains(|c: char| c == ',' || c.is_whitespace()) {
         return Err(RevokeError::NoTokenId);
     }
-    let mut response = RevokeResponse { revoked: format!("token {id}"), warnings: Vec::new() };
+    let mut response = RevokeResponse::new(format!("token {id}"), Vec::new());
     if ring.has_revoked(&id, &|key| secret_data(state.get(key)?)) {
         return Ok((response, Txn::new()));
     }
@@ -172,6 +232,9 @@ fn revoke_token(state: &State, text: &str, site: &Site, has_offline_keys: impl F
     let has_unknown_keys = is_for_proxy && *site == Site::Global || has_offline_keys(&ring);
     if !has_unknown_keys && is_signed_elsewhere(state, &ring, text) {
         return Err(RevokeError::ForeignToken);
+    }
+    if let KeyRing::Dataplane { mesh, .. } = &ring {
+        response.warnings.extend(warn_of_certificate(state, mesh));
     }
     if is_for_proxy && matches!(site, Site::Zone { federated: true, .. }) {
         response.warnings.push("if the global control plane has issued the token, revoke it there too".to_owned());

@@ -5,10 +5,10 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use join_client::{JoinRefusal, TrustAnchors};
+use oidc::PlatformVerifier;
 use store::Store;
 use tokio::sync::Semaphore;
 
-use crate::addresses::JoinAddressError;
 use crate::ledger;
 use crate::refusals::RefusedJoins;
 
@@ -44,8 +44,29 @@ pub trait JoinCluster: Send + Sync {
     /// The address and port of this replica's Pod.
     fn pod_address(&self) -> Option<SocketAddr>;
 
-    /// The hosts and ports at which the Service is exposed, and a warning if they may not work or not last.
-    async fn find_addresses(&self) -> Result<(Vec<(String, u16)>, Option<String>), JoinAddressError>;
+    /// Where machines reach the Service.
+    async fn find_addresses(&self) -> Result<ExposedAddresses, ExposureError>;
+}
+
+/// The addresses of a control plane's Service outside its cluster.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ExposedAddresses {
+    pub hosts: Vec<String>,
+    pub port: u16,
+    /// Why the addresses may not work, or not last.
+    pub warning: Option<&'static str>,
+}
+
+/// Why the Service of a control plane has no address for machines.
+#[derive(Debug, thiserror::Error)]
+pub enum ExposureError {
+    #[error("could not read the Service of the control plane ({0}): try again")]
+    Unreadable(Box<dyn std::error::Error + Send + Sync>),
+    #[error("the control plane has no Service with the port dp-server: create one")]
+    NoService,
+    /// With the name of the Service.
+    #[error("the Service {0} has no address yet: wait for its load balancer")]
+    Pending(String),
 }
 
 /// Creates join tokens, and answers the requests of members.
@@ -61,6 +82,7 @@ pub struct JoinService {
     /// The series of the ledger in which this process counts.
     pub(crate) series: String,
     pub(crate) refusals: Arc<RefusedJoins>,
+    pub(crate) platforms: PlatformVerifier,
     server: OnceLock<Box<dyn JoinServer>>,
 }
 
@@ -68,7 +90,15 @@ impl JoinService {
     /// `zone` is `None` on a global control plane. Nobody can join before [`Self::set_server`] is called.
     pub fn new(store: Arc<dyn Store>, zone: Option<&str>, refusals: Arc<RefusedJoins>) -> Self {
         let (zone, series) = (zone.map(str::to_owned), ledger::generate_id());
-        Self { store, zone, turn: Semaphore::new(1), series, refusals, server: OnceLock::new() }
+        Self {
+            store,
+            zone,
+            turn: Semaphore::new(1),
+            series,
+            refusals,
+            platforms: PlatformVerifier::default(),
+            server: OnceLock::new(),
+        }
     }
 
     /// Call it when the server is bound, unless that has no TLS. Only the first call has an effect.

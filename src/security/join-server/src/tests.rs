@@ -2,21 +2,24 @@
 
 use std::sync::LazyLock;
 
-use identity::token::JoinedMember;
+use api_types::MachineRevocation;
+use identity::token::{JoinedMember, PlatformIdentity, PlatformRequirement};
 use jiff::SignedDuration;
 use join_client::messages::RedeemRequest;
 use join_client::{JoinGrant, JoinRefusal, JoinToken, MemberSecret, TrustAnchors};
 use model::kinds::dataplane::{Presence, Registration};
 use model::kinds::zone_insight::ZoneInsight;
+use model::labels::Site;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH};
 use model::{Key, Labels, Spec, Timestamp};
+use oidc::VerifiedPlatformToken;
 use serde_json::json;
 use store::{State, Txn};
 
 use crate::RefusedJoins;
 use crate::records::{self, JoinTokenRecord};
 use crate::redeem::{JoinAttempt, redeem};
-use crate::revoke::revoke_joins;
+use crate::revoke::{revoke_joins, revoke_machine};
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 const HOUR: SignedDuration = SignedDuration::from_hours(1);
@@ -29,7 +32,14 @@ fn anchors(base64: &str) -> TrustAnchors {
 
 /// An attempt from `10.0.0.<host>`.
 fn attempt(host: u8, now: Timestamp) -> JoinAttempt<'static> {
-    JoinAttempt { address: [10, 0, 0, host].into(), now, anchors: &ANCHORS, series: "series", is_in_cluster: false }
+    JoinAttempt {
+        address: [10, 0, 0, host].into(),
+        now,
+        anchors: &ANCHORS,
+        series: "series",
+        is_in_cluster: false,
+        platform_token: None,
+    }
 }
 
 fn store(state: &mut State, key: Key, spec: Spec) {
@@ -50,7 +60,13 @@ fn workload(name: &str) -> JoinGrant {
 }
 
 fn request(token: &JoinToken, name: &str) -> RedeemRequest {
-    RedeemRequest { token: token.clone(), name: name.into(), secret: MemberSecret::generate(), meshes: Vec::new() }
+    RedeemRequest {
+        token: token.clone(),
+        name: name.into(),
+        secret: MemberSecret::generate(),
+        meshes: Vec::new(),
+        platform_token: None,
+    }
 }
 
 fn join(state: &mut State, request: &RedeemRequest) -> Result<JoinedMember, JoinRefusal> {
@@ -148,6 +164,49 @@ fn expired_records_are_collected() {
     let token = token(state, workload("web"), 1);
     join(state, &request(&token, "a")).unwrap();
     assert_eq!([0, 1, 170, 171].map(|hours| records::expired(state, NOW + HOUR * hours).len()), [0, 1, 1, 2]);
+}
+
+#[test]
+fn the_token_of_a_platform_admits_one_machine_and_no_compromised_one() {
+    let state = &mut State::new();
+    let issuer = "https://cloud.example".to_owned();
+    let [web, db] = ["web", "db"].map(|name| {
+        let token = token(state, workload(name), 9);
+        let mut record = JoinTokenRecord::find(state, &token.id()).unwrap();
+        let requirement = json!({"issuer": issuer, "requiredClaims": {}, "machineClaim": "sub"});
+        record.platform = Some(serde_json::from_value::<PlatformRequirement>(requirement).unwrap());
+        let txn = records::put(Txn::new(), state, JoinTokenRecord::key(&token.id()), &record).unwrap();
+        state.apply(&txn, NOW, 1).unwrap();
+        token
+    });
+    let join_as = |state: &mut State, request: &RedeemRequest, machine: &str, fingerprint: &str| {
+        let identity = PlatformIdentity { issuer: issuer.clone(), id: machine.to_owned() };
+        let verified = VerifiedPlatformToken { identity, fingerprint: fingerprint.to_owned(), expires: NOW + HOUR };
+        let attempt = JoinAttempt { platform_token: Some(&verified), ..attempt(1, NOW) };
+        let (_, txn) = redeem(state, request, &attempt).map_err(|refusal| refusal.to_string())?;
+        state.apply(&txn, NOW, 1).unwrap();
+        Ok::<_, String>(())
+    };
+    let first = request(&web, "a");
+    assert!(matches!(join(state, &first), Err(JoinRefusal::PlatformToken(_))));
+    for _ in 0..2 {
+        assert_eq!(join_as(state, &first, "i-1", "t1"), Ok(()));
+    }
+    assert!(join_as(state, &request(&db, "b"), "i-1", "t1").unwrap_err().contains("already admitted"));
+    assert_eq!(join_as(state, &request(&web, "clone"), "i-1", "t2"), Ok(()));
+
+    let machine = MachineRevocation { mesh: "default".into(), name: "a".into(), zone: None, is_compromised: true };
+    let (response, txn) = revoke_machine(state, &machine, &Site::universal_zone("east"), NOW).unwrap();
+    state.apply(&txn, NOW, 1).unwrap();
+    assert!(response.warnings[0].contains("at their platform: clone."), "{response:?}");
+    for token in [&web, &db] {
+        assert!(join_as(state, &request(token, "c"), "i-1", "t3").unwrap_err().contains("was revoked"));
+    }
+    assert_eq!(join_as(state, &request(&web, "c"), "i-2", "t4"), Ok(()));
+    let count_expired = |now| {
+        records::expired(state, now).iter().filter(|(key, _)| key.name.starts_with(records::PLATFORM_PREFIX)).count()
+    };
+    assert_eq!([NOW + HOUR, NOW + HOUR * 2].map(count_expired), [0, 5]);
 }
 
 #[test]

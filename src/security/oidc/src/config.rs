@@ -12,7 +12,7 @@ use settings::{SettingsError, SettingsTree};
 use crate::claims::{ClaimRules, format_scalar};
 use crate::issuer::Issuer;
 use crate::key_cache::KeyCache;
-use crate::provider::{ProviderClient, Registration, parse_secure_url};
+use crate::provider::{ISSUER_URL_REMEDY, ProviderClient, Registration, is_issuer_url};
 use crate::sign_in::SignIn;
 
 /// The prefixes of our own users and groups, and of those of Kubernetes, which also appear in the history.
@@ -124,11 +124,7 @@ fn build_issuer(
     audience: String,
     rules: ClaimRules,
 ) -> Result<Issuer, SettingsError> {
-    require(
-        parse_secure_url(url).is_some() && !url.contains(['?', '#', '@']) && !url.contains("/.well-known/"),
-        format!("{section}.issuer"),
-        "use the HTTPS URL in the claim iss, such as https://login.example.com, without a query or /.well-known",
-    )?;
+    require(is_issuer_url(url), format!("{section}.issuer"), ISSUER_URL_REMEDY)?;
     require(!rules.username_claim.is_empty(), format!("{section}.usernameClaim"), "name a claim, such as email")?;
     for (name, value) in &rules.required {
         require(format_scalar(value).is_some(), format!("{section}.requiredClaims.{name}"), "expected a single value")?;

@@ -37,9 +37,9 @@ impl<'a> Jwt<'a> {
         Some(Self { header, issuer, claims, signed, signature: decode(signature)? })
     }
 
-    /// A missing claim is null.
+    /// A missing claim is null. Dots in the name lead into nested objects.
     pub(crate) fn claim(&self, name: &str) -> &Value {
-        self.claims.get(name).unwrap_or(&Value::Null)
+        find_claim(&self.claims, name).unwrap_or(&Value::Null)
     }
 
     /// The strings in a claim that is missing, a string, or a list of them; `None` for other types.
@@ -50,6 +50,12 @@ impl<'a> Jwt<'a> {
             other => Some(vec![other.as_str()?]),
         }
     }
+}
+
+/// Keys can have dots too, as in `kubernetes.io.namespace`. A longer key wins.
+fn find_claim<'a>(claims: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
+    let find_nested = |(dot, _)| find_claim(claims.get(&name[..dot])?.as_object()?, &name[dot + 1..]);
+    claims.get(name).or_else(|| name.rmatch_indices('.').find_map(find_nested))
 }
 
 pub(crate) fn decode(base64url: &str) -> Option<Vec<u8>> {

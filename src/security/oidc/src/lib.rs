@@ -11,6 +11,7 @@
 //! | `key_cache` | keeps the keys of a provider current |
 //! | `jwt`, `key_set`, `claims` | without I/O: the parts of a token, its signature, and its user |
 //! | `issuer`, `authenticator` | one trusted issuer, and the set of all trusted issuers |
+//! | `platform` | the issuers of the tokens with which machines join |
 //! | `sign_in`, `messages` | the authorization code flow, the device flow and renewal; the bodies of their routes |
 
 mod authenticator;
@@ -22,6 +23,7 @@ mod jwt;
 mod key_cache;
 mod key_set;
 pub mod messages;
+mod platform;
 mod provider;
 mod sign_in;
 #[cfg(test)]
@@ -30,5 +32,6 @@ mod tests;
 pub use authenticator::OidcAuthenticator;
 pub use claims::OidcUser;
 pub use error::{OidcTokenError, ProviderError, SignInError};
+pub use platform::{PlatformVerifier, VerifiedPlatformToken};
 pub use provider::{ProviderClient, ProviderMetadata};
 pub use sign_in::SignIn;

@@ -16,6 +16,10 @@ use crate::error::ProviderError;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
+/// What to do if [`is_issuer_url`] refuses a URL.
+pub(crate) const ISSUER_URL_REMEDY: &str =
+    "use the HTTPS URL in the claim iss, such as https://login.example.com, without a query or /.well-known";
+
 /// What a provider says about itself (OpenID Connect Discovery 1.0, section 3). Issuers for pipelines have only keys.
 #[derive(Clone, Debug, Deserialize)]
 pub struct ProviderMetadata {
@@ -147,8 +151,12 @@ impl ProviderClient {
     }
 }
 
+pub(crate) fn is_issuer_url(url: &str) -> bool {
+    parse_secure_url(url).is_some() && !url.contains(['?', '#', '@']) && !url.contains("/.well-known/")
+}
+
 /// Accepts HTTPS, and HTTP on this machine.
-pub(crate) fn parse_secure_url(text: &str) -> Option<Url> {
+fn parse_secure_url(text: &str) -> Option<Url> {
     Url::parse(text).ok().filter(|url| url.scheme() == "https" || url.scheme() == "http" && is_loopback(url))
 }
 
@@ -164,7 +172,7 @@ async fn send(url: &str, request: RequestBuilder) -> Result<(StatusCode, Vec<u8>
         }
         cause @ ConnectFailure::UnknownCa => ProviderError::misconfigured(
             url,
-            format!("{cause}; put its CA in the setting caFile, or in caCert of a policy"),
+            format!("{cause}; put its CA in the setting caFile, in caCert of a policy, or in --issuer-ca-file"),
         ),
         cause => ProviderError::misconfigured(url, cause),
     };

@@ -81,7 +81,7 @@ fn a_joined_ingress_carries_calls_while_it_is_cut_off_from_its_zone() {
     traffic.assert_lossless("the link returns", Instant::now(), seconds(10));
     until("the replica follows again", || follows(&west));
 
-    west.sh("kumactl revoke machine edge");
+    west.sh("kumactl revoke machine edge --token-only");
     until("the replica is refused", || edge.log("dp").contains("refuses this proxy") && !follows(&west));
     edge.sh("cd lib/kuma-dp/work/replica; test ! -e log");
 }

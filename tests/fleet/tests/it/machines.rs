@@ -7,12 +7,14 @@ mod gateway;
 mod half_a_fleet;
 mod maintenance;
 mod mtls;
+mod platform_tokens;
 mod readiness;
 mod redirection;
 mod reload;
 mod replacement;
 mod service_file;
 mod source_address;
+mod stolen;
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -204,7 +206,7 @@ fn a_token_is_renewed_until_the_machine_is_revoked() {
     assert!(vm.sh(&format!("kuma-dp join {orders} {SERVER}")).ends_with("Ready."));
     traffic.assert_lossless("Envoy connects with the renewed token", restarted, restarted.elapsed());
 
-    cp.sh("kumactl revoke machine vm.example");
+    cp.sh("kumactl revoke machine vm.example --token-only");
     until("the renewal is refused", || vm.log("dp").contains("the token was revoked"));
     until("the machine gets no calls", || caller.call(20001).is_err());
     assert_refused(&vm, &format!("kuma-dp join {orders} {SERVER}"), "revoked");

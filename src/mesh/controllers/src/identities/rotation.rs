@@ -8,7 +8,9 @@
 use std::sync::Arc;
 
 use identity::x509::{CertificatePair, CertificateSubject, Intermediate, X509Error, generate_authority};
-use model::kinds::mesh_trust::rollout::{ROTATING, ROTATION, TrustStage, is_published, predates, time_label};
+use model::kinds::mesh_trust::rollout::{
+    REQUESTED, ROTATING, ROTATION, TrustStage, is_published, predates, time_label,
+};
 use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::kinds::references::{authority_secrets, takes_stored_authority};
 use model::kinds::secret::Secret;
@@ -59,9 +61,10 @@ pub fn check_rotatable(state: &State, identity: &Resource) -> Result<(), NotRota
     if provider.publishes_trust() { Ok(()) } else { Err(NotRotatable::NoTrust) }
 }
 
-/// The last rotation that was requested for a mesh; 0 if there is none.
+/// The last rotation that was requested for a mesh, in all zones or in this one; 0 if there is none.
 pub(super) fn requested(state: &State, mesh: &str) -> i64 {
-    state.get(&Key::global(MESH, mesh)).map_or(0, |mesh| time_label(mesh, ROTATION))
+    let in_all_zones = state.get(&Key::global(MESH, mesh)).map_or(0, |mesh| time_label(mesh, ROTATION));
+    published(state, mesh).map(|trust| time_label(trust, REQUESTED)).fold(in_all_zones, i64::max)
 }
 
 /// Ends an acknowledged stage, and starts a rotation that is due. `current_pem` is the CA of the identity.

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::jwt::Unverified;
+use super::platform::PlatformIdentity;
 
 const PREFIX: &str = "joined-";
 const HASH_BYTES: usize = 16;
@@ -146,6 +147,9 @@ pub struct JoinedMember {
     /// The source address of its join request.
     pub address: Option<IpAddr>,
     pub serial: Option<MemberSerial>,
+    /// Set if it has joined with a token of its platform.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub platform: Option<PlatformIdentity>,
 }
 
 /// The serial number of a membership. A store that has not counted it is older than the member.

@@ -41,7 +41,9 @@ fn suggest_start(state: &State, gateway: &Resource, dataplane: Option<&Resource>
     let is_offline = |name: &str| !state.is_proxy_online(&Key::new(DATAPLANE, mesh, name));
     Some(match join_server::gateway_members(state).find(|it| it.grant == grant && is_offline(&it.name)) {
         Some(JoinedMember { name, .. }) => {
-            format!("start {name:?}, or run `kumactl revoke machine {name} --mesh {mesh}` in that zone if it is gone")
+            format!(
+                "start {name:?}, or run `kumactl revoke machine {name} --mesh {mesh} --token-only` in that zone if it is gone"
+            )
         }
         None => format!("start {:?}, or delete its Dataplane if it is gone", dataplane?.key.name),
     })

@@ -18,7 +18,9 @@ pub(super) fn list_missing(state: &State) -> Vec<Fault> {
     }
     for JoinedMember { name, grant, .. } in join_server::ingress_members(state) {
         if let JoinGrant::ZoneIngress { mesh, .. } = grant {
-            let remedy = format!("start {name:?}, or run `kumactl revoke machine {name} --mesh {mesh}` if it is gone");
+            let remedy = format!(
+                "start {name:?}, or run `kumactl revoke machine {name} --mesh {mesh} --token-only` if it is gone"
+            );
             expected.insert(mesh.clone(), (Key::new(DATAPLANE, &mesh, &name), remedy));
         }
     }
@@ -67,6 +69,7 @@ mod tests {
                 joined: None,
                 address: None,
                 serial: None,
+                platform: None,
             };
             let record = Spec::from_typed(Config { config: serde_json::to_string(&member).unwrap() }).unwrap();
             txn = txn.put(JoinedMember::key("m", name), Labels::new(), record);

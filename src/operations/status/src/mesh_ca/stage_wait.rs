@@ -141,7 +141,7 @@ impl StageWait {
         }
         let waiting = |text: &str, can_skip| Some(Obstacle { text: text.to_owned(), can_skip });
         if copies.iter().any(|(copy, cas)| is_managed_copy(copy) && cas.iter().any(|ca| own.contains(ca))) {
-            return waiting("the global control plane to confirm this for all zones", false);
+            return waiting("the global control plane to confirm this for all zones (run kumactl check there)", false);
         }
         if self.stage == TrustStage::Removing {
             return None;

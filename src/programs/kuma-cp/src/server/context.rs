@@ -16,12 +16,12 @@ use tokio_util::sync::CancellationToken;
 use webhooks::ControlPlaneWebhooks;
 use zones::global::{ConnectedZones, GlobalInstances};
 
-use crate::kubernetes::MachineAccess;
 use crate::readiness::{Part, Readiness};
 use crate::server::certificate_status::{CertificateStatus, REPLACE, ROTATE};
 use crate::server::certificates::{self, server_config};
 use crate::server::client_limits::{Server, SharedLimits};
 use crate::server::group_certificate::GroupCertificate;
+use crate::server::machine_access::MachineAccess;
 use crate::server::quorum::QuorumWatch;
 use crate::settings::{Listener, Settings, StoreSettings, TlsSection};
 use crate::zones::gone_instances::Instances;

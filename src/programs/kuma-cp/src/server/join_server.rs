@@ -13,7 +13,7 @@ use server::tls_files::ServedCertificate;
 use settings::keys;
 
 use crate::dp_server::{ServerNames, read_limited};
-use crate::kubernetes::MachineAccess;
+use crate::server::machine_access::MachineAccess;
 use crate::settings::{Listener, Mode, Settings};
 
 /// Tells the API about this server, and returns the routes to add to it.

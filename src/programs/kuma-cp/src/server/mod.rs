@@ -10,6 +10,7 @@ pub(crate) mod connection_balancer;
 pub(crate) mod context;
 pub(crate) mod group_certificate;
 mod join_server;
+pub(crate) mod machine_access;
 pub(crate) mod proxy_mover;
 pub(crate) mod quorum;
 pub(crate) mod startup;

@@ -16,12 +16,14 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::proxy::JoinedProxy;
+use super::revocation::wait_for_revocation;
 use super::rules::watcher;
 use super::service::{DataplaneFile, LocalDataplane};
 use super::state::{INCOMPLETE, StateDir};
 use super::systemd::SystemdUnit;
 use super::{account, network};
 use crate::credentials::command_line::JOIN_TOKEN_VARIABLE;
+use crate::envoy::stream_status::StreamStatus;
 use crate::generation::Generation;
 use crate::machine::private_files::{PRIVATE, write};
 use crate::machine::{capabilities, is_own_address};
@@ -103,7 +105,9 @@ async fn run_generation(state: &StateDir, mut proxy: JoinedProxy, flags: RunFlag
         rules: proxy.flags.transparent_proxy.then(|| Arc::new(RulesMonitor::new(state.rules_status_file()))),
         redirect_request: proxy.secures_instance_addresses().then(|| (state.redirect_request_file(), ports)),
         serves_containers: proxy.has_docker,
+        stream: StreamStatus::default(),
     };
+    let closed = link.stream.closed.subscribe();
     let outdated = Arc::clone(&link.replicas_changed);
     let load = || async move {
         let log = |error: &anyhow::Error| tracing::error!(error = format!("{error:#}"), "could not renew the token");
@@ -129,6 +133,7 @@ async fn run_generation(state: &StateDir, mut proxy: JoinedProxy, flags: RunFlag
     tokio::select! {
         ended = Box::pin(crate::run::run(flags, log_level, link)) => ended,
         failed = Generation::current().while_serving(CancellationToken::new(), renew) => failed,
+        revoked = Box::pin(wait_for_revocation(state, closed)) => Err(revoked.into()),
     }
 }
 

@@ -1,8 +1,10 @@
 //! `kuma-dp join`. Each step can be repeated, so the same command completes a join that was interrupted.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use join_client::messages::PlatformToken;
 use join_client::{JoinError, JoinToken, Membership};
 use nix::unistd::{User, geteuid};
 
@@ -84,6 +86,7 @@ async fn set_up(
     mut user: Option<User>,
     as_unit: bool,
 ) -> Result<(JoinPlan, Option<User>, bool)> {
+    let platform_token = flags.platform_token_file.as_deref().map(read_platform_token).transpose()?;
     let unit = SystemdUnit::new(state);
     if as_unit {
         unit.check()?;
@@ -102,7 +105,8 @@ async fn set_up(
     plan.survey.iter().for_each(|survey| survey.print(proxy, &plan.dataplane, user.as_ref()));
     state.prepare(user.as_ref()).with_context(|| format!("could not prepare {}", state.path().display()))?;
 
-    let (membership, is_new) = act_as(user.as_ref(), obtain_membership(state, token, proxy, is_running)).await?;
+    let obtain = obtain_membership(state, token, platform_token, proxy, is_running);
+    let (membership, is_new) = act_as(user.as_ref(), obtain).await?;
     let is_same = |previous: &PreviousJoin| {
         previous.proxy == *proxy && previous.file_text.as_ref() == plan.file.as_ref().map(|file| &file.text)
     };
@@ -117,6 +121,7 @@ async fn set_up(
         let is_unfinished = proxy.flags.transparent_proxy && (!was_transparent || state.is_join_unfinished());
         let save = async {
             state.save_membership(&membership)?;
+            state.set_membership_ending(false);
             state.set_join_unfinished(is_unfinished)?;
             state.request_ports(&plan.dataplane)
         };
@@ -235,13 +240,29 @@ fn read_token(flags: &JoinFlags) -> Result<JoinToken> {
     };
     let token: JoinToken = text.trim().parse()?;
     ensure!(token.grant.zone().is_none(), JoinError::WrongKind(token.grant));
-    Ok(token)
+    match (&token.platform_audience, &flags.platform_token_file) {
+        (Some(audience), None) => bail!(
+            "this join token needs a token of the machine's platform: request one for the audience {audience}, and pass it with \
+             --platform-token-file"
+        ),
+        (None, Some(_)) => {
+            bail!("--platform-token-file: this join token was generated without --issuer, so remove the flag")
+        }
+        _ => Ok(token),
+    }
+}
+
+fn read_platform_token(path: &Path) -> Result<PlatformToken> {
+    let text = std::fs::read_to_string(path)
+        .with_context(|| format!("--platform-token-file: could not read {}", path.display()))?;
+    Ok(PlatformToken(text.trim().to_owned()))
 }
 
 /// The stored membership if it came from this token and has this name, else a new one. Also returns whether it is new.
 async fn obtain_membership(
     state: &StateDir,
     token: &JoinToken,
+    platform_token: Option<PlatformToken>,
     proxy: &JoinedProxy,
     is_running: bool,
 ) -> Result<(Membership, bool)> {
@@ -267,7 +288,7 @@ async fn obtain_membership(
             // On a clone, leaving would revoke the original.
             let (name, mesh) = (&stored.name, stored.grant.mesh());
             eprintln!(
-                "Warning: the previous name stays valid. Unless this machine is a clone, run `kumactl revoke machine {name} --mesh {mesh}`."
+                "Warning: the previous name stays valid. Unless this machine is a clone, run `kumactl revoke machine {name} --mesh {mesh} --token-only`."
             );
         } else if is_same_token {
             return match tokio::time::timeout(RENEW_TIMEOUT, stored.renew()).await {
@@ -277,7 +298,7 @@ async fn obtain_membership(
             };
         }
     }
-    let joined = join_client::join_machine(token, &proxy.name, &state.secret()?).await?;
+    let joined = join_client::join_machine(token, platform_token, &proxy.name, &state.secret()?).await?;
     if let Some(zone) = expected_zone {
         ensure!(zone == joined.zone, "this machine has already joined zone {zone:?}: run `kuma-dp leave` first");
     }

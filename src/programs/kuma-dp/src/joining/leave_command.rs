@@ -31,7 +31,7 @@ pub(crate) async fn run(flags: &LeaveFlags) -> Result<()> {
         read => read?,
     };
     let (name, mesh) = proxy.as_ref().map_or(("NAME", "MESH"), |proxy| (&proxy.name, proxy.mesh()));
-    let revoke = format!("kumactl revoke machine {name} --mesh {mesh}");
+    let revoke = format!("kumactl revoke machine {name} --mesh {mesh} --token-only");
     // Callers move to other instances while the proxy still answers.
     let outcome = match deregister(&state).await {
         Ok(true) => "Its token is revoked, and its Dataplane is deleted.".to_owned(),
@@ -65,7 +65,8 @@ pub(crate) async fn run(flags: &LeaveFlags) -> Result<()> {
 async fn deregister(state: &StateDir) -> Result<bool> {
     account::act_as(state.user()?.as_ref(), async {
         let Some(membership) = state.membership()? else { return Ok(false) };
-        membership.leave().await?;
+        state.set_membership_ending(true);
+        membership.leave().await.inspect_err(|_| state.set_membership_ending(false))?;
         Ok(true)
     })
     .await

@@ -10,6 +10,7 @@ mod preflight;
 mod proxy;
 mod report;
 mod requests;
+pub(crate) mod revocation;
 pub(crate) mod rules;
 mod service;
 mod state;

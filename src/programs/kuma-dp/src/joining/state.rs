@@ -36,6 +36,7 @@ const RULES_STATUS: &str = "rules.json";
 const WATCHER_LOCK: &str = "rules.lock";
 const CREDENTIALS: &str = "credentials";
 const SECRET: &str = "secret.json";
+const ENDING: &str = "ending";
 const WORK: &str = "work";
 /// The output of a proxy that was started with `--background`.
 const LOG: &str = "proxy.log";
@@ -131,13 +132,18 @@ impl StateDir {
 
     /// Root must do this as the user of the proxy.
     pub(super) fn set_join_unfinished(&self, is_unfinished: bool) -> Result<()> {
-        let path = self.unfinished_join_file();
-        match (self.is_join_unfinished(), is_unfinished) {
-            (false, true) => write(&path, b""),
-            (true, false) => {
-                std::fs::remove_file(&path).with_context(|| format!("could not delete {}", path.display()))
-            }
-            _ => Ok(()),
+        set_marker(&self.unfinished_join_file(), is_unfinished)
+    }
+
+    /// Whether `leave` is ending the stored membership, and will drain the proxy itself.
+    pub(super) fn is_membership_ending(&self) -> bool {
+        self.credential(ENDING).symlink_metadata().is_ok()
+    }
+
+    /// Root must do this as the user of the proxy. A failure only costs the drain, so a full disk does not stop the command.
+    pub(super) fn set_membership_ending(&self, is_ending: bool) {
+        if let Err(error) = set_marker(&self.credential(ENDING), is_ending) {
+            tracing::warn!("the proxy may stop without draining: {error:#}");
         }
     }
 
@@ -344,6 +350,15 @@ fn hand_over(path: &Path, user: &User) -> std::io::Result<()> {
         path.read_dir()?.try_for_each(|entry| hand_over(&entry?.path(), user))?;
     }
     lchown(path, Some(user.uid.as_raw()), Some(user.gid.as_raw()))
+}
+
+/// Creates or deletes an empty file.
+fn set_marker(path: &Path, exists: bool) -> Result<()> {
+    match (path.symlink_metadata().is_ok(), exists) {
+        (false, true) => write(path, b""),
+        (true, false) => std::fs::remove_file(path).with_context(|| format!("could not delete {}", path.display())),
+        _ => Ok(()),
+    }
 }
 
 fn whole_file() -> libc::flock {

@@ -14,6 +14,7 @@ use nix::unistd::{User, geteuid};
 
 use super::account;
 use super::proxy::JoinedProxy;
+use super::revocation::REVOKED_EXIT_CODE;
 use super::service::LocalDataplane;
 use super::state::StateDir;
 use crate::machine::private_files::write_public;
@@ -178,6 +179,7 @@ ExecStart={program} run --state-dir {directory}
 ExecReload=
 ExecReload={program} reload --pid $MAINPID
 ReadWritePaths={directory}
+RestartPreventExitStatus={REVOKED_EXIT_CODE}
 "
     ))
 }

@@ -24,6 +24,9 @@ pub(crate) struct JoinFlags {
     /// Open file with the token
     #[arg(long, hide = true)]
     pub(crate) token_fd: Option<i32>,
+    /// File with an OpenID Connect token of this machine's platform, if the join token was generated with --issuer
+    #[arg(long, value_name = "FILE")]
+    pub(crate) platform_token_file: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) proxy: ProxyFlags,
     /// Name of the Dataplane, unique in the mesh [default: the host name]

@@ -3,9 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::ArgPredicate;
 use clap::{ArgGroup, Args, Subcommand};
 use model::registry::{DATAPLANE, ZONE};
 
+use super::rotate::RotateFlags;
 use super::values::duration;
 use crate::names::{Subject, aliases};
 
@@ -37,11 +39,11 @@ pub(crate) struct JoinTokenFlags {
     /// mesh of the proxy
     #[arg(short = 'm', long, default_value = "default")]
     pub(crate) mesh: String,
-    /// how many machines may join with the token
-    #[arg(long, default_value_t = 1)]
-    pub(crate) uses: u32,
-    /// how long the join token will be valid
-    #[arg(long, default_value = "1h", value_parser = duration)]
+    /// how many machines may join with the token; default: 1, or any number with --issuer
+    #[arg(long)]
+    pub(crate) uses: Option<u32>,
+    /// how long the join token will be valid; with --issuer, the default is a year
+    #[arg(long, default_value = "1h", default_value_if("issuer", ArgPredicate::IsPresent, "8760h"), value_parser = duration)]
     pub(crate) valid_for: Duration,
     /// lifetime of the token that a machine or zone gets and renews; it can be offline for nearly this long
     #[arg(long, default_value = "720h", value_parser = duration)]
@@ -49,6 +51,28 @@ pub(crate) struct JoinTokenFlags {
     /// HOST[:PORT] at which the control plane is reached, can be repeated; default: all its replicas
     #[arg(long, value_delimiter = ',')]
     pub(crate) address: Vec<String>,
+    #[command(flatten)]
+    pub(crate) platform: PlatformFlags,
+}
+
+/// The flags for machines that join with the token of their platform.
+#[derive(Debug, Args)]
+pub(crate) struct PlatformFlags {
+    /// admit only machines with an OpenID Connect token of this issuer; the join token is then no secret
+    #[arg(long, value_name = "URL", requires = "claim", conflicts_with = "zone")]
+    pub(crate) issuer: Option<String>,
+    /// a claim that this token must have, such as the machine's project; dots lead into nested claims; can be repeated
+    #[arg(long, value_name = "NAME=VALUE", requires = "issuer")]
+    pub(crate) claim: Vec<String>,
+    /// the claim that identifies one machine, so that it can be revoked
+    #[arg(long, value_name = "NAME", default_value = "sub", requires = "issuer")]
+    pub(crate) machine_claim: String,
+    /// the audience that this token must have; default: a new one that nothing else uses
+    #[arg(long, requires = "issuer")]
+    pub(crate) audience: Option<String>,
+    /// PEM file with the CA of the issuer; default: the CAs of the control plane's system
+    #[arg(long, value_name = "FILE", requires = "issuer")]
+    pub(crate) issuer_ca_file: Option<PathBuf>,
 }
 
 /// `revoke`.
@@ -60,7 +84,9 @@ pub(crate) enum RevokeCommand {
         /// name of the zone
         name: String,
     },
-    /// Disconnect a machine that has joined, revoke all its tokens and delete its Dataplane; ask its zone
+    /// Cut off a machine that has joined: revoke its tokens and certificates, and wait until all zones refuse it
+    ///
+    /// Its zone replaces the CA that has signed these certificates. Other machines lose no call.
     #[command(aliases = aliases("machine", &[Subject::Kind(DATAPLANE)]))]
     Machine {
         /// name of its Dataplane
@@ -68,6 +94,14 @@ pub(crate) enum RevokeCommand {
         /// mesh of its Dataplane
         #[arg(short = 'm', long, default_value = "default")]
         mesh: String,
+        /// its zone, if you ask the global control plane
+        #[arg(long)]
+        zone: Option<String>,
+        /// for a machine that is gone, and was not stolen: revoke its tokens and delete its Dataplane, but keep the CA
+        #[arg(long, conflicts_with_all = ["skip_unreachable", "timeout"])]
+        token_only: bool,
+        #[command(flatten)]
+        rotation: RotateFlags,
     },
     /// Revoke a join token; machines that have joined with it stay
     JoinToken {

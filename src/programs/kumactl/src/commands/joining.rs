@@ -4,23 +4,35 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use api_types::{JoinTokenRequest, JoinTokenResponse, RevokeRequest, RevokeResponse};
+use api_types::{
+    CertificateRevocation, JoinTokenRequest, JoinTokenResponse, MachineRevocation, RevokeRequest, RevokeResponse,
+};
+use identity::token::PlatformRequirement;
 use join_client::{JoinGrant, JoinToken};
 use model::registry::DATAPLANE;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::cli::{JoinTokenFlags, RevokeCommand};
+use super::rotate::follow_zone_rotation;
+use crate::cli::{JoinTokenFlags, PlatformFlags, RevokeCommand, RotateFlags};
 use crate::client::{ApiError, Client, is_unknown_path};
 use crate::names::Subject;
 use crate::resources;
+
+/// The number of uses of a join token that any number of machines may use.
+pub(super) const UNLIMITED_USES: u32 = u32::MAX;
+
+const OPEN_CONNECTIONS: &str = "Its open HTTP connections are closed within about a minute. Its TCP connections and running streams \
+    end when its kuma-dp learns of the revocation. If the thief is root there, restart the proxies that it may call to end these.";
 
 /// Prints the command that joins. All other output goes to standard error.
 ///
 /// # Errors
 /// If the flags name no grant, or the control plane returns an error.
 pub(crate) async fn generate(flags: JoinTokenFlags, client: &Client) -> Result<()> {
-    let JoinTokenFlags { mesh, replica, uses, .. } = flags;
+    let JoinTokenFlags { mesh, replica, .. } = flags;
+    let platform = read_requirement(flags.platform)?;
+    let uses = flags.uses.unwrap_or(if platform.is_some() { UNLIMITED_USES } else { 1 });
     let grant = match (flags.zone, flags.workload, flags.gateway) {
         (Some(zone), ..) => JoinGrant::Zone { zone },
         (.., Some(gateway)) => JoinGrant::Gateway { mesh, gateway },
@@ -37,12 +49,17 @@ pub(crate) async fn generate(flags: JoinTokenFlags, client: &Client) -> Result<(
         credential_valid_for_seconds: seconds(flags.credential_valid_for)
             .context("--credential-valid-for is too long")?,
         addresses: flags.address,
+        platform,
     };
     let JoinTokenResponse { token, warnings } = post(client, "/tokens/join", &request).await?;
     let token: JoinToken = token.parse()?;
     warn(&warnings);
     let JoinToken { grant, expires, addresses, .. } = &token;
-    let times = if uses == 1 { "once".to_owned() } else { format!("{uses} times") };
+    let times = match uses {
+        1 => "once".to_owned(),
+        UNLIMITED_USES => "any number of times".to_owned(),
+        _ => format!("{uses} times"),
+    };
     eprintln!("Join token {} for {grant} can be used {times} until {expires}.", token.id());
     let hint = match grant {
         JoinGrant::Workload { .. } => " Add --service-port PORT if the workload is called.",
@@ -50,8 +67,31 @@ pub(crate) async fn generate(flags: JoinTokenFlags, client: &Client) -> Result<(
         _ => "",
     };
     eprintln!("Run this command on the new machine, which must reach {}.{hint}", addresses.join(" or "));
-    println!("{} join {token}", grant.program());
+    match &token.platform_audience {
+        Some(audience) => {
+            eprintln!(
+                "It is no secret. First write a token of the platform for the audience {audience} to the file platform.token."
+            );
+            println!("{} join {token} --platform-token-file platform.token", grant.program());
+        }
+        None => println!("{} join {token}", grant.program()),
+    }
     Ok(())
+}
+
+/// Reads `--issuer` and its flags; `None` without it.
+fn read_requirement(flags: PlatformFlags) -> Result<Option<PlatformRequirement>> {
+    let Some(issuer) = flags.issuer else { return Ok(None) };
+    let mut required_claims = BTreeMap::new();
+    for flag in &flags.claim {
+        let (name, value) = flag.split_once('=').with_context(|| format!("--claim {flag}: expected NAME=VALUE"))?;
+        if required_claims.insert(name.to_owned(), value.to_owned()).is_some() {
+            bail!("--claim {name} is given twice: create a join token for each value");
+        }
+    }
+    let ca_cert = flags.issuer_ca_file.map(std::fs::read_to_string).transpose().context("--issuer-ca-file")?;
+    let audience = flags.audience.unwrap_or_default();
+    Ok(Some(PlatformRequirement { issuer, ca_cert, audience, required_claims, machine_claim: flags.machine_claim }))
 }
 
 /// Reads the flags `--label KEY=VALUE` and `--label KEY`. The control plane validates the keys and values.
@@ -73,7 +113,10 @@ fn parse_labels(flags: &[String]) -> Result<BTreeMap<String, Option<String>>> {
 pub(crate) async fn revoke(command: RevokeCommand, client: &Client) -> Result<()> {
     let request = match command {
         RevokeCommand::Zone { name } => RevokeRequest::Zone(name),
-        RevokeCommand::Machine { name, mesh } => RevokeRequest::Machine { mesh, name },
+        RevokeCommand::Machine { name, mesh, zone, token_only, rotation } => {
+            let machine = MachineRevocation { mesh, name, zone, is_compromised: !token_only };
+            return revoke_machine(&machine, &rotation, client).await;
+        }
         RevokeCommand::JoinToken { token } if token.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
             RevokeRequest::JoinToken(token)
         }
@@ -84,16 +127,41 @@ pub(crate) async fn revoke(command: RevokeCommand, client: &Client) -> Result<()
             RevokeRequest::Token(std::fs::read_to_string(file).context("could not read the file with the token")?)
         }
     };
-    let response = post(client, "/tokens/revoke", &request).await;
-    if let (Err(error), RevokeRequest::Machine { mesh, name }) = (&response, &request)
-        && error.is::<ApiError>()
-    {
-        bail!("{error}{}", resources::suggest(Subject::Kind(DATAPLANE), mesh, name, client).await);
+    send_revocation(&request, client).await.map(drop)
+}
+
+async fn send_revocation(request: &RevokeRequest, client: &Client) -> Result<RevokeResponse> {
+    let response: RevokeResponse = post(client, "/tokens/revoke", request).await?;
+    println!("revoked {}", response.revoked);
+    warn(&response.warnings);
+    Ok(response)
+}
+
+async fn revoke_machine(machine: &MachineRevocation, flags: &RotateFlags, client: &Client) -> Result<()> {
+    let MachineRevocation { mesh, name, zone, .. } = machine;
+    let response = match send_revocation(&RevokeRequest::Machine(machine.clone()), client).await {
+        Err(error) if error.is::<ApiError>() => {
+            bail!("{error}{}", resources::suggest(Subject::Kind(DATAPLANE), mesh, name, client).await)
+        }
+        response => response?,
+    };
+    match response.certificates {
+        None => Ok(()),
+        Some(CertificateRevocation::Obstacles(obstacles)) => bail!(
+            "the certificates of the machine ARE STILL VALID, because their CA cannot be rotated:\n{}",
+            obstacles.join("\n")
+        ),
+        Some(CertificateRevocation::Rotation(rotation)) => {
+            println!(
+                "Its certificates are valid until its zone has replaced the CA. That continues if you interrupt this command."
+            );
+            follow_zone_rotation(mesh, zone.as_deref(), rotation, flags, client).await?;
+            let except =
+                if flags.skip_unreachable { ", except at skipped proxies and zones until they reconnect" } else { "" };
+            println!("Machine {name:?} can open no connection{except}. {OPEN_CONNECTIONS}");
+            Ok(())
+        }
     }
-    let RevokeResponse { revoked, warnings } = response?;
-    println!("revoked {revoked}");
-    warn(&warnings);
-    Ok(())
 }
 
 fn warn(warnings: &[String]) {

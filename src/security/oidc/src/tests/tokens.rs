@@ -1,12 +1,13 @@
 //! Which tokens are accepted, also when the provider changes its keys or fails.
 
 use futures::future::join_all;
+use identity::token::PlatformRequirement;
 use jiff::Timestamp;
 use serde_json::json;
 
 use super::fake_provider::{FakeProvider, Signer, merge};
 use crate::messages::OidcGrant;
-use crate::{ProviderError, SignInError};
+use crate::{OidcTokenError, PlatformVerifier, ProviderError, SignInError};
 
 const ACCEPTED: &str = "oidc:a@corp/mesh-system:authenticated";
 
@@ -138,4 +139,35 @@ async fn a_code_gives_tokens_only_with_their_nonce() {
     };
     assert!(exchange("mine").await.is_ok());
     assert!(matches!(exchange("other").await, Err(SignInError::Nonce)));
+}
+
+#[tokio::test]
+async fn the_token_of_a_platform_needs_nested_claims_and_identifies_a_machine() {
+    let signer = Signer::new("1");
+    let provider = FakeProvider::start(&signer).await;
+    let claims = merge(provider.claims(), &json!({"cloud.io": {"project": {"id": 42}, "instance": "i-1"}}));
+    let requirement = PlatformRequirement {
+        issuer: claims["iss"].as_str().unwrap().to_owned(),
+        ca_cert: None,
+        audience: "kuma".to_owned(),
+        required_claims: [("cloud.io.project.id".to_owned(), "42".to_owned())].into(),
+        machine_claim: "cloud.io.instance".to_owned(),
+    };
+    let verifier = PlatformVerifier::default();
+    assert!(verifier.check_requirement(&requirement).await.is_empty());
+    let first = verifier.verify(&requirement, &signer.sign(&claims)).await.unwrap();
+    assert_eq!(first.identity.id, "i-1");
+    let with_other_signature = verifier.verify(&requirement, &signer.sign(&claims)).await.unwrap();
+    assert_eq!(with_other_signature.fingerprint, first.fingerprint);
+
+    let of_other_project = merge(claims.clone(), &json!({"cloud.io": {"project": {"id": 43}, "instance": "i-1"}}));
+    let refusal = verifier.verify(&requirement, &signer.sign(&of_other_project)).await;
+    assert_eq!(refusal, Err(OidcTokenError::RequiredClaim("cloud.io.project.id".to_owned())));
+    assert_eq!(verifier.verify(&requirement, &Signer::new("1").sign(&claims)).await, Err(OidcTokenError::Signature));
+
+    let for_everybody = PlatformRequirement { required_claims: [].into(), ..requirement.clone() };
+    let with_typo = PlatformRequirement { issuer: format!("{}/typo", requirement.issuer), ..requirement };
+    for (invalid, field) in [(for_everybody, "platform.requiredClaims"), (with_typo, "platform.issuer")] {
+        assert!(verifier.check_requirement(&invalid).await.to_string().contains(field), "{field}");
+    }
 }

@@ -17,6 +17,8 @@ pub const TRUST_ZONES: &str = "trust.kuma.io/zones";
 /// On a Mesh: the last requested rotation. On a MeshTrust: the last completed one. On the Secrets of a CA: the one that
 /// generated it. A rotation is named by its Unix time.
 pub const ROTATION: &str = "trust.kuma.io/rotation";
+/// On a MeshTrust: the last rotation that its zone has requested for itself, because a machine was revoked there.
+pub const REQUESTED: &str = "trust.kuma.io/requested";
 /// On a Mesh: until this Unix time, stages do not wait for zones and proxies that cannot answer.
 pub const SKIP_UNTIL: &str = "trust.kuma.io/skip-until";
 /// How long a request to skip holds, in seconds. It must not apply to a later change, so after that stages wait again.
@@ -101,7 +103,7 @@ pub fn predates(resource: &Resource, rotation: i64) -> bool {
 
 /// Whether only the control plane writes this label.
 pub fn is_rollout_label(key: &str) -> bool {
-    [ROTATION, SKIP_UNTIL, ROTATING, STAGE, ACKNOWLEDGED, TRUSTED_ZONE].contains(&key)
+    [ROTATION, REQUESTED, SKIP_UNTIL, ROTATING, STAGE, ACKNOWLEDGED, TRUSTED_ZONE].contains(&key)
 }
 
 /// Gives these labels their `stored` values in what a user writes, as for a status. Returns a warning for each other value.

@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use join_client::JoinGrant;
 
 use crate::cli::Format;
+use crate::commands::joining::UNLIMITED_USES;
 use crate::output::table::Fit::{Always, Optional};
 use crate::output::table::table;
 use crate::output::{ago, date, optional, variant_name};
@@ -25,7 +26,11 @@ pub(super) fn format_tokens(list: &JoinTokenList, format: Format, now: Timestamp
             token.id,
             optional(token.grant.as_ref().map(format_grant)),
             variant_name(token.state),
-            format!("{}/{}", token.used, token.uses),
+            if token.uses == UNLIMITED_USES {
+                token.used.to_string()
+            } else {
+                format!("{}/{}", token.used, token.uses)
+            },
             ago(Some(token.created), now),
             optional(token.creator.as_ref().map(|creator| &creator.user)),
             optional(token.creator.as_ref().and_then(|creator| creator.address)),

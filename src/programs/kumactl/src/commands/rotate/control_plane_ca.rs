@@ -39,7 +39,8 @@ pub(crate) async fn run(flags: &RotateFlags, server: &ApiServer, api_timeout: Du
     }
     let (skips, last) = (flags.skip_unreachable, ((first, 0), Instant::now()));
     let mut rotation = Rotation { server, api_timeout, skips, first, last, skipped: BTreeMap::new() };
-    let outcome = progress::follow(flags, async || rotation.step().await).await;
+    let outcome =
+        progress::follow(flags, "the command again", async || rotation.step().await).await.map(|end| println!("{end}"));
     for (name, why) in &rotation.skipped {
         println!("Skipped {name}: {why}");
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use api_types::{MeshRotationReport, MeshRotationStart, UnappliedList, UnreachablePeer};
 use model::FaultReason::{CaRenewalFailed, IdentityNotReady, MissingTrust, WaitingForTrust};
 use model::kinds::mesh_trust::rollout::{TrustStage, fulfills};
@@ -13,21 +13,63 @@ use crate::client::Client;
 use crate::output::faults::format_faults;
 
 pub(super) async fn run(mesh: &str, resume: bool, flags: &RotateFlags, client: &Client) -> Result<()> {
-    let path = format!("/meshes/{mesh}/_ca-rotation");
-    let request = async |resume: bool, skips: bool| -> Result<MeshRotationStart> {
-        let path = format!("{path}?resume={resume}&skipUnreachable={skips}");
-        client.post(&path, &serde_json::json!({})).await?.decode()
-    };
-    let requested = request(resume, flags.skip_unreachable).await?;
+    let requested = request(mesh, resume, flags.skip_unreachable, client).await?;
     let verb = if requested.started { "Started" } else { "Following" };
     println!("{verb} the CA rotation of mesh {mesh:?}. It continues if you interrupt this command.");
-    follow(flags, async || {
+    println!("{}", follow_rotation(mesh, &requested, flags, client, |_| {}).await?);
+    Ok(())
+}
+
+/// Follows the rotation that one zone has started for itself. `zone` is its name if the client asks the global control plane.
+///
+/// # Errors
+/// If the rotation fails, or after the timeout.
+pub(crate) async fn follow_zone_rotation(
+    mesh: &str,
+    zone: Option<&str>,
+    rotation: i64,
+    flags: &RotateFlags,
+    client: &Client,
+) -> Result<()> {
+    if flags.skip_unreachable {
+        let command = format!("kumactl rotate mesh-ca --mesh {mesh} --resume --skip-unreachable");
+        request(mesh, true, true, client)
+            .await
+            .with_context(|| format!("the rotation waits for all proxies until you run `{command}`"))?;
+    }
+    let select_zone = |report: &mut MeshRotationReport| {
+        report.rotation = rotation;
+        report.zones.retain(|name, _| name.is_empty() || Some(name.as_str()) == zone);
+        if report.zones.is_empty() {
+            report
+                .obstacles
+                .push("the control plane has no MeshTrust of that zone: follow the rotation in the zone".to_owned());
+        }
+    };
+    follow_rotation(mesh, &MeshRotationStart { rotation, started: true }, flags, client, select_zone).await.map(drop)
+}
+
+async fn request(mesh: &str, resume: bool, skips: bool, client: &Client) -> Result<MeshRotationStart> {
+    let path = format!("/meshes/{mesh}/_ca-rotation?resume={resume}&skipUnreachable={skips}");
+    client.post(&path, &serde_json::json!({})).await?.decode()
+}
+
+/// `narrow` removes from each report what does not concern the rotation. Returns the text of its end.
+async fn follow_rotation(
+    mesh: &str,
+    requested: &MeshRotationStart,
+    flags: &RotateFlags,
+    client: &Client,
+    narrow: impl Fn(&mut MeshRotationReport),
+) -> Result<String> {
+    follow(flags, &format!("`kumactl rotate mesh-ca --mesh {mesh} --resume`"), async || {
         let faults = client.fetch("/faults").await?;
-        let report = client.fetch(&format!("{path}?rotation={}", requested.rotation)).await?;
-        let progress = progress(mesh, &requested, &report, &faults, flags.skip_unreachable);
+        let mut report = client.fetch(&format!("/meshes/{mesh}/_ca-rotation?rotation={}", requested.rotation)).await?;
+        narrow(&mut report);
+        let progress = progress(mesh, requested, &report, &faults, flags.skip_unreachable);
         if flags.skip_unreachable && matches!(progress, Progress::Done(_)) {
             // Later changes wait for everybody again.
-            request(true, false).await?;
+            request(mesh, true, false, client).await?;
         }
         Ok(progress)
     })

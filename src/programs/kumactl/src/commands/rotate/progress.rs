@@ -25,18 +25,20 @@ pub(super) enum Progress {
 }
 
 /// Calls `poll` until the rotation ends. Its errors are printed and retried, because the leader may be changing.
+/// Returns the text of its end. `resume` is the command that continues after a timeout.
 ///
 /// # Errors
 /// If the rotation fails, or after the timeout.
-pub(super) async fn follow(flags: &RotateFlags, mut poll: impl AsyncFnMut() -> Result<Progress>) -> Result<()> {
+pub(super) async fn follow(
+    flags: &RotateFlags,
+    resume: &str,
+    mut poll: impl AsyncFnMut() -> Result<Progress>,
+) -> Result<String> {
     let started = Instant::now();
     let (mut shown_stage, mut shown_details, mut shown_at) = (String::new(), String::new(), started);
     loop {
         let (stage, waiting_for) = match poll().await {
-            Ok(Progress::Done(text)) => {
-                println!("{text}");
-                return Ok(());
-            }
+            Ok(Progress::Done(text)) => return Ok(text),
             Ok(Progress::Failed(why)) => bail!(why),
             Ok(Progress::Waiting { stage, waiting_for }) => (stage, waiting_for),
             Err(error) if error.is::<DecodeError>() => return Err(error),
@@ -45,7 +47,7 @@ pub(super) async fn follow(flags: &RotateFlags, mut poll: impl AsyncFnMut() -> R
         let details = first_lines(waiting_for.iter().map(|who| format!("  {}", who.trim_start())));
         if started.elapsed() >= flags.timeout {
             let text = format!(
-                "the rotation is not complete after {:?}; run the command again to resume it\n{stage}\n{details}",
+                "the rotation is not complete after {:?}; run {resume} to resume it\n{stage}\n{details}",
                 flags.timeout
             );
             return Err(NotEverywhere::Late(text.trim_end().to_owned()).into());

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use join_server::{JoinAddressError, JoinCluster};
+use join_server::{ExposedAddresses, ExposureError, JoinCluster};
 use kubernetes_client::{ApiError, Collection, KubernetesApi};
 use kubernetes_convert::objects::{NodeView, ServiceView};
 use settings::keys;
@@ -67,28 +67,23 @@ impl JoinCluster for MachineAccess {
         self.pod_address
     }
 
-    async fn find_addresses(&self) -> Result<(Vec<(String, u16)>, Option<String>), JoinAddressError> {
-        let unavailable =
-            |error: ApiError| JoinAddressError::NotExposed(format!("could not read the Service ({error}): try again"));
+    async fn find_addresses(&self) -> Result<ExposedAddresses, ExposureError> {
+        let unavailable = |error: ApiError| ExposureError::Unreadable(error.into());
         let service = match self.find_service(SERVICE_SUFFIX).await.map_err(unavailable)? {
             Some(service) => service,
-            None => self.find_service("").await.map_err(unavailable)?.ok_or(JoinAddressError::Unknown)?,
+            None => self.find_service("").await.map_err(unavailable)?.ok_or(ExposureError::NoService)?,
         };
         let nodes = match service.spec.service_type.as_str() {
             "NodePort" => self.api.list(&Collection::new("/api/v1/nodes")).await.map_err(unavailable)?.items,
             _ => Vec::new(),
         };
-        let (addresses, warning) = list_addresses(&service, &nodes)?;
-        Ok((addresses, warning.map(str::to_owned)))
+        list_addresses(&service, &nodes)
     }
 }
 
-/// Hosts and ports, and a warning about them.
-type Addresses = (Vec<(String, u16)>, Option<&'static str>);
-
 /// Where a Service exposes the port for proxies.
-fn list_addresses(service: &ServiceView, nodes: &[NodeView]) -> Result<Addresses, JoinAddressError> {
-    let port = service.spec.ports.iter().find(|port| port.name == "dp-server").ok_or(JoinAddressError::Unknown)?;
+fn list_addresses(service: &ServiceView, nodes: &[NodeView]) -> Result<ExposedAddresses, ExposureError> {
+    let port = service.spec.ports.iter().find(|port| port.name == "dp-server").ok_or(ExposureError::NoService)?;
     let (hosts, port, warning): (Vec<_>, _, _) = match (service.spec.service_type.as_str(), port.node_port) {
         ("LoadBalancer", _) => (service.status.addresses().collect(), port.port, None),
         ("NodePort", Some(node_port)) => {
@@ -99,12 +94,9 @@ fn list_addresses(service: &ServiceView, nodes: &[NodeView]) -> Result<Addresses
         _ => (service.spec.addresses().collect(), port.port, Some(NOT_EXPOSED)),
     };
     if hosts.is_empty() {
-        let name = &service.metadata.name;
-        return Err(JoinAddressError::NotExposed(format!(
-            "the Service {name} has no address yet: wait for its load balancer"
-        )));
+        return Err(ExposureError::Pending(service.metadata.name.clone()));
     }
-    Ok((hosts.into_iter().map(|host| (host.to_owned(), port)).collect(), warning))
+    Ok(ExposedAddresses { hosts: hosts.into_iter().map(str::to_owned).collect(), port, warning })
 }
 
 #[cfg(test)]
@@ -129,7 +121,8 @@ mod tests {
             let spec = json!({"type": service_type, "clusterIP": "10.96.0.9", "ports": ports});
             let service =
                 from_value(json!({"spec": spec, "status": {"loadBalancer": {"ingress": balancers}}})).unwrap();
-            let expected = expected.map(|(host, port, warning)| (vec![(host.to_owned(), port)], warning));
+            let expected =
+                expected.map(|(host, port, warning)| ExposedAddresses { hosts: vec![host.to_owned()], port, warning });
             assert_eq!(list_addresses(&service, &nodes).ok(), expected, "{service_type}");
         }
     }
