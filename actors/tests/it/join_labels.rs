@@ -35,6 +35,7 @@ async fn join(world: &World, labels: BTreeMap<String, Option<String>>) -> String
         address: None,
         serial: None,
         platform: None,
+        invited_by: Vec::new(),
     };
     let record = Spec::from_typed(Config { config: serde_json::to_string(&member).unwrap() }).unwrap();
     world.store.commit(Txn::new().put(key, Labels::new(), record)).await.unwrap();

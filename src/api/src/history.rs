@@ -191,6 +191,8 @@ fn restrict(call: &Call, filter: &HistoryFilter, entry: &mut HistoryEntry) {
         filter.readable.admits(&NamedResource { kind: others.kind.clone(), mesh: mesh.clone(), name: String::new() })
     });
     if call.user.is_anonymous() {
-        (entry.author, entry.address) = (None, None);
+        entry.author = None;
+        entry.token = None;
+        entry.address = None;
     }
 }

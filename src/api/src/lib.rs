@@ -22,6 +22,7 @@
 //! | `editing` | the states of policies, and the manifests and schemas for an editor |
 //! | `admin` | `/raft`, and the rotation of the CAs of meshes and of the control plane |
 //! | `tokens`, `joining` | tokens, their revocation, and the paths under `/join` on the ports for proxies and zones |
+//! | `users` | revokes users, and lets them in again |
 //! | `web` | the files of the web interface, single sign-on, and the permissions of its user |
 //! | `permissions` | the rights of a user, and the reason for a decision |
 //! | `meta` | the identity of the control plane, its settings, and the kinds that it serves |
@@ -49,6 +50,7 @@ mod status;
 mod streams;
 mod tokens;
 mod traffic;
+mod users;
 mod web;
 mod writes;
 
@@ -56,6 +58,6 @@ pub use ::server::http::Connection;
 pub use local_token::LocalToken;
 pub use request::auth::{administrators_only, dataplane_readers_only};
 pub use server::router::router;
-pub use settings::{GuiSettings, Settings};
+pub use settings::{GuiSettings, Settings, ValidityLimit};
 pub use state::ApiState;
 pub use state::preview::{ObjectAdmission, ObjectRefusal, PreviewSettings};

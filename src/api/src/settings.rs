@@ -28,6 +28,15 @@ pub struct GuiSettings {
     pub links: BTreeMap<&'static str, String>,
 }
 
+/// The longest lifetime of one type of token.
+#[derive(Clone, Copy, Debug)]
+pub struct ValidityLimit {
+    /// `None` means no limit.
+    pub max: Option<Duration>,
+    /// The path of the setting, for errors.
+    pub setting: &'static str,
+}
+
 /// Kuma's `apiServer.*` settings, and a few others that affect the API.
 #[derive(Clone, Debug)]
 pub struct Settings {
@@ -67,6 +76,12 @@ pub struct Settings {
     pub issue_dataplane_tokens: bool,
     /// `multizone.global.kds.auth.zoneToken.enableIssuer`.
     pub issue_zone_tokens: bool,
+    /// `apiServer.authn.tokens.maxValidity`.
+    pub user_token_validity: ValidityLimit,
+    /// `dpServer.authn.dpProxy.dpToken.maxValidity`.
+    pub dataplane_token_validity: ValidityLimit,
+    /// `multizone.global.kds.auth.zoneToken.maxValidity`.
+    pub zone_token_validity: ValidityLimit,
     /// `store.unsafeDelete`: meshes with dataplanes and connected zones can be deleted.
     pub unsafe_delete: bool,
     /// `store.type`, shown by `/gui`.
@@ -97,6 +112,10 @@ impl Settings {
             ("traces", keys::GUI_LINKS_TRACES),
         ];
         let links = links.map(|(name, key)| (name, tree.get(key).to_owned()));
+        let read_limit = |key: settings::Setting<Duration>| ValidityLimit {
+            max: Some(tree.get(key)).filter(|max| !max.is_zero()),
+            setting: key.path(),
+        };
         Self {
             site: tree.site(),
             read_timeout: Some(tree.get(keys::API_READ_TIMEOUT)).filter(|limit| !limit.is_zero()),
@@ -121,6 +140,9 @@ impl Settings {
             issue_user_tokens: tree.get(keys::USER_TOKEN_ENABLE_ISSUER),
             issue_dataplane_tokens: tree.get(keys::DP_TOKEN_ENABLE_ISSUER),
             issue_zone_tokens: tree.get(keys::ZONE_TOKEN_ENABLE_ISSUER),
+            user_token_validity: read_limit(keys::USER_TOKEN_MAX_VALIDITY),
+            dataplane_token_validity: read_limit(keys::DP_TOKEN_MAX_VALIDITY),
+            zone_token_validity: read_limit(keys::ZONE_TOKEN_MAX_VALIDITY),
             unsafe_delete: tree.get(keys::STORE_UNSAFE_DELETE),
             store_type: StoreType::from_name(tree.store_type()),
             system_namespace: tree.get(keys::SYSTEM_NAMESPACE).to_owned(),

@@ -1,14 +1,16 @@
-//! Issues tokens for users, dataplanes and zones.
+//! Issues tokens for users, dataplanes and zones, and records who has asked for them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use api_types::{IssuedTokenList, JoinTokenRequest, TokenSubject};
 use controllers::mesh_defaults::lacks_signing_key;
 use identity::token::{
     Claims, DEFAULT_VALIDITY_HOURS, DataplaneClaims, KeyRing, SigningKeyError, UserClaims, ZoneClaims, expiry, issue,
     token_id,
 };
 use jiff::SignedDuration;
+use join_server::issued;
 use model::input::{Successors, unknown_keys};
 use model::kinds::duration::GoDuration;
 use model::labels::{GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, WORKLOAD, ZONE};
@@ -25,7 +27,8 @@ use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::resources::{mesh_defaults, sources};
 use crate::response::errors::Problem;
-use crate::response::text;
+use crate::response::{json, text};
+use crate::settings::ValidityLimit;
 
 const INVALID: &str = "Invalid request";
 const TITLE: &str = "Could not issue a token";
@@ -92,7 +95,7 @@ pub(crate) async fn dataplane(call: Call) -> Answer {
             format!("must have {ZONE} for a zone proxy or a gateway, or the token would be valid in all zones"),
         );
     }
-    let valid_for = validity(&request.valid_for, &mut faults);
+    let valid_for = choose_validity(&request.valid_for, call.settings().dataplane_token_validity, &mut faults);
     refuse(faults)?;
     call.permissions.check(&Right::new(AccessVerb::GenerateDataplaneToken, &request.mesh))?;
     if has_tag(LISTENER_ZONE_EGRESS)
@@ -117,7 +120,8 @@ pub(crate) async fn dataplane(call: Call) -> Answer {
     if call.settings().site.is_federated_zone() {
         ensure_own_key(&call, &request.mesh).await?;
     }
-    signed(call, KeyRing::dataplane(&request.mesh), claims, valid_for.unwrap_or(TEN_YEARS)).await
+    let DataplaneClaims { mesh, name, workload, tags, .. } = claims.clone();
+    issue_recorded(call, TokenSubject::Dataplane { mesh, name, workload, tags }, claims, valid_for).await
 }
 
 /// Whether a token for this name or workload can run a stored zone egress or gateway, which needs no tag.
@@ -156,13 +160,13 @@ pub(crate) async fn zone(call: Call) -> Answer {
     let request = read::<ZoneRequest>(&call)?;
     check_zone_token(&call, &request.zone)?;
     let mut faults = Violations::new();
-    let valid_for = validity(&request.valid_for, &mut faults);
+    let valid_for = choose_validity(&request.valid_for, call.settings().zone_token_validity, &mut faults);
     refuse(faults)?;
     allowed(call.settings().issue_zone_tokens)?;
     let scope = request.scope.filter(|scope| !scope.is_empty());
     let scope = scope.unwrap_or_else(|| vec![ZoneClaims::CONTROL_PLANE_SCOPE.to_owned()]);
     let claims = ZoneClaims { zone: request.zone, scope: Some(scope) };
-    signed(call, KeyRing::Zone, claims, valid_for.unwrap_or(TEN_YEARS)).await
+    issue_recorded(call, TokenSubject::Zone { name: claims.zone.clone() }, claims, valid_for).await
 }
 
 /// Checks that the user may issue a token for this zone, and may read what its holder receives.
@@ -185,7 +189,12 @@ pub(crate) async fn user(call: Call) -> Answer {
     if request.name.is_empty() {
         faults.add("name", "cannot be empty");
     }
+    if let Some(prefix) = call.settings().oidc.find_user_prefix(&request.name) {
+        let remedy = "choose a name without it, or let the user run `kumactl login`";
+        faults.add("name", format!("has the prefix {prefix:?} of the users of an OpenID Connect provider: {remedy}"));
+    }
     let valid_for = validity(&request.valid_for, &mut faults).unwrap_or(SignedDuration::ZERO);
+    check_validity("validFor", valid_for, call.settings().user_token_validity, &mut faults);
     if request.valid_for.is_empty() {
         faults.add("validFor", "cannot be empty");
     } else if valid_for.is_zero() {
@@ -200,8 +209,20 @@ pub(crate) async fn user(call: Call) -> Answer {
             .map_err(|denied| denied.explain("because the token is for another user or group"))?;
     }
     allowed(call.settings().issue_user_tokens)?;
-    signed(call, KeyRing::User, UserClaims { name: request.name, groups: request.groups }, valid_for).await
+    issued::check_user(&call.api.store.snapshot(), &request.name, None)
+        .map_err(|revoked| Problem::invalid_field(TITLE, "name", revoked.to_string()))?;
+    let subject = TokenSubject::User { name: request.name.clone(), groups: request.groups.clone().unwrap_or_default() };
+    issue_recorded(call, subject, UserClaims { name: request.name, groups: request.groups }, valid_for).await
 }
+
+/// `GET /tokens/issued`. The list needs a quorum, because an outdated one would hide the tokens of a thief.
+pub(crate) async fn list(call: Call) -> Answer {
+    let state = call.acknowledged_state().await?;
+    Ok(json::response(&IssuedTokenList { items: issued::list_tokens(&state, Timestamp::now()) }))
+}
+
+/// A longer token fits into the headers of no request. The limit also bounds the size of its record.
+const TOKEN_LEN_MAX: usize = 32 << 10;
 
 /// How long a request waits for a signing key.
 const KEY_LIMIT: Duration = Duration::from_secs(5);
@@ -232,6 +253,32 @@ fn validity(text: &str, faults: &mut Violations) -> Option<SignedDuration> {
     }
 }
 
+/// The validity of a dataplane or zone token: that in the text, or else ten years or the limit.
+fn choose_validity(text: &str, limit: ValidityLimit, faults: &mut Violations) -> SignedDuration {
+    let Some(requested) = validity(text, faults) else {
+        return limit.max.and_then(|max| max.try_into().ok()).map_or(TEN_YEARS, |max| TEN_YEARS.min(max));
+    };
+    check_validity("validFor", requested, limit, faults);
+    requested
+}
+
+/// Applies the limit of dataplane or zone tokens to a join token, which gives its holder such a token.
+pub(crate) fn check_join_token_validity(call: &Call, request: &JoinTokenRequest) -> Result<(), Problem> {
+    let settings = call.settings();
+    let limit = request.grant.zone().map_or(settings.dataplane_token_validity, |_| settings.zone_token_validity);
+    let mut faults = Violations::new();
+    check_validity("validForSeconds", SignedDuration::from_secs(request.valid_for_seconds.into()), limit, &mut faults);
+    refuse(faults)
+}
+
+/// Adds a violation if the validity in a field is above the limit.
+fn check_validity(field: &str, requested: SignedDuration, limit: ValidityLimit, faults: &mut Violations) {
+    if let Some(max) = limit.max.filter(|max| Duration::try_from(requested).is_ok_and(|requested| requested > *max)) {
+        let remedy = format!("choose a shorter lifetime, or raise the setting {}", limit.setting);
+        faults.add(field, format!("must be at most {}: {remedy}", GoDuration::from(max)));
+    }
+}
+
 fn refuse(faults: Violations) -> Result<(), Problem> {
     faults.into_result().map_err(|faults| Problem::invalid(INVALID, faults))
 }
@@ -257,19 +304,34 @@ pub(crate) async fn state_with_key(call: &Call, ring: &KeyRing) -> Result<Snapsh
     }
 }
 
-/// Signs the token on a blocking thread, because RSA takes milliseconds.
-async fn signed<C: Claims + Send + 'static>(call: Call, ring: KeyRing, claims: C, valid_for: SignedDuration) -> Answer {
+/// Signs a token, and returns it only when its record is stored.
+async fn issue_recorded<C: Claims + Send + 'static>(
+    call: Call,
+    subject: TokenSubject,
+    claims: C,
+    valid_for: SignedDuration,
+) -> Answer {
+    let ring = issued::select_key_ring(&subject);
     let state = state_with_key(&call, &ring).await?;
     call.check_credential(&state)?;
     let grants = serde_json::json!(claims);
+    let with_key = state.clone();
     let sign = move || {
-        let key = join_server::find_signing_key(&state, &ring).map_err(|e| match e {
+        let key = join_server::find_signing_key(&with_key, &ring).map_err(|e| match e {
             SigningKeyError::NotFound(missing) => Problem::signing_key_missing(missing.to_string()),
             SigningKeyError::Key(error) => Problem::internal(TITLE, error),
         })?;
         issue(&claims, valid_for, &key, Timestamp::now()).map_err(|e| Problem::internal(TITLE, e))
     };
+    // RSA takes milliseconds.
     let token = tokio::task::spawn_blocking(sign).await.map_err(|e| Problem::internal(TITLE, e))??;
+    if token.len() > TOKEN_LEN_MAX {
+        let why = format!("the token would have more than {TOKEN_LEN_MAX} bytes: use fewer groups or tags");
+        return Err(Problem::invalid_because(TITLE, why));
+    }
+    let recorded = issued::record_token(&state, &token, subject, call.describe_creator(&state));
+    let (key, txn) = recorded.map_err(|error| Problem::internal(TITLE, error))?;
+    call.commit(txn).await?.map_err(|error| Problem::from_commit(TITLE, &key, &error))?;
     let issued = format!("token {} expires {:.0}: {grants}", token_id(&token), expiry(&token).unwrap_or_default());
     Ok(with_detail(text::response(token), issued))
 }

@@ -1,6 +1,6 @@
 //! `POST /tokens/join`: creates a join token.
 
-use api_types::{JoinTokenCreator, JoinTokenRequest, JoinTokenResponse};
+use api_types::{JoinTokenRequest, JoinTokenResponse};
 use identity::token::JoinGrant;
 use join_server::NewJoinToken;
 use model::Timestamp;
@@ -14,7 +14,9 @@ use crate::resources::sources;
 use crate::response::errors::Problem;
 use crate::response::joining::JOIN_TOKEN_TITLE;
 use crate::response::json;
-use crate::tokens::{check_zone_token, ensure_own_key, names_stored_key_holder, state_with_key};
+use crate::tokens::{
+    check_join_token_validity, check_zone_token, ensure_own_key, names_stored_key_holder, state_with_key,
+};
 
 pub(crate) async fn generate(call: Call) -> Answer {
     let mut request: JoinTokenRequest = call.json_body()?;
@@ -31,6 +33,7 @@ pub(crate) async fn generate(call: Call) -> Answer {
     {
         sources::check_received_keys(&call, grant.mesh())?;
     }
+    check_join_token_validity(&call, &request)?;
     let state = call.acknowledged_state().await?;
     call.api.joining.check_token_request(&state, &request).await?;
     if call.settings().site.is_federated_zone() {
@@ -42,7 +45,7 @@ pub(crate) async fn generate(call: Call) -> Answer {
     if !draft.uncovered_hosts().is_empty() && add_names(&call, draft.uncovered_hosts()).await? {
         draft.mark_hosts_covered();
     }
-    let creator = JoinTokenCreator { user: call.user.name.clone(), address: call.address };
+    let creator = call.describe_creator(&state);
     let NewJoinToken { token, warnings, key, txn } = draft.finish(&state, creator, Timestamp::now())?;
     call.commit(txn).await?.map_err(|error| Problem::from_commit(JOIN_TOKEN_TITLE, &key, &error))?;
     let issued = format!("join token {} for {grant}, uses: {}, expires {:.0}", token.id(), request.uses, token.expires);

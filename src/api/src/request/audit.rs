@@ -49,6 +49,8 @@ pub(crate) struct AuditLine {
     key: Option<Key>,
     address: Option<IpAddr>,
     user: User,
+    /// The ID of the user token.
+    token: Option<String>,
     status: Option<StatusCode>,
     revision: Option<u64>,
     detail: Option<String>,
@@ -56,8 +58,9 @@ pub(crate) struct AuditLine {
 }
 
 impl AuditLine {
-    /// `None` if the request is not audited. `path` is without the base path, and `user` is `None` for an invalid credential.
-    pub(crate) fn begin(request: &Request, path: &str, user: Option<&User>) -> Option<Self> {
+    /// `None` if the request is not audited. `path` is without the base path, and `author` is the user with the ID of their token,
+    /// or `None` for an invalid credential.
+    pub(crate) fn begin(request: &Request, path: &str, author: Option<(&User, Option<&str>)>) -> Option<Self> {
         let (method, key) = (request.method(), key_in(path));
         let reads_secrets = SECRET_READS.contains(&path) || key.as_ref().is_some_and(|key| key.kind.admin_only);
         // A sign-in writes its own line, because only its result names the user.
@@ -67,7 +70,8 @@ impl AuditLine {
             path: short_reason(&path),
             key,
             address: client_address(request.extensions()),
-            user: user.cloned().unwrap_or_else(User::anonymous),
+            user: author.map_or_else(User::anonymous, |(user, _)| user.clone()),
+            token: author.and_then(|(_, token)| token).map(|id| short_reason(&id)),
             status: None,
             revision: None,
             detail: None,
@@ -94,7 +98,7 @@ impl AuditLine {
             (_, Some(_)) if self.status == Some(StatusCode::OK) => "update",
             (_, Some(_)) => "write",
             (_, None) if self.path == "/apply" => "write",
-            (_, None) if self.path == "/tokens/revoke" => "revoke",
+            (_, None) if ["/tokens/revoke", "/users/revoke"].contains(&&*self.path) => "revoke",
             (_, None) if self.path.starts_with("/tokens/") => "issue",
             (_, None) => "administer",
         }
@@ -113,6 +117,7 @@ impl AuditLine {
         tracing::info!(
             target: AUDIT_LOG,
             author = is_accountable.then_some(self.user.name.as_str()),
+            token = self.token.as_deref(),
             address = self.address.map(tracing::field::display),
             action,
             resource,

@@ -3,14 +3,15 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use api_types::{LOCAL_TOKEN_PREFIX, StoreType};
+use api_types::{JoinTokenCreator, LOCAL_TOKEN_PREFIX, StoreType};
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use http::uri::Authority;
 use http::{HeaderMap, Uri, header};
-use identity::token::{KeyRing, UserClaims, Validator, secret_data};
+use identity::token::{KeyRing, UserClaims, Validator, secret_data, token_id};
 use identity::{LocalRequest, User};
+use join_server::issued::{self, RevokedUserError};
 use model::{Key, Timestamp};
 use oidc::{OidcTokenError, OidcUser};
 use rbac::{AccessVerb, Right};
@@ -33,7 +34,11 @@ pub(crate) enum Credential {
     None,
     Localhost,
     LocalToken,
-    Token(Arc<str>),
+    /// A user token. Its `id` is `None` if it was signed offline without one.
+    Token {
+        text: Arc<str>,
+        id: Option<Arc<str>>,
+    },
     /// A token of an OpenID Connect provider.
     Oidc {
         expires: Timestamp,
@@ -43,12 +48,35 @@ pub(crate) enum Credential {
     },
 }
 
+impl Credential {
+    /// The ID of a user token.
+    pub(crate) fn token_id(&self) -> Option<&str> {
+        if let Self::Token { id, .. } = self { id.as_deref() } else { None }
+    }
+
+    /// Whether `kumactl revoke user` applies. Nobody can lock the local administrator out.
+    fn is_revocable(&self) -> bool {
+        matches!(self, Self::Token { .. } | Self::Oidc { .. } | Self::Certificate { .. })
+    }
+
+    /// Refuses a revoked user, and a token that one has issued. Returns the keys that must stay absent.
+    fn check_user(&self, user: &User, state: &store::State) -> Result<Vec<Key>, RevokedUserError> {
+        if self.is_revocable() { issued::check_user(state, &user.name, self.token_id()) } else { Ok(Vec::new()) }
+    }
+}
+
 /// The user of a request: that of its token, otherwise the administrator if the request can only come from a trusted program on
 /// this machine, otherwise the user of its client certificate, otherwise the anonymous user.
 ///
 /// # Errors
-/// When the bearer token is invalid, or the certificate has expired since the handshake.
+/// When the bearer token is invalid, the certificate has expired since the handshake, or the user is revoked.
 pub(crate) fn user(api: &ApiState, request: &Request) -> Result<(User, Credential), Problem> {
+    let (user, credential) = identify(api, request)?;
+    credential.check_user(&user, &api.store.snapshot())?;
+    Ok((user, credential))
+}
+
+fn identify(api: &ApiState, request: &Request) -> Result<(User, Credential), Problem> {
     let token = read_bearer(request.headers());
     if let Some(token) = token.filter(|token| !token.starts_with(LOCAL_TOKEN_PREFIX)) {
         return identify_by_token(api, token);
@@ -105,8 +133,10 @@ pub(crate) async fn fetch_missing_key(api: &ApiState, headers: &HeaderMap) {
 
 /// The user of a token from a provider, or of one of our own.
 fn identify_by_token(api: &ApiState, token: &str) -> Result<(User, Credential), Problem> {
-    let as_own = || {
-        validate_token(api, &api.store.snapshot(), token, &|_| {}).map(|user| (user, Credential::Token(token.into())))
+    let as_own = || -> Result<_, Problem> {
+        let user = validate_token(api, &api.store.snapshot(), token, &|_| {})?;
+        let id = Some(token_id(token)).filter(|id| !id.is_empty()).map(Arc::from);
+        Ok((user, Credential::Token { text: token.into(), id }))
     };
     match api.settings.oidc.authenticate(token, Timestamp::now()) {
         Ok(OidcUser { user, expires }) => Ok((user, Credential::Oidc { expires })),
@@ -178,9 +208,10 @@ pub(crate) fn has_several_hosts(headers: &HeaderMap) -> bool {
 /// A layer for other servers that lets only administrators pass.
 pub async fn administrators_only(State(api): State<Arc<ApiState>>, request: Request, next: Next) -> Response {
     fetch_missing_key(&api, request.headers()).await;
-    let user = user(&api, &request).map(|(user, _)| user);
-    let line = AuditLine::begin(&request, request.uri().path(), user.as_ref().ok());
-    let permissions = user.map(|user| api.settings.load_permissions(&user, &api.store.snapshot()));
+    let found = user(&api, &request);
+    let author = found.as_ref().ok().map(|(user, credential)| (user, credential.token_id()));
+    let line = AuditLine::begin(&request, request.uri().path(), author);
+    let permissions = found.map(|(user, _)| api.settings.load_permissions(&user, &api.store.snapshot()));
     let response = match permissions.and_then(|it| Ok(it.check_administrator()?)) {
         Ok(()) => next.run(request).await,
         Err(problem) => problem.into(),
@@ -209,7 +240,7 @@ impl Call {
     /// Checks the token and the roles of the user again, with every revocation that was acknowledged so far. This comes before a change, and before
     /// a secret is shown: the replica may be behind its group, and the client may have sent its body slowly.
     pub(crate) async fn confirm_token(&self) -> Result<(), Problem> {
-        if !matches!(self.credential, Credential::Token(_)) && self.permissions.sources().is_empty() {
+        if !self.credential.is_revocable() && self.permissions.sources().is_empty() {
             return Ok(());
         }
         self.check_credential(&*self.acknowledged_state().await?)
@@ -220,22 +251,29 @@ impl Call {
         self.api.store.caught_up().await.map_err(|e| Problem::from_read(&e))
     }
 
-    /// Sets the user as the author of a transaction. It then fails if their token or role is revoked before it is applied.
+    /// Sets the user as the author of a transaction. It then fails if they, their token or their role are revoked before it is applied.
     pub(crate) fn authorize(&self, txn: Txn) -> Result<Txn, Problem> {
         let (state, read) =
             (self.api.store.snapshot(), RefCell::new(Vec::from_iter(self.permissions.sources().clone())));
         self.check_same_roles(&state)?;
-        if let Credential::Token(token) = &self.credential {
-            validate_token(&self.api, &state, token, &|key| read.borrow_mut().push(key.clone()))?;
+        read.borrow_mut().extend(self.credential.check_user(&self.user, &state)?);
+        if let Credential::Token { text, .. } = &self.credential {
+            validate_token(&self.api, &state, text, &|key| read.borrow_mut().push(key.clone()))?;
         }
         Ok(read.into_inner().into_iter().fold(txn, |txn, key| txn.require_as_in(&state, key)).by(&self.user.name))
     }
 
-    /// Returns an error if the user has a token that is not valid in this state, a certificate that has expired, or other roles.
+    /// The user as the creator of a new token.
+    pub(crate) fn describe_creator(&self, state: &store::State) -> JoinTokenCreator {
+        issued::describe_creator(state, &self.user.name, self.address, self.credential.token_id().map(str::to_owned))
+    }
+
+    /// Returns an error if in this state the user is revoked, or has an invalid token, an expired certificate or other roles.
     pub(crate) fn check_credential(&self, state: &store::State) -> Result<(), Problem> {
         self.check_same_roles(state)?;
+        self.credential.check_user(&self.user, state)?;
         match &self.credential {
-            Credential::Token(token) => validate_token(&self.api, state, token, &|_| {}).map(drop),
+            Credential::Token { text, .. } => validate_token(&self.api, state, text, &|_| {}).map(drop),
             Credential::Certificate { expires } if *expires < Timestamp::now() => Err(Problem::unauthenticated()),
             Credential::Oidc { expires } if *expires <= Timestamp::now() => {
                 Err(OidcTokenError::Expired(*expires).into())

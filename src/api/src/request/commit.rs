@@ -58,6 +58,6 @@ impl Call {
 
     fn write_origin(&self) -> WriteOrigin<'_> {
         let via = self.param("name").is_empty().then_some(self.path.as_str());
-        WriteOrigin { author: &self.user.name, address: self.address, via }
+        WriteOrigin { author: &self.user.name, token: self.credential.token_id(), address: self.address, via }
     }
 }

@@ -20,6 +20,11 @@ use crate::response::errors::Problem;
 /// A page ends early when it has so many bytes.
 const PAGE_LEN_MAX: usize = 16 << 20;
 
+/// Tells the author of an export that it is no complete backup.
+const KEYS_LEFT_OUT: HeaderValue = HeaderValue::from_static(
+    r#"299 - "generated private keys are left out, because only administrators of the whole control plane may read them""#,
+);
+
 const TITLE: &str = "Could not retrieve resources";
 
 /// `GET /meshes/{mesh}/things` and `GET /things`.
@@ -107,5 +112,9 @@ async fn page(call: Call, kind: Kind, form: ItemForm) -> Answer {
         len += item.len();
         items.push(item);
     }
-    Ok(with_warnings(with_revision(paging::answer(&call, &items, page.total, next), state.revision()), &live))
+    let mut response = with_revision(paging::answer(&call, &items, page.total, next), state.revision());
+    if kind == registry::SECRET && !call.permissions.is_administrator() {
+        response.headers_mut().append(header::WARNING, KEYS_LEFT_OUT);
+    }
+    Ok(with_warnings(response, &live))
 }

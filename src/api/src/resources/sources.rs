@@ -10,8 +10,8 @@ use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::kinds::htpasswd;
 use model::kinds::mesh_http_route::MeshHttpRoute;
 use model::kinds::references::{
-    authority_secrets_of, connection_field, has_own_authority, identity_of_authority_secret, redact_inline_keys,
-    secrets_read_for, source_fields,
+    authority_secrets_of, connection_field, has_own_authority, identity_of_authority_secret, is_generated_key,
+    is_signing_key_name, redact_inline_keys, secrets_read_for, source_fields,
 };
 use model::kinds::secret::Secret;
 use model::kinds::zone_insight::ZoneInsight;
@@ -35,6 +35,12 @@ fn check_local_source(call: &Call, field: &str) -> Result<(), Problem> {
     Ok(call.permissions.check_administrator().map_err(|denied| denied.explain(&why))?)
 }
 
+/// Refuses to show or set a key with which the control plane signs, except for an administrator. Its holder would outlast any revocation.
+fn check_generated_key(call: &Call) -> Result<(), Problem> {
+    let why = "because the control plane signs with the private key in this Secret";
+    Ok(call.permissions.check_administrator().map_err(|denied| denied.explain(why))?)
+}
+
 /// Refuses a spec with sources that its author may not use. Whether they exist does not matter.
 pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state: &State) -> Result<(), Problem> {
     for field in source_fields(spec) {
@@ -56,6 +62,9 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
             DataSourceType::File | DataSourceType::EnvVar => check_local_source(call, field.path)?,
             DataSourceType::InsecureInline | DataSourceType::Unknown(_) => {}
         }
+    }
+    if is_signing_key_name(key) || state.get(key).is_some_and(|stored| is_generated_key(stored)) {
+        check_generated_key(call)?;
     }
     check_connection(call, spec)?;
     check_key_holder(call, &key.mesh, labels, spec)?;
@@ -163,8 +172,11 @@ fn may_see_keys(call: &Call, resource: &Resource) -> bool {
 }
 
 /// A resource as the client may see it: without the private keys that stand in it, unless [`may_see_keys`], and
-/// without the settings of a zone, unless it may see those of control planes.
+/// without the settings of a zone, unless it may see those of control planes. A generated key is refused as a whole.
 pub(crate) fn redact_for_client<'a>(call: &Call, resource: &'a Resource) -> Result<Cow<'a, Resource>, Problem> {
+    if is_generated_key(resource) {
+        check_generated_key(call)?;
+    }
     if let Some(insight) = resource.spec::<ZoneInsight>()
         && !call.permissions.allows(&Right { zone: &resource.key.name, ..Right::new(AccessVerb::ViewControlPlane, "") })
     {

@@ -1,5 +1,6 @@
 //! The errors of join tokens and revocations as responses.
 
+use join_server::issued::RevokedUserError;
 use join_server::{JoinTokenError, RevokeError};
 
 use crate::response::errors::Problem;
@@ -21,7 +22,7 @@ impl From<RevokeError> for Problem {
     fn from(error: RevokeError) -> Self {
         match error {
             RevokeError::NoMesh => Self::invalid_field(REVOKE_TITLE, "mesh", error.to_string()),
-            RevokeError::UnknownMachine { .. } | RevokeError::UnknownZone(_) | RevokeError::UnknownJoinToken => {
+            RevokeError::UnknownMachine { .. } | RevokeError::UnknownZone(_) | RevokeError::UnknownJoinToken | RevokeError::UnknownTokenId => {
                 Self::not_found_because(REVOKE_TITLE, error.to_string())
             }
             RevokeError::NoZone
@@ -33,5 +34,11 @@ impl From<RevokeError> for Problem {
             | RevokeError::ForeignList(_) => Self::invalid_because(REVOKE_TITLE, error.to_string()),
             RevokeError::Internal(cause) => Self::internal(REVOKE_TITLE, cause),
         }
+    }
+}
+
+impl From<RevokedUserError> for Problem {
+    fn from(error: RevokedUserError) -> Self {
+        Self { detail: model::shortened(error.to_string()), ..Self::unauthenticated() }
     }
 }

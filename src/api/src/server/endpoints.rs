@@ -198,6 +198,11 @@ fn token_routes(routes: &mut Routes) {
         .description("The body has one of the fields `zone`, `machine`, `joinToken`, `token` and `joins`.")
         .body::<RevokeRequest>()
         .returns::<RevokeResponse>();
+    routes
+        .get("/tokens/issued", Needs::Administrator, tokens::list)
+        .summary("List the user, dataplane and zone tokens that were issued")
+        .returns::<api_types::IssuedTokenList>();
+    crate::users::add(routes);
 }
 
 fn certificate_routes(routes: &mut Routes) {

@@ -104,7 +104,8 @@ async fn authenticate(State(api): State<Arc<ApiState>>, mut request: Request, ne
     let name = found.as_ref().ok().map(|(user, _)| user.name.as_str());
     Span::current().record("route", route.as_deref()).record("user", name);
     let path = template(&api, request.uri().path());
-    let line = route.and_then(|_| AuditLine::begin(&request, &path, found.as_ref().ok().map(|(user, _)| user)));
+    let author = found.as_ref().ok().map(|(user, credential)| (user, credential.token_id()));
+    let line = route.and_then(|_| AuditLine::begin(&request, &path, author));
     let (user, credential) = match found {
         Ok(found) => found,
         Err(problem) => return AuditLine::finish(line, problem.into()),

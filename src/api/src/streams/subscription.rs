@@ -116,7 +116,7 @@ impl Subscription {
         self.call
             .check_same_roles(&state)
             .map_err(|_| StreamEndReason::Gone.because("your roles have changed; list again"))?;
-        let message = "the token or certificate has expired or was revoked; sign in with a new one";
+        let message = "the token or certificate has expired, or it or its user was revoked; sign in with a new one";
         self.call.check_credential(&state).map_err(|_| StreamEndReason::Unauthenticated.because(message))?;
         Ok(state)
     }

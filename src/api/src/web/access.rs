@@ -57,7 +57,7 @@ pub(crate) async fn access(call: Call) -> Answer {
         groups: &call.user.groups,
         authentication: match call.credential {
             Credential::Localhost => SignInMethod::Localhost,
-            Credential::Token(_) | Credential::LocalToken => SignInMethod::Token,
+            Credential::Token { .. } | Credential::LocalToken => SignInMethod::Token,
             Credential::Oidc { .. } => SignInMethod::Oidc,
             Credential::Certificate { .. } => SignInMethod::Certificate,
             Credential::None => SignInMethod::Anonymous,

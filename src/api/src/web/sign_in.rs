@@ -8,7 +8,7 @@ use oidc::messages::{
     OidcAuthorization, OidcAuthorizationRequest, OidcDeviceAuthorization, OidcGrant, OidcGrantResult, OidcRevocation,
 };
 use serde_json::{Map, Value};
-use server::limits::{OpenCall, OpenCalls};
+use server::limits::{OpenCall, OpenCalls, short_reason};
 
 use crate::request::call::Call;
 use crate::request::needs::Needs;
@@ -70,14 +70,25 @@ async fn exchange(call: Call) -> Answer {
     let (sign_in, _places) = admit(&call)?;
     let grant = call.json_body()?;
     let result = sign_in.exchange(&grant).await;
+    if let Ok(OidcGrantResult::Granted { tokens }) = &result
+        && let Err(revoked) = join_server::issued::check_user(&call.api.store.snapshot(), &tokens.user, None)
+    {
+        audit(&call, Some(&tokens.user), "refused", Some(short_reason(&revoked)));
+        return Err(revoked.into());
+    }
     let (author, outcome) = match &result {
         Ok(OidcGrantResult::Granted { tokens }) if !matches!(grant, OidcGrant::RefreshToken { .. }) => {
-            (Some(&tokens.user), "success")
+            (Some(tokens.user.as_str()), "success")
         }
         Ok(result) => return Ok(json::response(result)),
         Err(oidc::SignInError::Provider(_)) => (None, "failed"),
         Err(_) => (None, "refused"),
     };
+    audit(&call, author, outcome, result.as_ref().err().map(short_reason));
+    Ok(json::response(&result?))
+}
+
+fn audit(call: &Call, author: Option<&str>, outcome: &str, detail: Option<String>) {
     tracing::info!(
         target: AUDIT_LOG,
         author,
@@ -85,10 +96,9 @@ async fn exchange(call: Call) -> Answer {
         action = "sign-in",
         resource = &*call.template,
         result = outcome,
-        detail = result.as_ref().err().map(server::limits::short_reason),
+        detail,
         "request"
     );
-    Ok(json::response(&result?))
 }
 
 async fn revoke(call: Call) -> Answer {

@@ -1,6 +1,7 @@
 //! Permissions.
 
 mod closed;
+mod generated_keys;
 mod roles;
 
 use std::time::Duration;

@@ -37,7 +37,7 @@ impl JoinServer for Port {
 }
 
 /// The API and the port for proxies.
-async fn zone() -> (Server, Server) {
+pub(crate) async fn zone() -> (Server, Server) {
     let (api, port) = serve(Arc::new(MemoryStore::new()));
     api.mesh("default").await;
     (api, port)
@@ -59,7 +59,7 @@ fn serve(store: Arc<MemoryStore>) -> (Server, Server) {
     (Server::with_state(store, state), port)
 }
 
-fn token_request(uses: u32) -> Value {
+pub(crate) fn token_request(uses: u32) -> Value {
     let grant = json!({"workload": {"mesh": "default", "workload": "web"}});
     json!({"grant": grant, "uses": uses, "validForSeconds": 600, "credentialValidForSeconds": 86400})
 }
@@ -73,7 +73,7 @@ async fn post(port: &Server, path: &str, body: &Value) -> Answer {
 }
 
 /// Returns what the member sends to renew or leave. Its token is `null` if it was refused.
-async fn join(port: &Server, token: &JoinToken, name: &str) -> Value {
+pub(crate) async fn join(port: &Server, token: &JoinToken, name: &str) -> Value {
     let secret = MemberSecret::generate();
     let answer = post(port, "redeem", &json!({"token": token, "name": name, "secret": secret, "meshes": []})).await;
     json!({"token": answer.json()["token"], "secret": secret})

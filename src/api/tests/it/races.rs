@@ -48,7 +48,7 @@ impl Store for Overtaken {
     }
 }
 
-fn overtaken(server: &Server, site: Site, by: Txn) -> Server {
+pub(crate) fn overtaken(server: &Server, site: Site, by: Txn) -> Server {
     let store = Overtaken { store: Arc::clone(&server.store), by: Mutex::new(Some(by)) };
     Server::with_state(
         Arc::clone(&server.store),

@@ -28,6 +28,12 @@ impl Answer {
         serde_json::from_str(&self.text).unwrap_or_else(|e| panic!("{e}: {}", self.text))
     }
 
+    /// Asserts the status, and that the body contains a text.
+    #[track_caller]
+    pub(crate) fn assert(&self, status: u16, text: &str) {
+        assert!(self.status == status && self.text.contains(text), "expected {status} with {text:?}: {self:?}");
+    }
+
     pub(crate) fn revision(&self) -> u64 {
         self.headers["kuma-revision"].to_str().unwrap().parse().unwrap()
     }
@@ -79,6 +85,11 @@ impl Server {
     /// Sends a request from another machine.
     pub(crate) async fn remote(&self, request: &str, body: Option<Value>, headers: &[(&str, &str)]) -> Answer {
         self.send([10, 1, 2, 3], request, body, headers).await
+    }
+
+    /// Sends a request from another machine with a user token.
+    pub(crate) async fn with_token(&self, token: &str, request: &str, body: Option<Value>) -> Answer {
+        self.remote(request, body, &[("authorization", &format!("Bearer {token}"))]).await
     }
 
     pub(crate) async fn send(

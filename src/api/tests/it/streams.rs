@@ -20,10 +20,10 @@ const WATCH: &str = "/meshes/m/dataplanes?watch=true";
 /// The `authorization` of the local administrator. All other clients are on another machine.
 const LOCAL: &str = "local";
 
-struct Events(Body);
+pub(crate) struct Events(Body);
 
 impl Events {
-    async fn open(server: &Server, path: &str, authorization: &str) -> Self {
+    pub(crate) async fn open(server: &Server, path: &str, authorization: &str) -> Self {
         let request = http::Request::get(path).header("authorization", authorization).header("accept-encoding", "gzip");
         let peer = (if authorization == LOCAL { [127, 0, 0, 1] } else { [10, 1, 2, 3] }, 40000).into();
         let request =
@@ -34,14 +34,14 @@ impl Events {
     }
 
     /// The events that are sent together.
-    async fn next(&mut self) -> Vec<Value> {
+    pub(crate) async fn next(&mut self) -> Vec<Value> {
         let data = self.0.frame().await.unwrap().unwrap().into_data().unwrap();
         let lines = str::from_utf8(&data).unwrap().lines().filter_map(|line| line.strip_prefix("data: "));
         lines.map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 
     /// Type, name and revision of each.
-    async fn summary(&mut self) -> String {
+    pub(crate) async fn summary(&mut self) -> String {
         let short = |it: &Value| format!("{} {} {}", it["type"], it["resource"]["name"], it["revision"]);
         self.next().await.iter().map(short).collect::<Vec<_>>().join(", ").replace('"', "").replace(" null", "")
     }

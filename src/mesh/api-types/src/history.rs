@@ -42,6 +42,8 @@ pub struct HistoryEntry {
     pub resource: NamedResource,
     /// The user who wrote it. Anonymous clients are not told.
     pub author: Option<String>,
+    /// The ID of the user token with which it was written, if the author used one.
+    pub token: Option<String>,
     /// The IP address of that user's connection. It is unknown for writes through Kubernetes.
     pub address: Option<String>,
     /// The path of the request, unless it was a plain write of the resource.

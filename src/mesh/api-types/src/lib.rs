@@ -14,6 +14,7 @@
 //! | `history.rs` | the writes of users, and their rollbacks |
 //! | `status` | faults, the propagation of a write, checks, zones, and the replicas and zones that did not answer |
 //! | `tokens.rs` | join tokens and revocation |
+//! | `users.rs` | the tokens that users have issued, and the revocation of users |
 //! | `writes.rs` | several writes in one transaction or in stages (`POST /apply`) |
 
 mod answers;
@@ -23,6 +24,7 @@ mod drain;
 mod history;
 mod status;
 mod tokens;
+mod users;
 mod writes;
 
 pub use answers::access::*;
@@ -54,4 +56,5 @@ pub use status::propagation::*;
 pub use status::unreachable::*;
 pub use status::zones::*;
 pub use tokens::*;
+pub use users::*;
 pub use writes::*;

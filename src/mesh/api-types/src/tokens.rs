@@ -1,5 +1,6 @@
 //! The bodies of the endpoints for join tokens, members and revocation.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use identity::token::{JoinGrant, PlatformRequirement};
@@ -44,7 +45,7 @@ pub enum RevokeRequest {
     Machine(MachineRevocation),
     /// A join token, by its id.
     JoinToken(String),
-    /// A user, dataplane or zone token, by its text.
+    /// A user, dataplane or zone token, by its text or its ID.
     Token(String),
     /// All join tokens, and the machines and zones that have joined recently.
     #[serde(rename_all = "camelCase")]
@@ -127,12 +128,26 @@ pub struct JoinTokenSummary {
     pub platform: Option<PlatformRequirement>,
 }
 
-/// Who has asked for a join token.
+/// Who has asked for a token.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct JoinTokenCreator {
     pub user: String,
     /// The source address of the request.
     pub address: Option<IpAddr>,
+    /// The ID of the user token with which the user has asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<String>,
+    /// The users who have issued that user token, directly or through further tokens.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub delegated_by: BTreeSet<String>,
+}
+
+impl JoinTokenCreator {
+    /// The users who may hold the token: its creator, and those who have delegated their access to the creator.
+    pub fn list_users(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.user).chain(&self.delegated_by)
+    }
 }
 
 /// Whether a join token can still be used.

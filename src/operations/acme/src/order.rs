@@ -9,6 +9,7 @@ use instant_acme::{
     Account, AuthorizationStatus, ChallengeType, Identifier, NewOrder, Order, OrderStatus, RetryPolicy,
 };
 use model::kinds::mesh_gateway::MeshGatewayStatus;
+use model::kinds::references::ACME_ACCOUNT_PREFIX;
 use model::kinds::secret::Secret;
 use model::labels::{self, LabelSubject};
 use model::registry::{MESH, SECRET};
@@ -87,7 +88,7 @@ impl Orders<'_> {
     ) -> Result<Account, OrderError> {
         let contact = issuer.email.as_ref().map(|email| format!("mailto:{email}"));
         let id = short_hash([issuer.directory(), contact.as_deref().unwrap_or_default()].join(" "));
-        let key = Key::new(SECRET, &secret.mesh, &format!("acme-account-{id}"));
+        let key = Key::new(SECRET, &secret.mesh, &format!("{ACME_ACCOUNT_PREFIX}{id}"));
         let builder = Account::builder_with_http(Box::new(AcmeTransport::new(issuer)?));
         let stored = self.status.store.snapshot().spec::<Secret>(&key).cloned();
         // Only the key is stored. The CA answers with its account, and creates one if it has lost it.

@@ -28,6 +28,8 @@ const LABEL: &str = "kuma.io/history";
 pub struct WriteOrigin<'a> {
     /// The name of the user.
     pub author: &'a str,
+    /// The ID of the user token of the request, if it has one.
+    pub token: Option<&'a str>,
     /// The IP address of the user's connection, if it is known.
     pub address: Option<IpAddr>,
     /// The path of the request, unless it was a plain write of the resource.
@@ -91,6 +93,7 @@ impl HistoryRecord {
             action,
             resource: key.into(),
             author: Some(short_reason(&origin.author)),
+            token: origin.token.map(|id| short_reason(&id)),
             address: origin.address.map(|address| address.to_string()),
             via: origin.via.map(str::to_owned),
             fields: differences(key, &versions).iter().take(FIELDS_MAX).map(|it| short_reason(&it.field)).collect(),

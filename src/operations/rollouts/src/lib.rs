@@ -11,6 +11,7 @@
 //! |---|---|
 //! | `policies` | the stored form of the policies of a rollout, their final write, and direct writes that end it |
 //! | `automatic` | creates the rollouts for stored changes that ask for stages |
+//! | `authors` | who has asked for a rollout, and the end of the rollouts of a revoked user |
 //! | `selection` | which proxies a stage gets |
 //! | `calls` | whether the calls of a stage are worse than before the rollout, and worse than at the other proxies |
 //! | `backends` | whether one backend of a route is worse than the others |
@@ -22,6 +23,7 @@
 //! | `undo` | takes a completed rollout back |
 //! | `controller` | the leader's loop, and how a zone judges the stages of its global control plane; the only module with I/O |
 
+mod authors;
 mod automatic;
 mod backends;
 mod calls;
@@ -37,6 +39,7 @@ mod selection;
 mod tests;
 mod undo;
 
+pub use authors::RevokedAuthor;
 pub use automatic::{CompletedWrite, DirectWrite};
 pub use controller::{RolloutZones, run};
 pub use drains::DrainStage;

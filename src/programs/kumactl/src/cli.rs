@@ -32,7 +32,7 @@ pub(crate) use explain::ExplainCommand;
 pub(crate) use generate::{GenerateCommand, OfflineFlags, PermissionsFlags};
 pub(crate) use history::{HistoryFlags, RollbackFlags};
 pub(crate) use install::{InstallCommand, MtlsFlags, UninstallCommand};
-pub(crate) use joining::{JoinTokenFlags, PlatformFlags, RevokeCommand};
+pub(crate) use joining::{JoinTokenFlags, PlatformFlags, RevokeCommand, RevokeUserFlags};
 pub(crate) use raft::{BackupCommand, RaftCommand};
 pub(crate) use resources::{
     ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, FilterFlags, GetFlags, InspectFlags, Subdirectories,
@@ -200,7 +200,7 @@ pub(crate) enum Command {
         #[arg(short = 'o', long, value_enum, default_value = "table")]
         output: Format,
     },
-    /// Revoke a zone, a machine or a token
+    /// Revoke a user, a zone, a machine or a token
     Revoke {
         #[command(subcommand)]
         command: RevokeCommand,

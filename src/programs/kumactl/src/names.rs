@@ -29,6 +29,9 @@ pub(crate) enum ReportType {
     JoinTokens,
     /// The machines or zones that have joined.
     Members,
+    /// The user, dataplane and zone tokens that were issued.
+    Tokens,
+    RevokedUsers,
 }
 
 /// One name of a subject.
@@ -40,7 +43,7 @@ pub(crate) struct TypeName {
 }
 
 /// The singular and plural names that the registry of kinds does not have.
-const OTHER_NAMES: [(Subject, &str, &str); 11] = [
+const OTHER_NAMES: [(Subject, &str, &str); 13] = [
     (Subject::Kind(DATAPLANE), "proxy", "proxies"),
     (Subject::Kind(GLOBAL_SECRET), "global-secret", "global-secrets"),
     (Subject::Services, "service", "services"),
@@ -52,6 +55,8 @@ const OTHER_NAMES: [(Subject, &str, &str); 11] = [
     (Subject::Report(ReportType::JoinTokens), "join-token", "join-tokens"),
     (Subject::Report(ReportType::Members), "member", "members"),
     (Subject::Report(ReportType::Members), "machine", "machines"),
+    (Subject::Report(ReportType::Tokens), "token", "tokens"),
+    (Subject::Report(ReportType::RevokedUsers), "revoked-user", "revoked-users"),
 ];
 
 /// All names. The first one of a subject is its usual singular.

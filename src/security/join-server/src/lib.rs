@@ -19,9 +19,11 @@
 //! | `listing` | lists join tokens and members |
 //! | `membership` | the requests of members: join, renew and leave |
 //! | `signing` | the stored keys that sign and verify tokens |
-//! | `revoke` | revokes a member, a join token or any other token |
+//! | `issued` | the records of user, dataplane and zone tokens, and of revoked users |
+//! | `revoke` | revokes a member, a join token, any other token, or the tokens of a user |
 
 mod addresses;
+pub mod issued;
 mod ledger;
 mod listing;
 mod membership;
@@ -42,6 +44,7 @@ pub use listing::list_members;
 pub use new_token::{JoinTokenDraft, JoinTokenError, NewJoinToken};
 pub use records::{belongs_to_joining, delete_expired, gateway_members, ingress_members, members};
 pub use refusals::RefusedJoins;
+pub use revoke::user::{list_known_users, plan_user_revocation};
 pub use revoke::{RevokeError, plan_revocation};
 pub use service::{ExposedAddresses, ExposureError, JoinCluster, JoinServer, JoinService};
 pub use signing::{find_signing_key, key_ring};

@@ -14,6 +14,7 @@ use model::{Key, Labels, Resource, Spec, Timestamp};
 use serde::{Deserialize, Serialize};
 use store::{ExpiredRecords, State, Store, Txn};
 
+use crate::issued;
 use crate::ledger::MemberLedger;
 
 const PREFIX: &str = "join-token-";
@@ -187,7 +188,7 @@ pub(crate) fn removal(state: &State, member: &JoinedMember) -> Txn {
     }
 }
 
-/// Deletes the records of expired join tokens and members once an hour. Run it on the leader. It never returns.
+/// Deletes the records of expired tokens and members once an hour. Run it on the leader. It never returns.
 pub async fn delete_expired(store: &dyn Store) {
     let mut records = ExpiredRecords::default();
     loop {
@@ -196,7 +197,7 @@ pub async fn delete_expired(store: &dyn Store) {
         let state = store.snapshot();
         for txn in records.confirm(&state, expired(&state, Timestamp::now())) {
             if let Err(error) = store.commit(txn).await {
-                tracing::warn!(%error, "could not delete expired records of join tokens and members, will try again");
+                tracing::warn!(%error, "could not delete expired records of tokens and members, will try again");
                 break;
             }
         }
@@ -215,5 +216,5 @@ pub(crate) fn expired(state: &State, now: Timestamp) -> Vec<(Key, Txn)> {
         };
         Some((record.key.clone(), txn.require_as_in(state, record.key.clone())))
     };
-    state.list_kind(CONFIG).filter_map(deletion).collect()
+    state.list_kind(CONFIG).filter_map(deletion).chain(issued::list_obsolete(state, now)).collect()
 }

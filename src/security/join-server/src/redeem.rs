@@ -116,6 +116,7 @@ pub(crate) fn redeem(
         address: Some(attempt.address),
         serial,
         platform: attempt.platform_token.map(|token| token.identity.clone()),
+        invited_by: record.creator.iter().flat_map(|creator| creator.list_users()).cloned().collect(),
     };
     if let Some(drained) = drained {
         txn = records::hand_over(txn, drained, &member)?;

@@ -1,6 +1,8 @@
 //! Decides how to revoke a member, a join token, or any other token.
 
-use api_types::{CertificateRevocation, MachineRevocation, RevokeRequest, RevokeResponse};
+pub(crate) mod user;
+
+use api_types::{CertificateRevocation, IssuedTokenState, MachineRevocation, RevokeRequest, RevokeResponse};
 use controllers::identities::rotation_request::{issues_certificates, list_obstacles, request_in_zone};
 use identity::token::{JoinGrant, JoinedMember, JwtError, KeyRing, TokenError, claimed_ring, secret_data, token_id};
 use join_client::JoinRefusal;
@@ -11,7 +13,9 @@ use model::labels::{self, LabelSubject, Site};
 use model::registry::{MESH, MESH_TRUST};
 use model::{Key, Labels, Spec, Timestamp};
 use store::{Put, State, StatusChange, Txn};
+use uuid::Uuid;
 
+use crate::issued;
 use crate::ledger::MemberLedger;
 use crate::platform;
 use crate::readmit::LostMember;
@@ -44,6 +48,11 @@ pub enum RevokeError {
     NotAToken,
     #[error("the token was revoked before, or belongs to another control plane")]
     UnknownMemberToken,
+    #[error(
+        "this control plane has no record of a token with this ID: see `kumactl get tokens`. If the token was signed offline or \
+         issued before release 0.3, pass its file instead, or run `kumactl revoke user NAME`"
+    )]
+    UnknownTokenId,
     #[error("the token has no usable id (jti): delete its signing key instead")]
     NoTokenId,
     #[error("no key of this control plane has signed the token: revoke it where it was issued")]
@@ -85,6 +94,7 @@ pub fn plan_revocation(
         RevokeRequest::Machine(machine) => revoke_machine(state, machine, site, Timestamp::now()),
         RevokeRequest::JoinToken(id) => revoke_join_token(state, id),
         RevokeRequest::Joins { within_seconds } => revoke_joins(state, *within_seconds, Timestamp::now()),
+        RevokeRequest::Token(id) if Uuid::try_parse(id.trim()).is_ok() => revoke_by_id(state, id.trim(), site),
         RevokeRequest::Token(text) => revoke_token(state, text.trim(), site, has_offline_keys),
     }
 }
@@ -223,7 +233,7 @@ fn revoke_token(state: &State, text: &str, site: &Site, has_offline_keys: impl F
     if id.is_empty() || id.contains(|c: char| c == ',' || c.is_whitespace()) {
         return Err(RevokeError::NoTokenId);
     }
-    let mut response = RevokeResponse::new(format!("token {id}"), Vec::new());
+    let mut response = RevokeResponse::new(format!("token {id}"), warn_of_issued_with(state, &id));
     if ring.has_revoked(&id, &|key| secret_data(state.get(key)?)) {
         return Ok((response, Txn::new()));
     }
@@ -239,7 +249,27 @@ fn revoke_token(state: &State, text: &str, site: &Site, has_offline_keys: impl F
     if is_for_proxy && matches!(site, Site::Zone { federated: true, .. }) {
         response.warnings.push("if the global control plane has issued the token, revoke it there too".to_owned());
     }
-    Ok((response, add_to_list(state, site, &ring, &id)?))
+    Ok((response, add_to_list(state, site, &ring, &[&id])?))
+}
+
+fn revoke_by_id(state: &State, id: &str, site: &Site) -> Revocation {
+    let ring = issued::find_key_ring(state, id).ok_or(RevokeError::UnknownTokenId)?;
+    let is_revoked = ring.has_revoked(id, &|key| secret_data(state.get(key)?));
+    let txn = if is_revoked { Txn::new() } else { add_to_list(state, site, &ring, &[id])? };
+    Ok((RevokeResponse::new(format!("token {id}"), warn_of_issued_with(state, id)), txn))
+}
+
+/// Names the usable tokens that were issued with a user token, because its thief may have issued them.
+fn warn_of_issued_with(state: &State, id: &str) -> Vec<String> {
+    let now = Timestamp::now();
+    let tokens = issued::list_tokens(state, now).into_iter();
+    let tokens = tokens.filter(|it| it.state == IssuedTokenState::Valid && it.creator.token.as_deref() == Some(id));
+    let join_tokens = JoinTokenRecord::list(state).filter(|(.., record)| {
+        record.expires > now && record.creator.as_ref().is_some_and(|it| it.token.as_deref() == Some(id))
+    });
+    let names = tokens.map(|it| format!("token {} for {}", it.id, it.subject));
+    let names = names.chain(join_tokens.map(|(id, ..)| format!("join token {id}")));
+    names.map(|name| format!("{name} was issued with it, and stays valid")).collect()
 }
 
 /// Only the signature counts. An expired token can be revoked, because its streams may still be open.
@@ -251,7 +281,7 @@ fn is_signed_elsewhere(state: &State, ring: &KeyRing, token: &str) -> bool {
 }
 
 /// A mesh has two lists. A global control plane writes the GlobalSecret and a zone the Secret, so they do not collide.
-fn add_to_list(state: &State, site: &Site, ring: &KeyRing, id: &str) -> Result<Txn, RevokeError> {
+fn add_to_list(state: &State, site: &Site, ring: &KeyRing, ids: &[&str]) -> Result<Txn, RevokeError> {
     let mut lists = ring.revocations().into_iter();
     let key = if *site == Site::Global { lists.next() } else { lists.next_back() };
     let key = key.ok_or_else(|| RevokeError::Internal("there is no list of revoked tokens".into()))?;
@@ -260,7 +290,7 @@ fn add_to_list(state: &State, site: &Site, ring: &KeyRing, id: &str) -> Result<T
         return Err(RevokeError::ForeignList(why));
     }
     let mut list = stored.and_then(|stored| secret_data(stored)).unwrap_or_default().trim_ascii_end().to_vec();
-    list.extend((!list.is_empty()).then_some(b',').into_iter().chain(id.bytes()));
+    list.extend((!list.is_empty()).then_some(b',').into_iter().chain(ids.join(",").into_bytes()));
     let spec = Spec::from_typed(Secret::new(list)).map_err(|error| RevokeError::Internal(error.into()))?;
     let given = stored.map_or_else(Labels::new, |stored| stored.meta.labels.clone());
     let labels = labels::compute(&given, &LabelSubject::new(key.kind, &spec, &key.mesh, &key.name), site);

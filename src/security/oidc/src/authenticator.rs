@@ -42,6 +42,11 @@ impl OidcAuthenticator {
         self.sign_in.iter().map(|sign_in| &sign_in.issuer).chain(&self.pipelines)
     }
 
+    /// The prefix of the issuer whose users can have this name.
+    pub fn find_user_prefix(&self, name: &str) -> Option<&str> {
+        self.issuers().map(|issuer| issuer.rules.username_prefix.as_str()).find(|prefix| name.starts_with(prefix))
+    }
+
     /// Keeps the keys current. It never returns.
     pub async fn run(&self) {
         let keys: Vec<_> = self.issuers().map(|issuer| issuer.cache.run()).collect();

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use api_types::AccessGrant;
 use identity::User;
 use model::kinds::access_role::{AccessSubject, AccessSubjectType, AccessVerb, BUILT_IN_ROLES};
+use model::kinds::references::is_generated_key;
 use model::labels::Site;
 use model::registry::{ACCESS_ROLE, KINDS};
 use model::{Key, Resource, Scope};
@@ -108,8 +109,11 @@ impl Permissions {
         rules.flat_map(|rule| &rule.access).any(|verb| AccessVerb::WRITES.contains(verb))
     }
 
-    /// Whether the user may read a stored resource.
+    /// Whether the user may read a stored resource. No role but that of the administrator includes generated keys.
     pub fn may_read(&self, resource: &Resource) -> bool {
+        if is_generated_key(resource) {
+            return self.is_administrator();
+        }
         // Only the second parses the spec.
         self.allows(&Right::on_key(AccessVerb::Read, &resource.key))
             || self.grants.iter().any(|it| !it.rule.zone.is_empty())

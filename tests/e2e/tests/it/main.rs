@@ -28,6 +28,7 @@ mod observe;
 mod open_connections;
 mod openapi;
 mod permission;
+mod person_leaves;
 mod postgres;
 mod preview;
 mod prometheus;

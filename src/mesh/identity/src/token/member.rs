@@ -150,6 +150,9 @@ pub struct JoinedMember {
     /// Set if it has joined with a token of its platform.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub platform: Option<PlatformIdentity>,
+    /// The users who have issued its join token, directly or through their user tokens. Recorded since release 0.3.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub invited_by: Vec<String>,
 }
 
 /// The serial number of a membership. A store that has not counted it is older than the member.

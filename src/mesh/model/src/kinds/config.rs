@@ -25,7 +25,10 @@ pub const CA_UPDATE_FOR_ZONES: &str = "global-control-plane-ca";
 /// How the names of the Configs begin that each record one write of a user.
 pub const HISTORY_PREFIX: &str = "kuma-history-";
 
-/// Whether this is such a record. It is never rewritten, because its version is the revision of the write.
+/// How the content of a Config begins that records a revoked user. A feature of a release is recognized by the spec alone.
+pub const REVOKED_USER_TAG: &str = "revoked user: ";
+
+/// Whether this is the record of a write. It is never rewritten, because its version is the revision of the write.
 pub fn is_history(key: &crate::Key) -> bool {
     key.kind == crate::registry::CONFIG && key.name.starts_with(HISTORY_PREFIX)
 }

@@ -34,6 +34,8 @@ pub const PROXY_TYPE: &str = "kuma.io/proxy-type";
 pub const KDS_SYNC: &str = "kuma.io/kds-sync";
 /// On a MeshIdentity whose author may not refer to Secrets, with any value: it signs only with an authority that was generated for it.
 pub const GENERATED_AUTHORITY_ONLY: &str = "kuma.io/generated-authority-only";
+/// Names a rotation of the CAs of a mesh. Only the control plane sets it.
+pub const CA_ROTATION: &str = "trust.kuma.io/rotation";
 /// `shadow` on policies that are shown but not applied.
 pub const EFFECT: &str = "kuma.io/effect";
 /// The set of `kumactl apply --set` that a resource belongs to. Kuma refuses unknown labels under its own prefixes.

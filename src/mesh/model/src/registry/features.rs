@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 
 use super::{
-    ACCESS_ROLE, KINDS, MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_HTTP_ROUTE,
+    ACCESS_ROLE, CONFIG, KINDS, MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_HTTP_ROUTE,
     MESH_LOAD_BALANCING_STRATEGY, MESH_ROLLOUT, MESH_SERVICE, MESH_TRAFFIC_PERMISSION,
 };
 use crate::descriptor::{Kind, Since};
 use crate::kinds::access_role::{AccessCondition, AccessRole};
+use crate::kinds::config::{Config, REVOKED_USER_TAG};
 use crate::kinds::mesh_circuit_breaker::MeshCircuitBreaker;
 use crate::kinds::mesh_external_service::MeshExternalService;
 use crate::kinds::mesh_gateway::MeshGateway;
@@ -20,7 +21,7 @@ use crate::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEnt
 use crate::resource::Spec;
 
 /// The fields that must not be ignored. Add a line for each new one; new kinds need none.
-const FIELDS: [ReleaseFeature; 9] = [
+const FIELDS: [ReleaseFeature; 10] = [
     ReleaseFeature {
         name: "conditions of permissions",
         since: Since::Release0_2,
@@ -85,6 +86,12 @@ const FIELDS: [ReleaseFeature; 9] = [
             let rules = spec.get::<AccessRole>().into_iter().flat_map(|role| &role.rules);
             rules.flat_map(|rule| &rule.when).any(AccessCondition::restricts_routes)
         },
+    },
+    ReleaseFeature {
+        name: "revoked users",
+        since: Since::Release0_3,
+        kind: CONFIG,
+        is_used_by: |spec| spec.get::<Config>().is_some_and(|it| it.config.starts_with(REVOKED_USER_TAG)),
     },
 ];
 

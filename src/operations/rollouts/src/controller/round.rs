@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api_types::{HistoryAction, HistoryEntry};
-use history::{HistoryFilter, HistoryReader, RecordedCommitError, WriteOrigin};
+use history::{HistoryReader, RecordedCommitError, WriteOrigin};
 use model::kinds::mesh_rollout::{
     MeshRollout, RolloutPhase, RolloutStatus, StagedPolicy, UnstagedPolicy, is_automatic, is_same_for_proxies,
 };
@@ -25,8 +24,6 @@ const REFRESH_S: [u32; 2] = [5, 30];
 pub(super) const COMPARED_AGE_MAX_S: u32 = call_stats::RETENTION_S * 3 / 4;
 /// On Kubernetes, an automatic rollout waits this long for the other policies of the same commit.
 const COLLECTION_S: u32 = 3;
-/// The write that an automatic rollout delivers is at most so much older than the rollout.
-const WRITE_AGE_MAX_S: i64 = 60;
 
 /// Asks the zones of a global control plane, or this zone.
 pub trait RolloutZones: Sync {
@@ -110,7 +107,8 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
         let mut progress = Progress { spec, status, now: Timestamp::now(), is_automatic: is_automatic(rollout) };
         let changes = self.prepare(rollout, &mut progress);
         if progress.status.author.is_none() {
-            progress.status.author = self.find_write(rollout, &progress.status).and_then(|write| write.author);
+            let write = self.home.find_write(self.history, rollout, &progress.status);
+            progress.status.author = write.and_then(|write| write.author);
         }
         // Kubernetes can store the final write without the status that belongs to it.
         let is_written =
@@ -212,23 +210,6 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
         progress.judge(&self.zones.observe_stage(request).await)
     }
 
-    /// The record of the write that has asked for this change: of the rollout, or of the first policy of an automatic one.
-    fn find_write(&self, rollout: &Resource, status: &RolloutStatus) -> Option<HistoryEntry> {
-        let is_automatic = is_automatic(rollout);
-        let key = if is_automatic { status.policies.first()?.key(&rollout.key.mesh)? } else { rollout.key.clone() };
-        let [mesh, kind, name] = [&*key.mesh, key.kind.name, &key.name].map(|it| Some(it.to_owned()));
-        let filter = HistoryFilter { mesh, kind, name, count: history::PER_RESOURCE_MAX, ..HistoryFilter::default() };
-        let mut entries = self.history.page(self.home.state, &filter).items.into_iter();
-        if is_automatic {
-            return entries
-                .next()
-                .filter(|it| rollout.meta.creation_time.as_second() - it.time.as_second() <= WRITE_AGE_MAX_S);
-        }
-        // After the start, the newest write is that of an approval.
-        let is_author = |it: &HistoryEntry| status.author.is_none() || it.author == status.author;
-        entries.find(|it| it.action != HistoryAction::Deleted && is_author(it))
-    }
-
     /// Writes the policies in the name of the author. Those of an automatic rollout are already stored.
     async fn complete(
         &self,
@@ -241,10 +222,12 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
         if progress.is_automatic {
             return self.release_policies(rollout, keys.collect(), progress.status).await;
         }
-        let address = self.find_write(rollout, &progress.status).and_then(|write| write.address?.parse().ok());
+        let write = self.home.find_write(self.history, rollout, &progress.status);
+        let address = write.as_ref().and_then(|write| write.address.as_ref()?.parse().ok());
+        let token = write.as_ref().and_then(|write| write.token.as_deref());
         let author = progress.status.author.clone().unwrap_or_else(|| "unknown".to_owned());
         let via = format!("rollout {}", display_name(rollout));
-        let origin = WriteOrigin { author: &author, address, via: Some(&via) };
+        let origin = WriteOrigin { author: &author, token, address, via: Some(&via) };
         let txn =
             self.add_status(build_write(self.home.state, changes).by(&author), rollout, progress.status.clone())?;
         match history::commit(self.store, txn, &BTreeSet::<Key>::from_iter(keys), origin).await {

@@ -70,6 +70,7 @@ mod tests {
                 address: None,
                 serial: None,
                 platform: None,
+                invited_by: Vec::new(),
             };
             let record = Spec::from_typed(Config { config: serde_json::to_string(&member).unwrap() }).unwrap();
             txn = txn.put(JoinedMember::key("m", name), Labels::new(), record);

@@ -92,6 +92,8 @@ settings! {
     USER_TOKEN_BOOTSTRAP_ADMIN_TOKEN: bool = true, "apiServer.authn.tokens.bootstrapAdminToken", "API_SERVER_AUTHN_TOKENS_BOOTSTRAP_ADMIN_TOKEN";
     /// Lets the API issue user tokens. Disable it if you sign them offline.
     USER_TOKEN_ENABLE_ISSUER: bool = true, "apiServer.authn.tokens.enableIssuer", "API_SERVER_AUTHN_TOKENS_ENABLE_ISSUER";
+    /// The longest lifetime of a user token that the API issues. `0s` means no limit.
+    USER_TOKEN_MAX_VALIDITY: Duration = "8760h", "apiServer.authn.tokens.maxValidity", "API_SERVER_AUTHN_TOKENS_MAX_VALIDITY";
     /// Verifies user tokens with the signing keys in the store.
     USER_TOKEN_USE_SECRETS: bool = true, "apiServer.authn.tokens.validator.useSecrets", "API_SERVER_AUTHN_TOKENS_VALIDATOR_USE_SECRETS";
     /// Additional keys that verify user tokens. Each has `kid`, and `key` (PEM) or `keyFile`.
@@ -161,6 +163,8 @@ settings! {
     GLOBAL_KDS_AUTH_TYPE: str = "zoneToken", "multizone.global.kds.auth.type", "MULTIZONE_GLOBAL_KDS_AUTH_TYPE";
     /// Lets the API issue zone tokens. Disable it if you sign them offline.
     ZONE_TOKEN_ENABLE_ISSUER: bool = true, "multizone.global.kds.auth.zoneToken.enableIssuer", "MULTIZONE_GLOBAL_KDS_AUTH_ZONE_TOKEN_ENABLE_ISSUER";
+    /// The longest lifetime of a zone token, or of a join token for a zone, that the API issues. `0s` means no limit.
+    ZONE_TOKEN_MAX_VALIDITY: Duration = "0s", "multizone.global.kds.auth.zoneToken.maxValidity", "MULTIZONE_GLOBAL_KDS_AUTH_ZONE_TOKEN_MAX_VALIDITY";
     /// Verifies zone tokens with the signing keys in the store.
     ZONE_TOKEN_USE_SECRETS: bool = true, "multizone.global.kds.auth.zoneToken.validator.useSecrets", "MULTIZONE_GLOBAL_KDS_AUTH_ZONE_TOKEN_VALIDATOR_USE_SECRETS";
     /// Additional keys that verify zone tokens. Each has `kid`, and `key` (PEM) or `keyFile`.
@@ -227,6 +231,8 @@ settings! {
     DP_AUTHN_EXPIRED_TOKEN_GRACE_PERIOD: Duration = "168h", "dpServer.authn.dpProxy.expiredTokenGracePeriod", "DP_SERVER_AUTHN_DP_PROXY_EXPIRED_TOKEN_GRACE_PERIOD";
     /// Lets the API issue dataplane tokens. Disable it if you sign them offline.
     DP_TOKEN_ENABLE_ISSUER: bool = true, "dpServer.authn.dpProxy.dpToken.enableIssuer", "DP_SERVER_AUTHN_DP_PROXY_DP_TOKEN_ENABLE_ISSUER";
+    /// The longest lifetime of a dataplane token, or of a join token for a machine, that the API issues. `0s` means no limit.
+    DP_TOKEN_MAX_VALIDITY: Duration = "0s", "dpServer.authn.dpProxy.dpToken.maxValidity", "DP_SERVER_AUTHN_DP_PROXY_DP_TOKEN_MAX_VALIDITY";
     /// Less secure: a proxy chooses its own identity and roles, even if its token does not grant them.
     DP_TOKEN_TRUST_INLINE_DATAPLANES: bool = false, "dpServer.authn.dpProxy.dpToken.trustInlineDataplanes", "DP_SERVER_AUTHN_DP_PROXY_DP_TOKEN_TRUST_INLINE_DATAPLANES";
     /// Verifies dataplane tokens with the signing keys in the store.

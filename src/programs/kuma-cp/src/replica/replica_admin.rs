@@ -210,6 +210,12 @@ fn belongs_to_others(resource: &Resource, backup: &State, site: &Site) -> bool {
     if join_server::belongs_to_joining(&resource.key) || model::kinds::secret::is_internal(&resource.key) {
         return true;
     }
+    // A restore must not let a revoked user in again, nor forget the tokens that were issued since the backup.
+    if join_server::issued::is_revoked_user_key(&resource.key)
+        || join_server::issued::is_token_record_key(&resource.key)
+    {
+        return true;
+    }
     // The instances of the backup may be gone, and the services of newer ones must keep their addresses.
     let is_generated = |resource: &Resource| resource.label(model::labels::MANAGED_BY).is_some();
     if resource.status().is_some_and(Registration::is_by_proxy)

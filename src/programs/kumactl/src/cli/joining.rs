@@ -116,7 +116,29 @@ pub(crate) enum RevokeCommand {
     },
     /// Revoke a dataplane, zone or user token
     Token {
-        /// path to the file with the token
+        /// path to the file with the token, or its ID from `kumactl get tokens`
+        #[arg(value_name = "FILE_OR_ID")]
         file: PathBuf,
     },
+    /// End the sign-ins, user tokens, join tokens and rollouts of a person at this control plane
+    User(RevokeUserFlags),
+}
+
+/// `revoke user`.
+#[derive(Debug, Args)]
+pub(crate) struct RevokeUserFlags {
+    /// name of the user as in `kumactl history`, such as oidc:alice@example.com
+    pub(crate) name: String,
+    /// only show what would be revoked, and what would stay
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// also revoke the dataplane and zone tokens that the user has issued; this disconnects their proxies and zones
+    #[arg(long)]
+    pub(crate) all_tokens: bool,
+    /// accept a name that is in no token, binding or change
+    #[arg(long)]
+    pub(crate) force: bool,
+    /// let a revoked user sign in again; their revoked tokens stay revoked
+    #[arg(long, conflicts_with_all = ["dry_run", "all_tokens", "force"])]
+    pub(crate) undo: bool,
 }

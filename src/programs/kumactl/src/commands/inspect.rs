@@ -8,6 +8,7 @@ mod joins;
 mod policy;
 mod proxy;
 mod service;
+mod users;
 
 use anyhow::{Result, bail, ensure};
 use jiff::Timestamp;
@@ -74,6 +75,12 @@ pub(super) async fn report(
         ReportType::Findings => findings::show(name, query, client).await,
         ReportType::JoinTokens => format_body(format, &client.get_json("/tokens/join").await?, |it| {
             joins::format_tokens(it, format, query.now)
+        }),
+        ReportType::Tokens => format_body(format, &client.get_json("/tokens/issued").await?, |it| {
+            users::format_tokens(it, format, query.now)
+        }),
+        ReportType::RevokedUsers => format_body(format, &client.get_json("/users/revoked").await?, |it| {
+            users::format_revoked(it, format, query.now)
         }),
         ReportType::Members => {
             format_body(format, &client.get_json("/members").await?, |it| joins::format_members(it, format, query.now))

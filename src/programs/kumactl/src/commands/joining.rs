@@ -1,6 +1,9 @@
 //! `kumactl generate join-token` and `kumactl revoke`.
 
+mod user;
+
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -106,7 +109,7 @@ fn parse_labels(flags: &[String]) -> Result<BTreeMap<String, Option<String>>> {
     Ok(labels)
 }
 
-/// Revokes a member or a token.
+/// Revokes a user, a member or a token.
 ///
 /// # Errors
 /// If the token cannot be read, or the control plane returns an error.
@@ -122,6 +125,8 @@ pub(crate) async fn revoke(command: RevokeCommand, client: &Client) -> Result<()
         }
         RevokeCommand::JoinToken { token } => RevokeRequest::JoinToken(token.parse::<JoinToken>()?.id()),
         RevokeCommand::Joins { since } => RevokeRequest::Joins { within_seconds: since.as_secs() },
+        RevokeCommand::User(flags) => return user::revoke(flags, client).await,
+        RevokeCommand::Token { file } if is_token_id(&file) => RevokeRequest::Token(file.display().to_string()),
         RevokeCommand::Token { file } => {
             // The argument is not quoted, because it may be the token itself.
             RevokeRequest::Token(std::fs::read_to_string(file).context("could not read the file with the token")?)
@@ -162,6 +167,12 @@ async fn revoke_machine(machine: &MachineRevocation, flags: &RotateFlags, client
             Ok(())
         }
     }
+}
+
+/// Whether an argument has the form of a UUID, and names no file.
+fn is_token_id(argument: &Path) -> bool {
+    let lengths = |text: &str| Vec::from_iter(text.split('-').map(str::len));
+    argument.to_str().is_some_and(|text| lengths(text) == [8, 4, 4, 4, 12]) && !argument.exists()
 }
 
 fn warn(warnings: &[String]) {

@@ -21,7 +21,7 @@ async fn remote(api: &str, token: &str, method: Method, path: &str, body: &Value
 }
 
 /// Checks that one line of the audit log has all these fields.
-pub(super) fn audited(log: &str, wanted: &Value) -> Result<()> {
+pub(crate) fn audited(log: &str, wanted: &Value) -> Result<()> {
     let lines: Vec<_> = log.lines().filter(|line| line.contains("\taudit\t")).collect();
     let mut fields = lines.iter().filter_map(|line| serde_json::from_str::<Value>(line.rsplit('\t').next()?).ok());
     let matches = |line: Value| wanted.as_object().into_iter().flatten().all(|(name, value)| line[name] == *value);

@@ -1,5 +1,5 @@
 //! `kumactl history`, `kumactl rollback` and the audit log.
 
-mod access;
+pub(crate) mod access;
 mod on_kubernetes;
 mod rollback;

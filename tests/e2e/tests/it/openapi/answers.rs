@@ -36,7 +36,9 @@ pub(super) const BODIES: &str = "
 /tokens/join: {grant: {zone: {zone: west}}, uses: 1, validForSeconds: 600, credentialValidForSeconds: 86400, addresses: [localhost]}
 /tokens/revoke: {zone: east}
 /tokens/user: {name: alice, groups: [team], validFor: 1h}
-/tokens/zone: {zone: west, scope: [cp], validFor: 1h}";
+/tokens/zone: {zone: west, scope: [cp], validFor: 1h}
+/users/reinstate: {name: former}
+/users/revoke: {name: former, force: true}";
 
 struct Checker {
     http: reqwest::Client,
@@ -185,6 +187,7 @@ async fn requests_and_responses_conform_to_the_document() -> Result<()> {
     ];
     let bodies = model::yaml::read(BODIES)?;
     for control_plane in [zone, global] {
+        control_plane.post("/users/revoke", &bodies["/users/revoke"]).await?;
         checker.read_all(control_plane, &values).await?;
         for (template, body) in bodies.as_object().into_iter().flatten() {
             let url = control_plane.api() + &template.replace("{mesh}", "default");

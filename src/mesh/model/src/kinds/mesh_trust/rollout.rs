@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::MeshTrustStatus;
-use crate::labels::ENABLED;
+use crate::labels::{CA_ROTATION, ENABLED};
 use crate::meta::Labels;
 use crate::resource::Resource;
 
@@ -16,7 +16,7 @@ pub(crate) const TRUST_PREFIX: &str = "trust.kuma.io/";
 pub const TRUST_ZONES: &str = "trust.kuma.io/zones";
 /// On a Mesh: the last requested rotation. On a MeshTrust: the last completed one. On the Secrets of a CA: the one that
 /// generated it. A rotation is named by its Unix time.
-pub const ROTATION: &str = "trust.kuma.io/rotation";
+pub const ROTATION: &str = CA_ROTATION;
 /// On a MeshTrust: the last rotation that its zone has requested for itself, because a machine was revoked there.
 pub const REQUESTED: &str = "trust.kuma.io/requested";
 /// On a Mesh: until this Unix time, stages do not wait for zones and proxies that cannot answer.

@@ -161,15 +161,17 @@ fn render(entries: &[HistoryEntry], format: Format, now: Timestamp) -> String {
         ("ZONE", Fit::Optional(3)),
         ("AUTHOR", Fit::Optional(2)),
         ("ADDRESS", Fit::Wide),
+        ("TOKEN", Fit::Wide),
         ("TYPE", Fit::Always),
         ("MESH", Fit::if_varying(1, entries.iter().map(|it| &it.resource.mesh).filter(|mesh| !mesh.is_empty()))),
         ("NAME", Fit::Always),
         ("CHANGE", Fit::Below),
     ];
     let rows = entries.iter().map(|it| {
-        let [zone, author, address] = [&it.zone, &it.author, &it.address].map(|text| optional(text.as_ref()));
+        let [zone, author, address, token] =
+            [&it.zone, &it.author, &it.address, &it.token].map(|text| optional(text.as_ref()));
         let (age, resource) = (ago(Some(it.time), now), &it.resource);
-        row![it.revision, age, zone, author, address, resource.kind, resource.mesh, resource.name, summarize(it)]
+        row![it.revision, age, zone, author, address, token, resource.kind, resource.mesh, resource.name, summarize(it)]
     });
     table(format, &headers, rows)
 }
@@ -188,9 +190,13 @@ fn describe(change: &HistoryChange) -> String {
     let entry = &change.entry;
     let (resource, action, time) = (format_resource(&entry.resource), entry.action.name(), date(Some(entry.time)));
     let mut title = vec![format!("Revision {}: {resource} was {action} at {time}", entry.revision)];
-    for (word, text) in
-        [("by", &entry.author), ("from", &entry.address), ("in zone", &entry.zone), ("through", &entry.via)]
-    {
+    for (word, text) in [
+        ("by", &entry.author),
+        ("with token", &entry.token),
+        ("from", &entry.address),
+        ("in zone", &entry.zone),
+        ("through", &entry.via),
+    ] {
         title.extend(text.as_ref().map(|text| format!("{word} {}", clean(text))));
     }
     let mut details = preview_text::field_lines(&change.differences);
@@ -225,6 +231,7 @@ mod tests {
             action: HistoryAction::Updated,
             resource: resource("MeshTrafficPermission", name),
             author: Some("alice@example.com".to_owned()),
+            token: Some("0b6f4a52-3c1d-4e8f-9a27-5d1c7e90b3f4".to_owned()),
             address: Some("203.0.113.17".to_owned()),
             via: None,
             fields: vec![field.to_owned()],
