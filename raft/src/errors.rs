@@ -65,6 +65,14 @@ pub enum OpenError {
         /// Names the missing key or key file.
         detail: String,
     },
+    /// The key file cannot be read or written, or has other keys than the data needs.
+    #[error("key file {} (store.raft.keyFile) {detail}", file.display())]
+    KeyUnusable {
+        /// The key file.
+        file: PathBuf,
+        /// What is wrong with the file, and the remedy.
+        detail: String,
+    },
     /// The group removed this replica.
     #[error(
         "data directory {}: replica {id} was removed from its group: move the directory away and join with an empty one",

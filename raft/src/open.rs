@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::Timestamp;
+use openraft::{EntryPayload, RaftLogReader};
 use server::limits::Gate;
 use store::Store;
 use tokio::sync::watch;
@@ -20,6 +21,7 @@ use crate::election::leadership::{self, Watches};
 use crate::election::reelection::{self, LastGrantedVote};
 use crate::election::timeouts::ElectionTimeouts;
 use crate::errors::OpenError;
+use crate::format::codec::CodecError;
 use crate::format::raft_types::{Raft, Replica, ReplicaId};
 use crate::format::secret_encryption::Keyring;
 use crate::health::HealthTracker;
@@ -30,6 +32,7 @@ use crate::rpc::certificate_renewal::Certificates;
 use crate::rpc::gossip::AppExchange;
 use crate::rpc::message::JoinAccepted;
 use crate::rpc::server::Listener;
+use crate::security::key_check::{load_keys, load_matching_keys, record_active_key};
 use crate::security::key_file::ClusterKeys;
 use crate::security::trust::Pki;
 use crate::settings::{Join, RaftSettings};
@@ -59,6 +62,29 @@ pub(crate) struct OpenedDir {
     pristine: bool,
 }
 
+impl OpenedDir {
+    /// Records that the keys belong to this directory. One of an earlier release has no such record, so its log must prove that.
+    async fn confirm_keys(&mut self, key_file: Option<&Path>) -> Result<(), OpenError> {
+        let ring = self.keys.current();
+        let file = self.dir.keys(key_file);
+        if !self.dir.key_check().exists() {
+            let next = self.machine.applied().map_or(0, |id| id.index + 1);
+            for entry in self.log.try_get_log_entries(next..).await.map_err(|e| OpenError::Start(e.to_string()))? {
+                if let EntryPayload::Normal(command) = &entry.payload
+                    && let Err(error @ (CodecError::Corrupted(_) | CodecError::MissingKey(_))) = command.decode(&ring)
+                {
+                    return Err(OpenError::KeyUnusable { file, detail: format!("does not decrypt the log: {error}") });
+                }
+            }
+        }
+        let default = self.dir.keys(None);
+        if default.canonicalize().is_ok_and(|default| file.canonicalize().is_ok_and(|file| file != default)) {
+            tracing::warn!("store.raft.keyFile is set, but {} is still beside the data: delete it", default.display());
+        }
+        record_active_key(&self.dir, &ring).map_err(|e| OpenError::from_io(self.dir.path(), &self.dir.key_check(), e))
+    }
+}
+
 impl RaftStore {
     /// Starts the replica in `settings.data_dir`. If the directory is new, the replica creates a group or joins one.
     ///
@@ -75,7 +101,8 @@ impl RaftStore {
         let key_file = settings.key_file.clone();
         let listens = settings.listen.is_some();
         let taken = entry.clone();
-        let disk = blocking(move || read_disk(dir, key_file.as_deref(), &taken, listens, None)).await?;
+        let mut disk = blocking(move || read_disk(dir, key_file.as_deref(), &taken, listens, None)).await?;
+        disk.confirm_keys(settings.key_file.as_deref()).await?;
         let (listener, address) = bind(&settings, disk.pki.is_some())?;
         let certificates = disk.pki.clone().map(|pki| Certificates::new(pki, disk.id, settings.certificate_renewal));
         let certificates = certificates.transpose().map_err(|e| start(&e))?;
@@ -300,7 +327,15 @@ pub(crate) struct GroupEntry {
 /// Locks the data directory. If the replica is not a member yet, decides whether to create a group or to join one.
 async fn prepare_entry(settings: &RaftSettings) -> Result<(DataDir, GroupEntry), OpenError> {
     let path = settings.data_dir.clone();
-    let dir = blocking(move || DataDir::open(&path)?.into_served()).await?;
+    let key_file = settings.key_file.clone();
+    let dir = blocking(move || {
+        let dir = DataDir::open(&path)?;
+        if dir.admitted() {
+            load_matching_keys(&dir, &dir.keys(key_file.as_deref()))?;
+        }
+        dir.into_served()
+    });
+    let dir = dir.await?;
     if let Some(id) = dir.id().filter(|_| dir.expelled()) {
         return Err(OpenError::Removed { path: dir.path().to_owned(), id });
     }
@@ -357,8 +392,10 @@ pub(crate) fn read_disk(
         let file = file.to_owned();
         move |error| OpenError::from_io(&path, &file, error)
     };
-    let key_path = key_file.map_or_else(|| dir.keys(), Path::to_owned);
-    let keys = read_keys(&dir, &key_path, entry.accepted.as_ref())?;
+    let keys = read_keys(&dir, &dir.keys(key_file), entry.accepted.as_ref())?;
+    if dir.id().is_none() {
+        record_active_key(&dir, &keys.current()).map_err(failed(&dir.key_check()))?;
+    }
     let pki = read_pki(&dir, entry, listens)?;
     let id = match dir.id().or(provisional) {
         Some(id) => id,
@@ -387,29 +424,30 @@ pub(crate) fn read_disk(
     Ok(OpenedDir { dir, id, keys, pki, snapshots, log, machine, feed, fsync, health, pristine })
 }
 
-/// Returns the keys that encrypt secrets. A joining replica uses the keys that the group sent. Any other replica loads
-/// the key file, or generates keys if the file is missing. Keys are generated only for a new directory, because new
-/// keys could not decrypt the secrets in an existing directory.
+/// Returns the keys that encrypt secrets. A joining replica stores the keys that the group sent, unless its file has them.
+/// Keys are generated only for a new directory, because new keys could not decrypt the secrets in an existing one.
 pub(crate) fn read_keys(dir: &DataDir, path: &Path, accepted: Option<&JoinAccepted>) -> Result<ClusterKeys, OpenError> {
-    let failed = |error| OpenError::from_io(dir.path(), path, error);
+    let create = |ring, problem: &str, remedy: &str| {
+        ClusterKeys::create(path, ring).map_err(|error| OpenError::KeyUnusable {
+            file: path.to_owned(),
+            detail: format!("{problem}, and cannot be written: {error}; {remedy}"),
+        })
+    };
     if let Some(accepted) = accepted {
         let mut ring = Keyring::default();
         for (id, key) in &accepted.keys {
             ring.insert(*id, *key);
         }
         ring.activate(accepted.active);
-        return ClusterKeys::create(path, ring).map_err(failed);
-    }
-    if let Some(keys) = ClusterKeys::load(path).map_err(failed)? {
-        return Ok(keys);
+        let stored = load_keys(path)?.filter(|keys| keys.current().includes(&ring));
+        return stored
+            .map_or_else(|| create(ring, "lacks the keys of the group", "copy the key file of another replica"), Ok);
     }
     if dir.id().is_some() {
-        return Err(OpenError::KeyLost {
-            path: dir.path().to_owned(),
-            detail: format!("key file {} is missing", path.display()),
-        });
+        return load_matching_keys(dir, path);
     }
-    ClusterKeys::create(path, Keyring::generate()).map_err(failed)
+    let remedy = "create it, as docs/operate/backup.md describes";
+    load_keys(path)?.map_or_else(|| create(Keyring::generate(), "is missing", remedy), Ok)
 }
 
 fn damaged_ca_error() -> OpenError {

@@ -13,6 +13,7 @@ use crate::format::raft_types::{LogId, Membership, Replica, ReplicaId, SnapshotM
 use crate::format::record::LogIdRecord;
 use crate::format::snapshot_file::SnapshotFile;
 use crate::open::{GroupEntry, OpenedDir, blocking, read_disk};
+use crate::security::key_check::load_matching_keys;
 use crate::security::trust::Pki;
 use crate::settings::RaftSettings;
 use crate::storage::data_dir::{DataDir, random_id};
@@ -44,7 +45,7 @@ pub async fn restore(
                 data_dir.display()
             )));
         }
-        let key_path = key_file.clone().unwrap_or_else(|| dir.keys());
+        let key_path = dir.keys(key_file.as_deref());
         if !key_path.exists() {
             let detail = format!("the backup needs the key file {}", key_path.display());
             return Err(OpenError::KeyLost { path: data_dir, detail });
@@ -115,6 +116,7 @@ pub async fn recover_alone(settings: &RaftSettings) -> Result<Revision, OpenErro
             let path = data_dir.display();
             return Err(OpenError::Settings(format!("data directory {path} contains no replica to recover")));
         }
+        load_matching_keys(&dir, &dir.keys(key_file.as_deref()))?;
         // Clear the expelled flag: the other replicas may have removed this replica from the group before they were lost.
         dir.set_expelled(false).map_err(|e| OpenError::from_io(&data_dir, &data_dir, e))?;
         read_disk(dir, key_file.as_deref(), &GroupEntry::default(), false, None)

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
 use crate::rpc::message::{Reply, Request};
+use crate::security::key_check::record_active_key;
 use crate::security::trust::generation_after;
 
 impl RaftStore {
@@ -82,6 +83,7 @@ impl RaftStore {
         }
         ring.activate(active);
         self.replace_keys(ring)?;
+        record_active_key(self.dir(), &self.keys())?;
         if is_new_active_key {
             let raft = self.raft().clone();
             tokio::spawn(async move {

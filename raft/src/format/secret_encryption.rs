@@ -81,6 +81,11 @@ impl Keyring {
         self.keys.contains_key(&self.active)
     }
 
+    /// Whether this keyring has all keys of `other`.
+    pub(crate) fn includes(&self, other: &Self) -> bool {
+        other.keys.iter().all(|(id, key)| self.keys.get(id) == Some(key))
+    }
+
     pub(crate) fn keys(&self) -> impl Iterator<Item = (u32, &[u8; KEY_BYTES])> {
         self.keys.iter().map(|(id, key)| (*id, key))
     }

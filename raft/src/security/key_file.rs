@@ -1,5 +1,5 @@
 //! The file with the sealing keys, which encrypt stored secrets. The file is in the data directory, unless the operator
-//! configures another path.
+//! configures another path. There it may be read-only, so it is written only when its keys must change.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -49,7 +49,10 @@ impl ClusterKeys {
 
     /// Replaces the keyring. The file is written before the new keys are used.
     pub(crate) fn replace(&self, ring: Keyring) -> io::Result<()> {
-        self.save(&ring)?;
+        self.save(&ring).map_err(|error| {
+            let remedy = "if the file is read-only, add a key to it by hand, as docs/operate/backup.md describes";
+            io::Error::new(error.kind(), format!("could not write {}: {error}; {remedy}", self.path.display()))
+        })?;
         self.ring.store(Arc::new(ring));
         Ok(())
     }

@@ -3,6 +3,7 @@
 
 pub(crate) mod ca;
 pub(crate) mod join_token;
+pub(crate) mod key_check;
 pub(crate) mod key_file;
 pub(crate) mod tls;
 pub(crate) mod trust;

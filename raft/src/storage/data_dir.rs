@@ -4,6 +4,7 @@
 //! lock            held by the process that uses the directory
 //! replica         identity of the replica; written last when the directory is created
 //! cluster.keys    sealing keys, unless they are configured elsewhere
+//! key-check       recognizes the right sealing keys
 //! cluster.pki     certificate authority and join secret, if there is a replica listener
 //! join-token      the current join token, for the operator to copy
 //! removed         ids of removed replicas, one per line
@@ -220,9 +221,14 @@ impl DataDir {
         self.path.join("join-token")
     }
 
-    /// The default file for the sealing keys.
-    pub(crate) fn keys(&self) -> PathBuf {
-        self.path.join("cluster.keys")
+    /// The file with the sealing keys: the configured one, or the default.
+    pub(crate) fn keys(&self, configured: Option<&Path>) -> PathBuf {
+        configured.map_or_else(|| self.path.join("cluster.keys"), Path::to_owned)
+    }
+
+    /// The file that recognizes the right sealing keys.
+    pub(crate) fn key_check(&self) -> PathBuf {
+        self.path.join("key-check")
     }
 }
 

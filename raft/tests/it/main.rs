@@ -5,6 +5,7 @@ mod authority;
 mod disaster;
 mod fixture;
 mod group;
+mod key_file;
 mod members;
 mod one_way_partition;
 mod restart;

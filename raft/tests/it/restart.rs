@@ -149,8 +149,7 @@ async fn a_wrong_key_is_detected() {
         fs::write(dir.join("cluster.keys"), key).unwrap();
     })
     .await;
-    assert!(matches!(error, OpenError::Corrupted { .. }), "{error}");
-    assert!(error.to_string().contains("decrypted"), "{error}");
+    assert!(matches!(error, OpenError::KeyUnusable { .. }), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

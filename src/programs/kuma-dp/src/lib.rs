@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `access_log` | forwards access logs from a named pipe over TCP |
 //! | `cache` | the last configuration on disk, for a start without a control plane |
+//! | `confinement` | keeps Envoy away from the credentials and the cache, with Landlock |
 //! | `control_plane` | requests to the control plane, and the diagnosis of a rejected or lost connection |
 //! | `credentials` | the token and the CA of the control plane: hidden from the process list, reloaded when their files change |
 //! | `dns` | the DNS server for the workload: answers names of the mesh, and forwards other queries to the server that the client has chosen |
@@ -26,11 +27,13 @@
 mod access_log;
 mod bootstrap;
 mod cache;
+mod confinement;
 mod control_plane;
 mod credentials;
 mod dataplane;
 mod dns;
 mod dynamic_config;
+mod effective_settings;
 mod envoy;
 mod generation;
 mod go_duration;
@@ -74,8 +77,11 @@ pub fn main() -> ExitCode {
 
 fn execute(cli: Cli) -> anyhow::Result<()> {
     // Becoming Envoy must not wait for a runtime, and must not have threads.
-    if let Command::ExecEnvoy { parent, net_raw, command } = &cli.command {
-        return Err(envoy::process::exec_tied_to_parent(*parent, *net_raw, command));
+    if let Command::ExecEnvoy { parent, net_raw, confinement, command } = &cli.command {
+        return Err(envoy::process::exec_tied_to_parent(*parent, *net_raw, confinement, command));
+    }
+    if let Command::ProbeLandlock = &cli.command {
+        return confinement::ruleset::probe();
     }
     if let Command::Join(flags) = &cli.command
         && let Some(token) = flags.token.as_ref().filter(|token| *token != "-")
@@ -112,6 +118,6 @@ fn execute(cli: Cli) -> anyhow::Result<()> {
             println!("{}", model::version::output("kuma-dp", detailed));
             Ok(())
         }
-        Command::ExecEnvoy { .. } => Ok(()),
+        Command::ExecEnvoy { .. } | Command::ProbeLandlock => Ok(()),
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use identity::token::{STANDBY_KEY_HASH, short_hash};
 use model::instances::KnownInstances;
-use model::kinds::references::without_private_keys;
+use model::kinds::dataplane_insight::CONFINEMENT_GAP;
 use model::version::{RELEASE, VERSION};
 use serde_json::{Map, json};
 use tokio::sync::{Notify, mpsc, watch};
@@ -18,7 +18,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::access_log;
 use crate::bootstrap::{self, Bootstrap, Request};
-use crate::cache::ConfigCache;
+use crate::cache::{self, ConfigCache};
+use crate::confinement::{Confinement, ProtectedFiles};
 use crate::control_plane::{
     AnnouncementHandler, CaRotation, ConnectionMonitor, ProxyClient, StopNotice, VirtualRangesFile,
 };
@@ -26,10 +27,11 @@ use crate::credentials::CredentialSources;
 use crate::dataplane::{self, DataplaneResource};
 use crate::dns::{DnsHandler, DnsServer, SharedRecords, Upstreams, listen_addresses};
 use crate::dynamic_config::{Fetcher, Handler};
+use crate::effective_settings::settle;
 use crate::envoy::admin::{AdminAddress, AdminClient};
 use crate::envoy::heap;
 use crate::envoy::process::Invocation;
-use crate::envoy::replica::LocalReplica;
+use crate::envoy::replica::{self, LocalReplica};
 use crate::envoy::stream_status::StreamStatus;
 use crate::envoy::{binary, connection_limit, source_address, workers};
 use crate::generation::{Generation, Phase};
@@ -44,8 +46,11 @@ use crate::otel::{self, OtelHandler, SharedPlan};
 use crate::redirection::{DeclaredPort, RedirectRequester, RulesMonitor};
 use crate::relay::{AddressTableReader, CallRecorder, CallReporter, ServiceCheck, XdsSource};
 use crate::reload::{self, Handover};
+use crate::settings::Settings;
 use crate::settings::flags::RunFlags;
-use crate::settings::{Settings, TransparentProxy, env};
+
+/// Envoy's bootstrap in the work directory.
+const BOOTSTRAP_FILE: &str = "bootstrap.yaml";
 
 /// How long Envoy's admin interface may take.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -72,6 +77,8 @@ pub(crate) struct JoinLink {
     pub(crate) serves_containers: bool,
     /// Receives the state of the stream to the control plane.
     pub(crate) stream: StreamStatus,
+    /// The files of the join that Envoy must not use.
+    pub(crate) protected: ProtectedFiles,
 }
 
 /// Runs the proxy until it is told to stop.
@@ -86,55 +93,6 @@ pub(crate) async fn run(flags: RunFlags, log_level: &str, join: JoinLink) -> Res
         () = generation.stop_signal() => anyhow::bail!("stopped while fetching the bootstrap configuration"),
     };
     proxy.run().await
-}
-
-/// The settings in force.
-fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) -> Result<Settings> {
-    let lookup = |name: &str| std::env::var(name).ok();
-    let mut settings = Settings::default();
-    let (transparent, files) = (flags.transparent_proxy, flags.transparent_proxy_config.clone());
-    let preserves_source_address = flags.preserve_source_address;
-    flags.apply(&mut settings)?;
-    for warning in env::unknown_variables() {
-        tracing::warn!("{warning}");
-    }
-    env::apply(&mut settings, lookup)?;
-    if !settings.has_resource() {
-        settings.complete_name(lookup);
-    }
-    settings.validate()?;
-    if transparent == Some(true) || !files.is_empty() {
-        let mut proxy = TransparentProxy::load(&files)?;
-        proxy.preserve_source_address |= preserves_source_address;
-        source_address::prepare(&proxy)?;
-        proxy.redirect.dns.enabled = settings.dns.enabled;
-        proxy.redirect.dns.port = settings.dns.proxy_port;
-        settings.dataplane_runtime.transparent_proxy = Some(proxy);
-    }
-    if settings.dataplane_runtime.envoy_log_level.is_empty() {
-        log_level.clone_into(&mut settings.dataplane_runtime.envoy_log_level);
-    }
-    if settings.dataplane_runtime.system_ca_path.is_empty() {
-        settings.dataplane_runtime.system_ca_path = machine::system_ca_path();
-    }
-    if settings.dataplane_runtime.max_connections.is_none() {
-        settings.dataplane_runtime.max_connections = connection_limit::fitting(open_files, settings.memory_bytes());
-    }
-    if settings.dataplane_runtime.concurrency == 0
-        && let Some(workers) = workers::fitting(workers::cores(), settings.memory_bytes())
-    {
-        tracing::info!(
-            workers,
-            "starting fewer Envoy worker threads than there are cores, to fit the memory limit; override \
-             with --concurrency"
-        );
-        settings.dataplane_runtime.concurrency = workers;
-    }
-    let control_plane = &mut settings.control_plane;
-    control_plane.ca_cert = without_private_keys(&control_plane.ca_cert)
-        .context("the CA of the control plane (KUMA_CONTROL_PLANE_CA_CERT) has a private key and no certificate")?;
-    settings.dataplane_runtime.ipv6_enabled &= machine::has_ipv6();
-    Ok(settings)
 }
 
 /// The running DNS server.
@@ -152,6 +110,7 @@ struct Proxy {
     /// `None` if it cannot reload.
     handover: Option<Handover>,
     envoy: PathBuf,
+    confinement: Confinement,
     bootstrap: Bootstrap,
     xds: XdsSource,
     stream: StreamStatus,
@@ -192,7 +151,11 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
     let mut probes = probes::start(&settings, std::env::var("INSTANCE_IP").ok().as_deref())?;
     let replica =
         has_replica.then(|| LocalReplica::prepare(&settings, &credentials, &work_dir, log_level)).transpose()?;
-    let request = async || request(&settings, resource.as_ref(), &credentials, &work_dir, &envoy).await;
+    let protected = list_protected(join.protected.clone(), &settings, &credentials, &work_dir, &envoy);
+    let confinement =
+        Confinement::prepare(settings.dataplane_runtime.confine_envoy, protected, &work_dir, &envoy).await;
+    let gap = confinement.gap.as_deref();
+    let request = async || request(&settings, resource.as_ref(), &credentials, &work_dir, &envoy, gap).await;
     let (mut bootstrap, cache) = Box::pin(ConfigCache::open(&settings, &credentials, has_replica, request)).await?;
     if probes.is_none() {
         probes = probes::start(&settings, Some(&bootstrap.dataplane_address))?;
@@ -204,9 +167,10 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
         source_address::check_bootstrap(&bootstrap.value)?;
     }
     let xds = XdsSource::install(&mut bootstrap, cache, replica.clone(), &settings, &credentials, &work_dir)?;
+    confinement.logs.edit_bootstrap(&mut bootstrap.value);
     // JSON is YAML as well.
     let text = serde_json::to_string_pretty(&bootstrap.value)?;
-    private_files::write_generated(&work_dir.join("bootstrap.yaml"), text.as_bytes())?;
+    private_files::write_generated(&work_dir.join(BOOTSTRAP_FILE), text.as_bytes())?;
     let handover =
         Handover::prepare(&work_dir, &envoy, AdminAddress::from_bootstrap(&bootstrap.value).as_ref()).await?;
     let redirects = |resource: &DataplaneResource| resource.json.contains("\"transparentProxying\"");
@@ -226,6 +190,7 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
         work_dir,
         handover,
         envoy,
+        confinement,
         bootstrap,
         xds,
         stream: join.stream.clone(),
@@ -239,6 +204,26 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
         stop_notice,
         commands: commands.unwrap_or_default(),
     })
+}
+
+/// Adds the files that every proxy has. The trusted ones include the programs and probes that a reload runs unconfined.
+fn list_protected(
+    mut files: ProtectedFiles,
+    settings: &Settings,
+    credentials: &CredentialSources,
+    work_dir: &Path,
+    envoy: &Path,
+) -> ProtectedFiles {
+    files.secret.extend(credentials.token_file.iter().map(|file| file.path().to_owned()));
+    files.secret.extend([cache::DIRECTORY, replica::DIRECTORY].map(|name| work_dir.join(name)));
+    files.trusted.extend(credentials.ca_file.iter().map(|file| file.path().to_owned()));
+    files.trusted.extend([work_dir.join(BOOTSTRAP_FILE), envoy.to_owned()]);
+    files.trusted.extend(machine::own_path().ok().map(PathBuf::from));
+    files.trusted.extend(replica::find_program().ok());
+    files
+        .trusted
+        .extend(Some(&settings.dataplane_runtime.resource_path).filter(|it| !it.is_empty()).map(PathBuf::from));
+    files
 }
 
 fn start_dns(settings: &Settings, serves_containers: bool, calls: CallRecorder) -> Result<(DnsTask, SharedRecords)> {
@@ -271,6 +256,7 @@ async fn request(
     credentials: &CredentialSources,
     work_dir: &Path,
     envoy: &Path,
+    confinement_gap: Option<&str>,
 ) -> Result<Request> {
     let envoy_version = binary::version(envoy).await?;
     if !envoy_version.kuma_dp_compatible {
@@ -291,6 +277,7 @@ async fn request(
         let key = &Generation::current().inheritance.standby_key;
         dynamic_metadata.insert(STANDBY_KEY_HASH.to_owned(), short_hash(key).into());
     }
+    dynamic_metadata.extend(confinement_gap.map(|gap| (CONFINEMENT_GAP.to_owned(), gap.into())));
     if let Ok(host_ip) = std::env::var("HOST_IP") {
         dynamic_metadata.insert("HOST_IP".to_owned(), host_ip.into());
     }
@@ -350,8 +337,8 @@ impl Proxy {
         }
         let (name, mesh) = (self.name.clone(), self.mesh.clone());
         let time = self.settings.dataplane.drain_time;
-        let Self { dns, stop_notice, xds, stream, join, .. } = self;
-        xds.start(&mut components, stream, Arc::clone(&readiness), reporter, addresses);
+        let Self { dns, stop_notice, xds, stream, join, confinement, .. } = self;
+        xds.start(&mut components, stream, Arc::clone(&readiness), reporter, addresses, confinement.logs);
         if let Some((server, _)) = dns {
             components.add("dns-server", serve_dns(server, components.stop_token(), join.rules));
         }
@@ -373,15 +360,17 @@ impl Proxy {
         // Before Envoy starts, which would create a regular file there.
         let pipe = PathBuf::from(socket_path(&work_dir, &format!("kuma-al-{}-{}", self.name, self.mesh)));
         private_files::make_pipe(&pipe)?;
+        self.confinement.flags.allow_write.push(pipe.clone());
         let envoy = Invocation {
             binary: self.envoy.clone(),
-            config_path: self.work_dir.join("bootstrap.yaml"),
+            config_path: self.work_dir.join(BOOTSTRAP_FILE),
             drain_time: settings.dataplane.drain_time,
             log_level: settings.dataplane_runtime.envoy_log_level.clone(),
             component_log_level: settings.dataplane_runtime.envoy_component_log_level.clone(),
             concurrency: settings.dataplane_runtime.concurrency,
             further_variables: settings.dataplane_runtime.envoy_variables.clone(),
             has_net_raw: settings.preserves_source_address(),
+            confinement: self.confinement.flags.clone(),
             hot_restart: self.handover.as_ref().map(|handover| handover.arguments.clone()),
         };
         if let Some(mut handover) = self.handover.take() {
@@ -399,7 +388,13 @@ impl Proxy {
         components.add("connection-monitor", monitor.run(self.stream.closed.subscribe(), stop.clone()));
         let envoy = envoy.spawn(call_log)?;
         readiness.envoy_started(envoy.id());
-        components.add("envoy", envoy.watch(stop.clone()));
+        let watch = envoy.watch(stop.clone());
+        let logs = self.confinement.logs.clone();
+        components.add("envoy", async move {
+            let ended = watch.await;
+            logs.finish().await;
+            ended
+        });
 
         let mut handlers: Vec<Box<dyn Handler>> =
             vec![Box::new(self.add_ca_rotation(components)), Box::new(shutdown_delay)];

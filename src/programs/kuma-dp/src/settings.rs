@@ -1,6 +1,7 @@
 //! What `kuma-dp run` is configured with: defaults, then flags, then environment (Kuma's order:
 //! a variable that is set wins over a flag).
 
+pub(crate) mod confinement_flags;
 mod dns;
 pub(crate) mod env;
 pub(crate) mod flags;
@@ -93,6 +94,8 @@ pub(crate) struct Runtime {
     pub(crate) envoy_component_log_level: String,
     /// Names of further environment variables for Envoy, separated by commas. A `*` stands for any ending.
     pub(crate) envoy_variables: String,
+    /// Whether Landlock keeps Envoy away from the credentials and the cache.
+    pub(crate) confine_envoy: bool,
     /// Heap limit told to the control plane; 0 takes the cgroup's.
     pub(crate) max_memory_bytes: u64,
     /// Connections that Envoy accepts at the same time; 0 is no limit. Unset, it follows from the limits of files and memory.
@@ -145,6 +148,7 @@ impl Default for Settings {
                 envoy_log_level: String::new(),
                 envoy_component_log_level: String::new(),
                 envoy_variables: String::new(),
+                confine_envoy: true,
                 max_memory_bytes: 0,
                 max_connections: None,
                 metrics_cert_path: String::new(),

@@ -82,11 +82,8 @@ fn each_field_of_a_rule_and_of_a_binding_restricts() {
             "READ MeshTimeout shop a, UPDATE MeshRetry shop a, UPDATE MeshTimeout bank a, UPDATE MeshProxyPatch shop a",
         ),
         ("disjoint", "", "UPDATE MeshTimeout shop a, UPDATE MeshTimeout bank a"),
-        (
-            "owner",
-            "CREATE MeshRetry shop a - app=orders v=1, CREATE MeshProxyPatch shop a - app=orders",
-            "CREATE MeshRetry shop a",
-        ),
+        ("owner", "CREATE MeshRetry shop a - app=orders v=1", "CREATE MeshRetry shop a"),
+        ("east", "CREATE MeshProxyPatch shop a - kuma.io/zone=east", "CREATE MeshProxyPatch shop a"),
         ("owner", "", "CREATE MeshRetry shop a - app=web, CREATE Dataplane shop a - app=orders"),
         (
             "viewer",
@@ -237,5 +234,36 @@ fn a_rollout_needs_the_right_to_the_secrets_of_its_routes() {
         let (key, rollout) =
             admit(&format!("{{type: MeshRollout, mesh: m, name: a, spec: {{policies: [{policy}]}}}}")).unwrap();
         assert_eq!(permissions.check_write(&state, &key, Some(&rollout.spec), None).is_ok(), is_allowed, "{secret}");
+    }
+}
+
+#[test]
+fn a_patch_needs_the_right_to_read_all_secrets_also_in_a_rollout() {
+    let target = "{kind: Dataplane, labels: {kuma.io/workload: edge}}";
+    let spec =
+        format!("{{targetRef: {target}, default: {{appendModifications: [{{cluster: {{operation: Remove}}}}]}}}}");
+    let stored = format!("{{type: MeshProxyPatch, mesh: shop, name: stored, spec: {spec}}}");
+    let state = store(&[
+        role("owner", &format!("{{access: [CREATE, UPDATE, DELETE], when: [{{targetRef: {target}}}]}}")),
+        role("rollouts", "{access: [CREATE], types: [MeshRollout]}"),
+        role("one", "{access: [READ], types: [Secret], names: [site]}"),
+        role("all", "{access: [READ], types: [Secret], mesh: shop}"),
+        binding("none", "roles: [owner, rollouts]"),
+        binding("one", "roles: [owner, rollouts, one]"),
+        binding("all", "roles: [owner, rollouts, all]"),
+        stored.clone(),
+    ]);
+    let staged = format!("{{type: MeshProxyPatch, name: new, spec: {spec}}}");
+    let rollout = format!("{{type: MeshRollout, mesh: shop, name: a, spec: {{policies: [{staged}]}}}}");
+    for (user, is_allowed) in [("none", false), ("one", false), ("all", true)] {
+        let permissions = load(user, &Site::Global, &state);
+        for written in [&stored, &stored.replace("stored", "new"), &rollout] {
+            let (key, Submission { spec, .. }) = admit(written).unwrap();
+            match permissions.check_write(&state, &key, Some(&spec), None) {
+                Ok(()) => assert!(is_allowed, "{user}: {written}"),
+                Err(error) => assert!(!is_allowed && error.to_string().contains("READ on every Secret"), "{error}"),
+            }
+        }
+        permissions.check_write(&state, &admit(&stored).unwrap().0, None, None).unwrap();
     }
 }

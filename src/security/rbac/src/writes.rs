@@ -8,7 +8,7 @@ use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy, RolloutStatus};
 use model::kinds::references::{is_reserved_for_tokens, is_stored_secret, source_fields};
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, ZONE_MEMBERSHIP};
 use model::kri::display_name;
-use model::labels::{GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, WORKLOAD};
+use model::labels::{GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, WORKLOAD, ZONE};
 use model::registry::{DATAPLANE, KINDS, MESH, MESH_IDENTITY, MESH_PROXY_PATCH, MESH_ROLLOUT, MESH_SUSPENSION, SECRET};
 use model::{Key, Labels, Spec};
 use store::State;
@@ -29,9 +29,8 @@ impl Permissions {
     pub fn check_with_implied(&self, right: &Right<'_>) -> Result<(), AccessDenied> {
         self.check(right)?;
         if right.kind == Some(MESH_PROXY_PATCH) && right.verb != AccessVerb::Read {
-            let mut policies = KINDS.iter().filter(|kind| kind.is_policy);
-            let all = policies.try_for_each(|kind| self.check(&Right { kind: Some(*kind), ..right.clone() }));
-            return all.map_err(|denied| denied.explain("because a MeshProxyPatch can do what any policy can"));
+            self.check_all_policies(right)?;
+            return if right.verb == AccessVerb::Delete { Ok(()) } else { self.check_patched_secrets(right) };
         }
         if right.kind == Some(MESH) && right.verb == AccessVerb::Delete {
             return self
@@ -39,6 +38,23 @@ impl Permissions {
                 .map_err(|denied| denied.explain("because they are deleted with it"));
         }
         Ok(())
+    }
+
+    /// Checks the right to a MeshProxyPatch for every kind of policy.
+    fn check_all_policies(&self, patch: &Right<'_>) -> Result<(), AccessDenied> {
+        let mut policies = KINDS.iter().filter(|kind| kind.is_policy);
+        let all = policies.try_for_each(|kind| self.check(&Right { kind: Some(*kind), ..patch.clone() }));
+        all.map_err(|denied| denied.explain("because a MeshProxyPatch can do what any policy can"))
+    }
+
+    /// Checks that the author of a MeshProxyPatch may read the Secrets that gateways and zone egresses receive. No target is
+    /// exempt, because such a proxy can have any labels, and can connect after the write.
+    fn check_patched_secrets(&self, patch: &Right<'_>) -> Result<(), AccessDenied> {
+        let zone = patch.target.get(ZONE).map_or(patch.zone, String::as_str);
+        let why =
+            "because a MeshProxyPatch can read the keys of each gateway or zone egress that it selects, now or later";
+        self.check(&Right { zone, ..Right::on(AccessVerb::Read, SECRET, patch.mesh, "") })
+            .map_err(|denied| denied.explain(why))
     }
 
     /// Checks a write: both the version in `state` and the `new` one, which is `None` for a deletion. `system_namespace` is `None`
@@ -66,12 +82,10 @@ impl Permissions {
             self.check_with_implied(&right)?;
             if forwards_to_local_port(spec) {
                 let why = "because localPort with the protocol HTTP can send requests to any program on the machines of the proxies";
-                self.check_with_implied(&Right {
-                    kind: Some(MESH_PROXY_PATCH),
-                    routes: RouteScope::default(),
-                    ..right
-                })
-                .map_err(|denied| denied.explain(why))?;
+                let patch = Right { kind: Some(MESH_PROXY_PATCH), routes: RouteScope::default(), ..right };
+                self.check(&patch)
+                    .and_then(|()| self.check_all_policies(&patch))
+                    .map_err(|denied| denied.explain(why))?;
             }
             if key.kind == MESH_SUSPENSION {
                 self.check_administrator()

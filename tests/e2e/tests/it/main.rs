@@ -4,6 +4,7 @@ mod application;
 mod bad_input;
 mod check;
 mod collector;
+mod confinement;
 mod convert;
 mod credentials;
 mod explain;

@@ -1,6 +1,7 @@
 //! Machines join with one command, renew their tokens, and leave.
 
 mod cache;
+mod confinement;
 mod existing_fleet;
 mod firewalls;
 mod gateway;

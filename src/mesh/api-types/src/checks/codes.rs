@@ -259,6 +259,10 @@ codes! {
         "a proxy runs an older `kuma-dp` or Envoy than the release of the control plane",
         "install the release on its machine and run `systemctl reload kuma-dp` or `kuma-dp reload`, or restart its Pod",
         "operate/upgrade.md#find-outdated-proxies";
+    ENVOY_UNCONFINED = Warning "EnvoyUnconfined":
+        "the Envoy of a proxy can use the credentials or the cache of its `kuma-dp`, and so can whoever writes its policies",
+        "remove the cause that the message names, and restart the proxy; Landlock needs Linux 5.13 or later",
+        "security/access.md#envoy-is-confined";
     DISK_SPACE_LOW = Warning "DiskSpaceLow":
         "the disk of a replica is almost full; the replica exits when it cannot store a write",
         "free some space on the disk of `store.raft.dataDir`, or enlarge it",

@@ -21,6 +21,8 @@ pub const MEMORY_BYTES: &str = "memoryBytes";
 pub const WORKERS: &str = "workers";
 /// The same for a random id of the `kuma-dp` process. It distinguishes proxies with the same name and token.
 pub const AGENT_ID: &str = "agentId";
+/// The same for a text that says why Envoy can use the credentials or the cache of `kuma-dp`. Absent if it cannot.
+pub const CONFINEMENT_GAP: &str = "confinementGap";
 /// Among the `features` in the node metadata of a zone ingress that is served by a replica on its machine.
 pub const FEATURE_REPLICA: &str = "feature-replica";
 

@@ -7,7 +7,7 @@ use analysis::observed::has_audit_rules;
 use api_types::checks::{CheckCode, codes};
 use api_types::{CheckItem, Impact, PendingProxyStatus, UnreachablePeer};
 use model::kinds::dataplane::{Dataplane, InboundState, InstanceDrain, Presence, RedirectState};
-use model::kinds::dataplane_insight::DataplaneInsight;
+use model::kinds::dataplane_insight::{CONFINEMENT_GAP, DataplaneInsight};
 use model::kinds::mesh_identity;
 use model::labels::{SERVICE_ACCOUNT, WORKLOAD, ZONE};
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH, MESH_IDENTITY, MESH_SERVICE, MESH_TRAFFIC_PERMISSION};
@@ -20,6 +20,8 @@ use super::versions::describe_outdated;
 
 /// A proxy that has not acknowledged its configuration for longer is an error. Warming clusters takes less.
 const STUCK_MS: u64 = 60_000;
+/// A proxy chooses the text, so a longer one is cut.
+const GAP_LEN_MAX: usize = 300;
 
 /// Proxies that are offline or stuck, and services without a ready instance.
 pub(super) fn check_connections(report: &mut Report, impact: &Impact, pending: &[PendingProxyStatus]) {
@@ -73,6 +75,10 @@ pub(super) fn check_stored(report: &mut Report, state: &State, meshes: &MeshFilt
     for insight in state.list_kind(DATAPLANE_INSIGHT).filter(|insight| meshes.contains(&insight.key.mesh)) {
         if let Some(item) = unready_instance(state, insight) {
             report.add(codes::INSTANCE_NOT_READY, item);
+        }
+        if let Some(gap) = insight.spec().and_then(find_confinement_gap) {
+            let item = CheckItem::new("", format!("{:.GAP_LEN_MAX$}", model::printable(&gap)));
+            report.add(codes::ENVOY_UNCONFINED, item.about(DATAPLANE, &insight.key.mesh, &insight.key.name));
         }
         if let Some(version) = incompatible_version(insight) {
             let item = CheckItem::new("", format!("its control plane does not support kuma-dp {version}"));
@@ -158,6 +164,10 @@ fn lacks_redirection(dataplane: &Dataplane) -> bool {
 
 pub(crate) fn has_identity(state: &State, dataplane: &Resource) -> bool {
     mesh_identity::has_identity(state.in_mesh(MESH_IDENTITY, &dataplane.key.mesh), dataplane)
+}
+
+fn find_confinement_gap(insight: &DataplaneInsight) -> Option<String> {
+    insight.metadata.as_ref().filter(|_| insight.is_online())?.find_dynamic(CONFINEMENT_GAP)
 }
 
 fn incompatible_version(insight: &Resource) -> Option<&str> {

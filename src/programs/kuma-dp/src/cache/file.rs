@@ -14,7 +14,7 @@ use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use prost::Message;
 
-const DIRECTORY: &str = "kuma-xds-cache";
+pub(crate) const DIRECTORY: &str = "kuma-xds-cache";
 const CONFIG: &str = "config.gz";
 /// The kubelet evicts a Pod whose sidecar has more than 10 MB of files, and a write needs room for two versions.
 const LEN_MAX_IN_POD: usize = 4_000_000;

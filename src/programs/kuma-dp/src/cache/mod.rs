@@ -16,6 +16,7 @@ mod startup;
 mod tests;
 mod writer;
 
+pub(crate) use file::DIRECTORY;
 pub(crate) use messages::{DiscoveryRequest, DiscoveryResponse, LISTENERS, ResourceId};
 pub(crate) use recorder::ConfigRecorder;
 pub(crate) use startup::{CacheUse, ConfigCache};

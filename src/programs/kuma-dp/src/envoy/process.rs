@@ -17,7 +17,9 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{environment, log};
+use crate::confinement::ruleset;
 use crate::machine::capabilities;
+use crate::settings::confinement_flags::ConfinementFlags;
 
 /// How long Envoy may take to stop before it is killed.
 const STOP_GRACE: Duration = Duration::from_secs(5);
@@ -38,6 +40,7 @@ pub(crate) struct Invocation {
     pub(crate) further_variables: String,
     /// Whether Envoy gets the capability `CAP_NET_RAW`.
     pub(crate) has_net_raw: bool,
+    pub(crate) confinement: ConfinementFlags,
     /// The arguments for hot restarts. Without any, they are disabled.
     pub(crate) hot_restart: Option<Vec<OsString>>,
 }
@@ -84,6 +87,7 @@ impl Invocation {
         let mut child = Command::new(crate::machine::own_path()?)
             .arg("exec-envoy")
             .args(self.has_net_raw.then_some("--net-raw"))
+            .args(self.confinement.to_arguments())
             .arg(std::process::id().to_string())
             .arg("--")
             .arg(&self.binary)
@@ -168,8 +172,13 @@ fn describe(status: ExitStatus) -> String {
 }
 
 /// Becomes `command` with the parent-death signal set, so that no Envoy outlives its kuma-dp, and with an
-/// umask that keeps other users from connecting to its sockets. Returns only on failure.
-pub(crate) fn exec_tied_to_parent(parent: i32, has_net_raw: bool, command: &[OsString]) -> anyhow::Error {
+/// umask that keeps other users from connecting to its sockets, and confined. Returns only on failure.
+pub(crate) fn exec_tied_to_parent(
+    parent: i32,
+    has_net_raw: bool,
+    confinement: &ConfinementFlags,
+    command: &[OsString],
+) -> anyhow::Error {
     let Some((program, arguments)) = command.split_first() else {
         return anyhow::anyhow!("no command given");
     };
@@ -189,6 +198,9 @@ pub(crate) fn exec_tied_to_parent(parent: i32, has_net_raw: bool, command: &[OsS
     // Policies can run code in Envoy, and a process can type into its controlling terminal, which may be that of root.
     if let Err(error) = nix::unistd::setsid() {
         return anyhow::anyhow!("could not detach Envoy from the terminal: {error}");
+    }
+    if let Err(error) = ruleset::restrict(confinement, Path::new(program)) {
+        return error.context("could not confine Envoy");
     }
     let own = umask(Mode::empty());
     umask(own | Mode::S_IWGRP | Mode::S_IWOTH);
@@ -211,6 +223,7 @@ mod tests {
             concurrency: 0,
             further_variables: String::new(),
             has_net_raw: false,
+            confinement: ConfinementFlags::default(),
             hot_restart: None,
         };
         let text = |invocation: &Invocation| invocation.arguments().join(" ".as_ref()).into_string().unwrap();

@@ -26,6 +26,9 @@ const RESTART_PAUSE: Duration = Duration::from_secs(1);
 /// Exit codes for an error that a restart does not fix: that of Kuma's `kuma-cp`, which lacks the command, and ours.
 const CANNOT_RUN: [i32; 2] = [1, 2];
 
+/// The directory of the replica in the work directory.
+pub(crate) const DIRECTORY: &str = "replica";
+
 /// A replica that is ready to be started.
 #[derive(Clone)]
 pub(crate) struct LocalReplica {
@@ -56,7 +59,7 @@ impl LocalReplica {
         log_level: &str,
     ) -> Result<Self> {
         let program = find_program()?;
-        let (control_plane, directory) = (&settings.control_plane, work_dir.join("replica"));
+        let (control_plane, directory) = (&settings.control_plane, work_dir.join(DIRECTORY));
         let unwritable = || format!("--work-dir: could not write to {}", directory.display());
         private_files::create_dir(&directory).with_context(unwritable)?;
         let mut ca_file = PathBuf::from(&control_plane.ca_cert_file);

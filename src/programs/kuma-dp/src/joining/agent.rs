@@ -22,6 +22,7 @@ use super::service::{DataplaneFile, LocalDataplane};
 use super::state::{INCOMPLETE, StateDir};
 use super::systemd::SystemdUnit;
 use super::{account, network};
+use crate::confinement::ProtectedFiles;
 use crate::credentials::command_line::JOIN_TOKEN_VARIABLE;
 use crate::envoy::stream_status::StreamStatus;
 use crate::generation::Generation;
@@ -106,6 +107,10 @@ async fn run_generation(state: &StateDir, mut proxy: JoinedProxy, flags: RunFlag
         redirect_request: proxy.secures_instance_addresses().then(|| (state.redirect_request_file(), ports)),
         serves_containers: proxy.has_docker,
         stream: StreamStatus::default(),
+        protected: ProtectedFiles {
+            secret: vec![state.credentials_dir()],
+            trusted: [state.path().to_owned()].into_iter().chain(proxy.flags.dataplane_file.clone()).collect(),
+        },
     };
     let closed = link.stream.closed.subscribe();
     let outdated = Arc::clone(&link.replicas_changed);

@@ -159,8 +159,12 @@ impl StateDir {
         self.credential("ca.crt")
     }
 
+    pub(super) fn credentials_dir(&self) -> PathBuf {
+        self.path.join(CREDENTIALS)
+    }
+
     fn credential(&self, name: &str) -> PathBuf {
-        self.path.join(CREDENTIALS).join(name)
+        self.credentials_dir().join(name)
     }
 
     /// Creates what the proxy writes to, and gives it to `user`.

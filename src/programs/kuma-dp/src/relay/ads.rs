@@ -19,6 +19,7 @@ use super::reloads::ListenerEdits;
 use super::socket::AdsCall;
 use super::upstream::{XdsConnection, XdsDialer};
 use crate::cache::{CacheUpdates, CacheUse, ConfigRecorder, DiscoveryRequest, DiscoveryResponse};
+use crate::confinement::LogFiles;
 use crate::envoy::stream_status::{StreamStatus, is_refusal};
 use crate::generation::Generation;
 use crate::health::readiness::Readiness;
@@ -47,6 +48,7 @@ pub(super) struct AdsRelay {
     pub(super) recorder: ConfigRecorder,
     pub(super) addresses: AddressTableReader,
     pub(super) edits: ListenerEdits,
+    pub(super) logs: LogFiles,
     pub(super) reporter: CallReporter,
     pub(super) cache: CacheUpdates,
     /// `None` once Envoy has a configuration, or was refused.
@@ -161,6 +163,7 @@ impl AdsRelay {
                     if is_delta && let Ok(decoded) = DiscoveryResponse::decode(&*response) {
                         self.recorder.record_response(decoded);
                     }
+                    let response = self.logs.edit_response(response);
                     call.send(Ok(if is_delta { self.edits.apply(response, Generation::current().phase()) } else { response }));
                 }
                 report = self.reporter.next_report() => drop(requests.unbounded_send(report)),
@@ -221,7 +224,8 @@ impl AdsRelay {
         {
             self.note_request(&request);
             for response in replay.answer(&request) {
-                call.send(Ok(self.edits.apply(response.encode_to_vec().into(), Generation::current().phase())));
+                let encoded = self.logs.edit_response(response.encode_to_vec().into());
+                call.send(Ok(self.edits.apply(encoded, Generation::current().phase())));
                 self.recorder.record_response(response);
             }
             self.remove_gate(&call);

@@ -16,6 +16,7 @@ use super::socket::RelaySocket;
 use super::upstream::{XdsConnection, XdsDialer};
 use crate::bootstrap::Bootstrap;
 use crate::cache::{ConfigCache, ConfigRecorder};
+use crate::confinement::LogFiles;
 use crate::credentials::CredentialSources;
 use crate::envoy::replica::LocalReplica;
 use crate::envoy::stream_status::StreamStatus;
@@ -69,6 +70,7 @@ impl XdsSource {
         readiness: Arc<Readiness>,
         reporter: CallReporter,
         addresses: AddressTableReader,
+        logs: LogFiles,
     ) {
         let (ConfigCache { fallback, writer, updates: mut cache }, stop) = (self.cache, components.stop_token());
         components.add_serving("cache-writer", |stop| writer.run(stop));
@@ -87,6 +89,7 @@ impl XdsSource {
                     recorder,
                     addresses,
                     edits: ListenerEdits::default(),
+                    logs,
                     reporter,
                     cache,
                     fallback,

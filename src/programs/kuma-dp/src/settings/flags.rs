@@ -87,10 +87,15 @@ pub(crate) enum Command {
         /// Pass on the capability for connections from other addresses
         #[arg(long)]
         net_raw: bool,
+        #[command(flatten)]
+        confinement: super::confinement_flags::ConfinementFlags,
         /// The program and its arguments
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         command: Vec<std::ffi::OsString>,
     },
+    /// Succeeds if Envoy can be confined
+    #[command(hide = true)]
+    ProbeLandlock,
     #[command(flatten)]
     Docs(DocsCommand),
 }

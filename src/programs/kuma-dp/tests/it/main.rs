@@ -22,8 +22,9 @@ const TOKEN: &str = "eyJhbGciOiJSUzI1NiJ9.eyJOYW1lIjoiIn0.c2VjcmV0";
 /// Something that is run as Envoy is, and tells what variables and files it inherited.
 const ENVOY: &str = "#!/bin/sh
 [ \"$1\" = --version ] && echo 'envoy  version: 1/1.40.0/Clean/RELEASE/BoringSSL' && exit
-env > \"$0.variables\"
-ls -l /proc/$$/fd > \"$0.seen\" && mv \"$0.seen\" \"$0.files\"
+cd \"$0.output\"
+env > variables
+ls -l /proc/$$/fd > seen && mv seen files
 exec sleep 600
 ";
 
@@ -52,6 +53,7 @@ fn free_port() -> String {
 /// Starts the agent under an umask that hides nothing, with its token on the command line.
 async fn start(control_plane: &str, dir: &Path) -> Child {
     let envoy = dir.join("envoy");
+    std::fs::create_dir(dir.join("envoy.output")).unwrap();
     std::fs::write(&envoy, ENVOY).unwrap();
     std::fs::set_permissions(&envoy, std::fs::Permissions::from_mode(0o755)).unwrap();
     let mut command = Command::new("sh");
@@ -86,7 +88,7 @@ async fn neither_the_token_nor_a_file_is_for_other_users() {
     let own = command_line(pid);
     assert!(own.contains("--name=web") && !own.contains(TOKEN), "the same process, without the token: {own}");
     let work = dir.path().join("work");
-    let inherited = dir.path().join("envoy.files");
+    let inherited = dir.path().join("envoy.output/files");
     let has_files = async || {
         assert!(agent.try_wait().unwrap().is_none(), "the agent ended");
         is_complete(&work) && inherited.exists()
@@ -94,11 +96,11 @@ async fn neither_the_token_nor_a_file_is_for_other_users() {
     test_support::eventually("the files are written", has_files).await.unwrap();
     for entry in std::fs::read_dir(&work).unwrap().flatten() {
         let mode = entry.metadata().unwrap().permissions().mode() & 0o777;
-        assert_eq!(mode, 0o600, "{}: {mode:o}", entry.path().display());
+        assert_eq!(mode, if entry.path().is_dir() { 0o700 } else { 0o600 }, "{}: {mode:o}", entry.path().display());
     }
     let inherited = std::fs::read_to_string(inherited).unwrap();
     assert!(!inherited.contains("token"), "{inherited}");
-    let variables = std::fs::read_to_string(dir.path().join("envoy.variables")).unwrap();
+    let variables = std::fs::read_to_string(dir.path().join("envoy.output/variables")).unwrap();
     assert!(variables.contains("ENVOY_UID=0\n") && variables.contains("MINE=1\n"), "{variables}");
     assert!(!variables.contains("KUMA") && !variables.contains("secret"), "{variables}");
 

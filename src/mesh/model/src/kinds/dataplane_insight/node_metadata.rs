@@ -18,6 +18,12 @@ impl NodeMetadata {
         serde_json::from_str(&self.0).unwrap_or_default()
     }
 
+    /// The text with this key in `dynamicMetadata`.
+    pub fn find_dynamic(&self, key: &str) -> Option<String> {
+        let fields = self.0.contains(key).then(|| self.parse())?;
+        fields.get("dynamicMetadata")?.get(key)?.as_str().map(str::to_owned)
+    }
+
     pub(super) fn has_feature(&self, flag: &str) -> bool {
         #[derive(Deserialize)]
         struct Listed {
