@@ -44,8 +44,12 @@ async fn revoke_in_zone(call: &Call, zone: &str, machine: &MachineRevocation) ->
             format!("there is no zone {zone:?}: see `kumactl get zones`"),
         ));
     }
-    let question =
-        RevokeMachineQuestion { machine: machine.clone(), author: call.user.name.clone(), address: call.address };
+    let question = RevokeMachineQuestion {
+        machine: machine.clone(),
+        author: call.user.name.clone(),
+        token: call.credential.token_id().map(str::to_owned),
+        address: call.address,
+    };
     match call.api.status.ask_zone(zone, &question).await {
         Ok(RevokeMachineAnswer::Revoked(response)) => Ok(response),
         Ok(RevokeMachineAnswer::Refused(why)) => Err(Problem::invalid_because(REVOKE_TITLE, why)),

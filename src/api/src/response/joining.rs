@@ -22,9 +22,10 @@ impl From<RevokeError> for Problem {
     fn from(error: RevokeError) -> Self {
         match error {
             RevokeError::NoMesh => Self::invalid_field(REVOKE_TITLE, "mesh", error.to_string()),
-            RevokeError::UnknownMachine { .. } | RevokeError::UnknownZone(_) | RevokeError::UnknownJoinToken | RevokeError::UnknownTokenId => {
-                Self::not_found_because(REVOKE_TITLE, error.to_string())
-            }
+            RevokeError::UnknownMachine { .. }
+            | RevokeError::UnknownZone(_)
+            | RevokeError::UnknownJoinToken
+            | RevokeError::UnknownTokenId => Self::not_found_because(REVOKE_TITLE, error.to_string()),
             RevokeError::NoZone
             | RevokeError::OtherZone(_)
             | RevokeError::NotAToken

@@ -22,6 +22,8 @@ pub struct RevokeMachineQuestion {
     pub machine: MachineRevocation,
     /// The user of the global control plane, for the zone's history and audit log.
     pub author: String,
+    /// The ID of that user's token, if the request had one.
+    pub token: Option<String>,
     /// The source address of that user's request.
     pub address: Option<IpAddr>,
 }
@@ -45,11 +47,11 @@ impl Inspector {
     /// Fails if the store does, in which case the machine may be revoked or not.
     pub(crate) async fn revoke_machine(
         &self,
-        RevokeMachineQuestion { machine, author, address }: RevokeMachineQuestion,
+        RevokeMachineQuestion { machine, author, token, address }: RevokeMachineQuestion,
     ) -> Result<RevokeMachineAnswer, ZoneAnswerError> {
         let store = &*self.status.store;
         let request = RevokeRequest::Machine(machine);
-        let origin = WriteOrigin { author: &author, address, via: Some("/tokens/revoke") };
+        let origin = WriteOrigin { author: &author, token: token.as_deref(), address, via: Some("/tokens/revoke") };
         let mut retries = 1..ATTEMPTS_MAX;
         loop {
             let state = store.consistent().await?;
@@ -59,7 +61,7 @@ impl Inspector {
             };
             match history::commit(store, txn, &BTreeSet::new(), origin).await {
                 Ok(_) => {
-                    tracing::info!(target: logging::AUDIT_LOG, user = author, revoked = response.revoked, "revoked for the global control plane");
+                    tracing::info!(target: logging::AUDIT_LOG, author, token, action = "revoke", detail = response.revoked, "request of the global control plane");
                     return Ok(RevokeMachineAnswer::Revoked(response));
                 }
                 Err(RecordedCommitError::Commit(CommitError::Guard(_))) if retries.next().is_some() => {}
