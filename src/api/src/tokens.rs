@@ -262,12 +262,17 @@ fn choose_validity(text: &str, limit: ValidityLimit, faults: &mut Violations) ->
     requested
 }
 
-/// Applies the limit of dataplane or zone tokens to a join token, which gives its holder such a token.
+/// Applies the limit of dataplane or zone tokens to a join token, and to the tokens that its holders get.
 pub(crate) fn check_join_token_validity(call: &Call, request: &JoinTokenRequest) -> Result<(), Problem> {
     let settings = call.settings();
     let limit = request.grant.zone().map_or(settings.dataplane_token_validity, |_| settings.zone_token_validity);
     let mut faults = Violations::new();
-    check_validity("validForSeconds", SignedDuration::from_secs(request.valid_for_seconds.into()), limit, &mut faults);
+    for (field, seconds) in [
+        ("validForSeconds", request.valid_for_seconds),
+        ("credentialValidForSeconds", request.credential_valid_for_seconds),
+    ] {
+        check_validity(field, SignedDuration::from_secs(seconds.into()), limit, &mut faults);
+    }
     refuse(faults)
 }
 

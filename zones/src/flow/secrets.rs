@@ -5,7 +5,7 @@
 //! because the zone could otherwise use such references to read Secrets that are meant for other zones.
 
 use imbl::OrdMap;
-use model::kinds::references::{is_for_tokens, is_revocation_list, secrets_read_for};
+use model::kinds::references::{is_for_tokens, is_revocation_list, is_signing_key_name, secrets_read_for};
 use model::labels::{ENABLED, KDS_SYNC};
 use model::{Change, Key, Kind, Resource, registry};
 
@@ -49,7 +49,8 @@ impl SecretReferences {
         let is_for_zone = if secret.meta.labels.keys().any(|label| label.starts_with(FOR_ZONE)) {
             secret.label(&format!("{FOR_ZONE}{zone}")) == Some(ENABLED)
         } else {
-            secret.label(KDS_SYNC) == Some(ENABLED) || self.contains(&secret.key)
+            // The administrator of a mesh can refer to the key of an ACME account, but may not read it.
+            secret.label(KDS_SYNC) == Some(ENABLED) || self.contains(&secret.key) && !is_signing_key_name(&secret.key)
         };
         // Only a Secret can be a signing key for dataplane tokens, and only a Secret is reduced to its public key before it is
         // sent. If a GlobalSecret with the same name matched here, the zone would get its content in full.

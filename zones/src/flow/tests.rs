@@ -78,6 +78,7 @@ fn a_zone_gets_the_secrets_that_it_needs() {
         external("bank", &[], "of-global"),
         external("shop", &[(ORIGIN, "zone"), (ZONE, "east")], "of-east"),
         external("mail", &[(ORIGIN, "zone"), (ZONE, "west")], "of-west"),
+        external("thief", &[], "acme-account-1"),
         external("kept", &[(KDS_SYNC, "disabled")], "of-nobody"),
     ];
     let zone = ZonePeer { secrets: SecretReferences::from_resources(&resources), ..ZonePeer::new("east") };
@@ -87,6 +88,7 @@ fn a_zone_gets_the_secrets_that_it_needs() {
         ("of-east", false),
         ("of-west", false),
         ("of-nobody", false),
+        ("acme-account-1", false),
         ("other", false),
         ("dataplane-token-revocations-default", true),
     ] {

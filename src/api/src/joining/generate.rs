@@ -1,7 +1,7 @@
 //! `POST /tokens/join`: creates a join token.
 
 use api_types::{JoinTokenRequest, JoinTokenResponse};
-use identity::token::JoinGrant;
+use identity::token::{JoinGrant, PlatformRequirement};
 use join_server::NewJoinToken;
 use model::Timestamp;
 use rbac::{AccessVerb, Right};
@@ -33,6 +33,7 @@ pub(crate) async fn generate(call: Call) -> Answer {
     {
         sources::check_received_keys(&call, grant.mesh())?;
     }
+    request.platform.as_ref().map(|requirement| check_platform(&call, requirement)).transpose()?;
     check_join_token_validity(&call, &request)?;
     let state = call.acknowledged_state().await?;
     call.api.joining.check_token_request(&state, &request).await?;
@@ -50,4 +51,14 @@ pub(crate) async fn generate(call: Call) -> Answer {
     call.commit(txn).await?.map_err(|error| Problem::from_commit(JOIN_TOKEN_TITLE, &key, &error))?;
     let issued = format!("join token {} for {grant}, uses: {}, expires {:.0}", token.id(), request.uses, token.expires);
     Ok(with_detail(json::response(&JoinTokenResponse { token: token.to_string(), warnings }), issued))
+}
+
+/// Refuses an issuer from a user who may not send the control plane to a URL, and an audience whose tokens are valid at the API too.
+fn check_platform(call: &Call, requirement: &PlatformRequirement) -> Result<(), Problem> {
+    sources::check_local_source(call, "platform.issuer")?;
+    if call.settings().oidc.accepts_audience(&requirement.issuer, &requirement.audience) {
+        let why = "is the one with which users sign in at the API: choose another --audience";
+        return Err(Problem::invalid_field(JOIN_TOKEN_TITLE, "platform.audience", why));
+    }
+    Ok(())
 }

@@ -1,6 +1,6 @@
 //! Deletes a resource and the resources that it owns.
 
-use model::kinds::references::{explain_foreign_origin, secrets_read_for};
+use model::kinds::references::{explain_foreign_origin, is_generated_key, secrets_read_for};
 use model::kinds::zone_insight::ZoneInsight;
 use model::{Key, Kind, Resource, registry};
 use store::{State, Txn};
@@ -37,6 +37,9 @@ pub(crate) fn checked(call: &Call, key: &Key, state: &State) -> Result<Checked, 
         check_unused(state, stored)?;
     }
     sources::check_key_holder(call, &key.mesh, &stored.meta.labels, &stored.spec)?;
+    if is_generated_key(stored) {
+        sources::check_generated_key(call)?;
+    }
     Ok(Checked {
         txn: Txn::new().delete(key.clone()),
         title: TITLE,

@@ -30,13 +30,13 @@ fn read_secret<'a>(mesh: &'a str, name: &'a str) -> Right<'a> {
 }
 
 /// Refuses a field that uses a file, a variable, the network or the identity of the control plane, unless its author is an administrator.
-fn check_local_source(call: &Call, field: &str) -> Result<(), Problem> {
+pub(crate) fn check_local_source(call: &Call, field: &str) -> Result<(), Problem> {
     let why = format!("because {field} uses a file, a variable, the network or the identity of the control plane");
     Ok(call.permissions.check_administrator().map_err(|denied| denied.explain(&why))?)
 }
 
-/// Refuses to show or set a key with which the control plane signs, except for an administrator. Its holder would outlast any revocation.
-fn check_generated_key(call: &Call) -> Result<(), Problem> {
+/// Refuses to show, set or delete a key with which the control plane signs, except for an administrator. Its holder would outlast any revocation.
+pub(crate) fn check_generated_key(call: &Call) -> Result<(), Problem> {
     let why = "because the control plane signs with the private key in this Secret";
     Ok(call.permissions.check_administrator().map_err(|denied| denied.explain(why))?)
 }

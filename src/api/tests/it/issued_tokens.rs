@@ -84,6 +84,7 @@ async fn a_limit_applies_to_requested_and_default_lifetimes_and_to_join_tokens()
     for (request, body, setting) in [
         ("POST /tokens/dataplane", json!({"mesh": "default", "validFor": "6m"}), "dpToken.maxValidity"),
         ("POST /tokens/join", token_request(1), "dpToken.maxValidity"),
+        ("POST /tokens/join", token_request(1), "credentialValidForSeconds"),
         ("POST /tokens/zone", json!({"zone": "east", "validFor": "2h"}), "zoneToken.maxValidity"),
     ] {
         server.local(request, Some(body)).await.assert(400, setting);

@@ -49,54 +49,55 @@ fn explain(requirement: &PlatformRequirement, error: OidcTokenError) -> JoinRefu
     })
 }
 
-/// Adds the use of a token to the transaction of a join.
+/// Adds the use of a token to the transaction in which a machine joins as `name`.
+///
+/// A machine has only one name, so that its thief cannot keep a second membership for after the revocation of the first.
 pub(crate) fn use_token(
     txn: Txn,
     state: &State,
-    join_token_id: &str,
+    request: &RedeemRequest,
     token: &VerifiedPlatformToken,
+    now: Timestamp,
 ) -> Result<Txn, JoinRefusal> {
-    let revoked = name_revocation(join_token_id, &token.identity);
-    if state.get(&revoked).is_some() {
-        let id = &token.identity.id;
-        let remedy = "if it can be trusted again, create a new join token";
-        return Err(JoinRefusal::PlatformToken(format!("the machine {id:?} was revoked: {remedy}")));
+    let refuse = |why: String| Err(JoinRefusal::PlatformToken(why));
+    let join_token_id = request.token.id();
+    let is_revoked =
+        |(claim, id): &(&String, &String)| state.get(&name_revocation(&join_token_id, claim, id)).is_some();
+    if let Some((_, id)) = token.claims.iter().find(is_revoked) {
+        return refuse(format!("the machine {id:?} was revoked: if it can be trusted again, create a new join token"));
     }
     let used = Key::global(CONFIG, &format!("{PLATFORM_PREFIX}used-{}", token.fingerprint));
     if state.get(&used).is_some() {
-        return Err(JoinRefusal::PlatformToken("it has already admitted a machine: request a new one".to_owned()));
+        return refuse("it has already admitted a machine: request a new one".to_owned());
     }
-    records::put(txn.require_absent(revoked), state, used, &outlast(token.expires))
-}
-
-/// Adds to the revocation of a member that no existing join token admits its machine again. Also returns a warning if the platform
-/// gives other members the same identity.
-pub(crate) fn revoke_identity(
-    mut txn: Txn,
-    state: &State,
-    member: &JoinedMember,
-) -> Result<(Txn, Option<String>), JoinRefusal> {
-    let Some(identity) = &member.platform else { return Ok((txn, None)) };
-    for (id, _, record) in JoinTokenRecord::list(state) {
-        if record.platform.is_some_and(|requirement| requirement.issuer == identity.issuer) {
-            txn = records::put(txn, state, name_revocation(id, identity), &outlast(record.expires))?;
+    let is_other =
+        |member: &JoinedMember| member.name != request.name || member.grant.mesh() != request.token.grant.mesh();
+    for member in records::members(state).filter(|member| member.expires > now && is_other(member)) {
+        if let Some(PlatformIdentity { claim, id, .. }) = member.platform.filter(|machine| token.identifies(machine)) {
+            return refuse(format!(
+                "the machine {:?} has already joined with {claim} {id:?}. If this is the same machine, use that --name. Otherwise \
+                 create a join token with a --machine-claim that differs between machines",
+                member.name
+            ));
         }
     }
-    let others = records::members(state).filter(|it| it.platform == member.platform && it.token_id != member.token_id);
-    let names = Vec::from_iter(others.map(|other| other.name));
-    let warning = (!names.is_empty()).then(|| {
-        format!(
-            "these machines have the same identity {:?} at their platform: {}. They stay, so revoke those that are not yours. No \
-             further one can join until you create a new join token; give it a --machine-claim that differs between machines",
-            identity.id,
-            names.join(", ")
-        )
-    });
-    Ok((txn, warning))
+    let revocation = name_revocation(&join_token_id, &token.identity.claim, &token.identity.id);
+    records::put(txn.require_absent(revocation), state, used, &outlast(token.expires))
 }
 
-fn name_revocation(join_token_id: &str, identity: &PlatformIdentity) -> Key {
-    Key::global(CONFIG, &format!("{PLATFORM_PREFIX}revoked-{}", short_hash(format!("{join_token_id}/{}", identity.id))))
+/// Adds to the revocation of a member that no existing join token admits its machine again.
+pub(crate) fn revoke_identity(mut txn: Txn, state: &State, member: &JoinedMember) -> Result<Txn, JoinRefusal> {
+    let Some(PlatformIdentity { issuer, claim, id }) = &member.platform else { return Ok(txn) };
+    for (join_token_id, _, record) in JoinTokenRecord::list(state) {
+        if record.platform.is_some_and(|requirement| requirement.issuer == *issuer) {
+            txn = records::put(txn, state, name_revocation(join_token_id, claim, id), &outlast(record.expires))?;
+        }
+    }
+    Ok(txn)
+}
+
+fn name_revocation(join_token_id: &str, claim: &str, id: &str) -> Key {
+    Key::global(CONFIG, &format!("{PLATFORM_PREFIX}revoked-{}", short_hash(format!("{join_token_id}/{claim}/{id}"))))
 }
 
 fn outlast(expires: Timestamp) -> PlatformRecord {

@@ -66,7 +66,7 @@ pub(crate) fn redeem(
     // The use comes first, for stores that write one resource after the other.
     let mut txn = records::put(Txn::new(), state, JoinTokenRecord::key(&join_token_id), &record)?;
     if let Some(token) = attempt.platform_token {
-        txn = platform::use_token(txn, state, &join_token_id, token)?;
+        txn = platform::use_token(txn, state, request, token, now)?;
     }
     let other = previous.as_ref().filter(|_| own.is_none());
     // A member that joins again for the same purpose keeps its id, and so its connection.

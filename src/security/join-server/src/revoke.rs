@@ -6,11 +6,12 @@ use api_types::{CertificateRevocation, IssuedTokenState, MachineRevocation, Revo
 use controllers::identities::rotation_request::{issues_certificates, list_obstacles, request_in_zone};
 use identity::token::{JoinGrant, JoinedMember, JwtError, KeyRing, TokenError, claimed_ring, secret_data, token_id};
 use join_client::JoinRefusal;
+use model::kinds::mesh_tls::{MeshTls, TlsMode};
 use model::kinds::mesh_trust::rollout::{TRUSTED_ZONE, is_managed_copy};
 use model::kinds::references::explain_foreign_origin;
 use model::kinds::secret::Secret;
 use model::labels::{self, LabelSubject, Site};
-use model::registry::{MESH, MESH_TRUST};
+use model::registry::{MESH, MESH_TLS, MESH_TRUST};
 use model::{Key, Labels, Spec, Timestamp};
 use store::{Put, State, StatusChange, Txn};
 use uuid::Uuid;
@@ -121,9 +122,9 @@ pub(crate) fn revoke_machine(state: &State, machine: &MachineRevocation, site: &
 /// machine cannot get a certificate from a new CA.
 fn revoke_compromised(state: &State, member: &JoinedMember, now: Timestamp) -> Revocation {
     let mesh = member.grant.mesh();
-    let (mut txn, of_platform) = platform::revoke_identity(records::removal(state, member), state, member)?;
+    let mut txn = platform::revoke_identity(records::removal(state, member), state, member)?;
     let of_join_token = warn_of_join_token(state, member).filter(|_| member.platform.is_none());
-    let warnings = [of_join_token, of_platform, warn_of_stored_keys(&member.grant)];
+    let warnings = [of_join_token, warn_of_plaintext(state, mesh), warn_of_stored_keys(&member.grant)];
     let mut response = RevokeResponse::new(describe(mesh, &member.name), warnings.into_iter().flatten().collect());
     let obstacles = list_obstacles(state, mesh, |_| true);
     if !issues_certificates(state, mesh) {
@@ -172,6 +173,12 @@ fn warn_of_certificate(state: &State, mesh: &str) -> Option<String> {
         let remedy = format!("kumactl rotate mesh-ca --mesh {mesh}");
         format!("it can make calls until its certificate expires: if it was stolen, also run `{remedy}`")
     })
+}
+
+fn warn_of_plaintext(state: &State, mesh: &str) -> Option<String> {
+    let is_permissive = |tls: &MeshTls| tls.rules.iter().any(|rule| rule.default.mode == Some(TlsMode::Permissive));
+    let policy = state.in_mesh(MESH_TLS, mesh).find(|policy| policy.spec().is_some_and(is_permissive))?;
+    Some(format!("it can still call the ports that {} makes Permissive, without a certificate", policy.key))
 }
 
 fn warn_of_stored_keys(grant: &JoinGrant) -> Option<String> {

@@ -63,6 +63,8 @@ pub(crate) fn find_issuer_key(
 
 /// A new token for a member.
 pub(crate) fn sign(member: &JoinedMember, key: &SigningKey) -> Result<String, JoinRefusal> {
+    // A machine can read its token, and must not learn the names of users from it.
+    let member = &JoinedMember { invited_by: Vec::new(), ..member.clone() };
     let JoinedMember { name, grant, token_id, lifetime_s, .. } = member.clone();
     let (lifetime, now) = (SignedDuration::from_secs(lifetime_s.into()), Timestamp::now());
     let role = match &grant {

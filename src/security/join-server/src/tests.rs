@@ -1,5 +1,6 @@
 //! Decisions about joins, on a state in memory.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use api_types::MachineRevocation;
@@ -170,18 +171,22 @@ fn expired_records_are_collected() {
 fn the_token_of_a_platform_admits_one_machine_and_no_compromised_one() {
     let state = &mut State::new();
     let issuer = "https://cloud.example".to_owned();
-    let [web, db] = ["web", "db"].map(|name| {
+    let [web, db] = [("web", "sub"), ("db", "host.id")].map(|(name, claim)| {
         let token = token(state, workload(name), 9);
         let mut record = JoinTokenRecord::find(state, &token.id()).unwrap();
-        let requirement = json!({"issuer": issuer, "requiredClaims": {}, "machineClaim": "sub"});
+        let requirement = json!({"issuer": issuer, "requiredClaims": {}, "machineClaim": claim});
         record.platform = Some(serde_json::from_value::<PlatformRequirement>(requirement).unwrap());
         let txn = records::put(Txn::new(), state, JoinTokenRecord::key(&token.id()), &record).unwrap();
         state.apply(&txn, NOW, 1).unwrap();
         token
     });
     let join_as = |state: &mut State, request: &RedeemRequest, machine: &str, fingerprint: &str| {
-        let identity = PlatformIdentity { issuer: issuer.clone(), id: machine.to_owned() };
-        let verified = VerifiedPlatformToken { identity, fingerprint: fingerprint.to_owned(), expires: NOW + HOUR };
+        let claims =
+            BTreeMap::from(["sub", "host.id"].map(|claim| (claim.to_owned(), format!("{claim} of {machine}"))));
+        let claim = JoinTokenRecord::find(state, &request.token.id()).unwrap().platform.unwrap().machine_claim;
+        let identity = PlatformIdentity { issuer: issuer.clone(), id: claims[&claim].clone(), claim };
+        let verified =
+            VerifiedPlatformToken { identity, claims, fingerprint: fingerprint.to_owned(), expires: NOW + HOUR };
         let attempt = JoinAttempt { platform_token: Some(&verified), ..attempt(1, NOW) };
         let (_, txn) = redeem(state, request, &attempt).map_err(|refusal| refusal.to_string())?;
         state.apply(&txn, NOW, 1).unwrap();
@@ -193,12 +198,13 @@ fn the_token_of_a_platform_admits_one_machine_and_no_compromised_one() {
         assert_eq!(join_as(state, &first, "i-1", "t1"), Ok(()));
     }
     assert!(join_as(state, &request(&db, "b"), "i-1", "t1").unwrap_err().contains("already admitted"));
-    assert_eq!(join_as(state, &request(&web, "clone"), "i-1", "t2"), Ok(()));
+    for token in [&web, &db] {
+        assert!(join_as(state, &request(token, "spare"), "i-1", "t2").unwrap_err().contains("has already joined"));
+    }
 
     let machine = MachineRevocation { mesh: "default".into(), name: "a".into(), zone: None, is_compromised: true };
-    let (response, txn) = revoke_machine(state, &machine, &Site::universal_zone("east"), NOW).unwrap();
+    let (_, txn) = revoke_machine(state, &machine, &Site::universal_zone("east"), NOW).unwrap();
     state.apply(&txn, NOW, 1).unwrap();
-    assert!(response.warnings[0].contains("at their platform: clone."), "{response:?}");
     for token in [&web, &db] {
         assert!(join_as(state, &request(token, "c"), "i-1", "t3").unwrap_err().contains("was revoked"));
     }
@@ -206,7 +212,7 @@ fn the_token_of_a_platform_admits_one_machine_and_no_compromised_one() {
     let count_expired = |now| {
         records::expired(state, now).iter().filter(|(key, _)| key.name.starts_with(records::PLATFORM_PREFIX)).count()
     };
-    assert_eq!([NOW + HOUR, NOW + HOUR * 2].map(count_expired), [0, 5]);
+    assert_eq!([NOW + HOUR, NOW + HOUR * 2].map(count_expired), [0, 4]);
 }
 
 #[test]

@@ -42,6 +42,11 @@ impl OidcAuthenticator {
         self.sign_in.iter().map(|sign_in| &sign_in.issuer).chain(&self.pipelines)
     }
 
+    /// Whether the API accepts tokens of this issuer for this audience.
+    pub fn accepts_audience(&self, issuer: &str, audience: &str) -> bool {
+        self.issuers().any(|known| known.url() == issuer && known.audience == audience)
+    }
+
     /// The prefix of the issuer whose users can have this name.
     pub fn find_user_prefix(&self, name: &str) -> Option<&str> {
         self.issuers().map(|issuer| issuer.rules.username_prefix.as_str()).find(|prefix| name.starts_with(prefix))

@@ -51,7 +51,8 @@ impl ClaimRules {
         let name = name.filter(|name| !name.is_empty() && !name.contains(char::is_control));
         let name = name.ok_or_else(|| OidcTokenError::Claim(self.username_claim.clone()))?;
         let verified = token.claim("email_verified");
-        if self.username_claim == "email" && !verified.is_null() && !is_same_scalar(verified, &true.into()) {
+        let trusts_email = self.username_claim == "email" || self.required.contains_key("email");
+        if trusts_email && !verified.is_null() && !is_same_scalar(verified, &true.into()) {
             return Err(OidcTokenError::UnverifiedEmail);
         }
         Ok(format!("{}{name}", self.username_prefix))

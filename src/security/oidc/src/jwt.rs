@@ -1,5 +1,7 @@
 //! The parts of a JSON Web Token (RFC 7519), before anything is verified.
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use model::jwt::JwtSegments;
@@ -40,6 +42,20 @@ impl<'a> Jwt<'a> {
     /// A missing claim is null. Dots in the name lead into nested objects.
     pub(crate) fn claim(&self, name: &str) -> &Value {
         find_claim(&self.claims, name).unwrap_or(&Value::Null)
+    }
+
+    /// The claims that are strings, by the names that [`Self::claim`] takes.
+    pub(crate) fn list_text_claims(&self) -> BTreeMap<String, String> {
+        let mut found = BTreeMap::new();
+        let mut pending = Vec::from_iter(self.claims.iter().map(|(name, value)| (name.clone(), value)));
+        while let Some((path, value)) = pending.pop() {
+            if let Some(text) = value.as_str() {
+                found.insert(path, text.to_owned());
+            } else if let Some(nested) = value.as_object() {
+                pending.extend(nested.iter().map(|(name, value)| (format!("{path}.{name}"), value)));
+            }
+        }
+        found
     }
 
     /// The strings in a claim that is missing, a string, or a list of them; `None` for other types.

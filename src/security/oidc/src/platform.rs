@@ -24,9 +24,18 @@ const CACHE_LIFETIME: Duration = Duration::from_hours(1);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedPlatformToken {
     pub identity: PlatformIdentity,
+    /// All claims that are strings, because another join token can identify machines by another one. Dots lead into nested claims.
+    pub claims: BTreeMap<String, String>,
     /// A hash of the signed text. The signature is left out, because anybody can derive a second valid one from an ECDSA signature.
     pub fingerprint: String,
     pub expires: Timestamp,
+}
+
+impl VerifiedPlatformToken {
+    /// Whether the token belongs to this machine.
+    pub fn identifies(&self, machine: &PlatformIdentity) -> bool {
+        machine.issuer == self.identity.issuer && self.claims.get(&machine.claim) == Some(&machine.id)
+    }
 }
 
 /// Fetches the keys of platforms when they are needed. The default has none yet.
@@ -92,7 +101,12 @@ impl PlatformVerifier {
         let token = parse()?;
         let verified = issuer.verify(&token, Timestamp::now())?;
         Ok(VerifiedPlatformToken {
-            identity: PlatformIdentity { issuer: requirement.issuer.clone(), id: verified.user.name },
+            identity: PlatformIdentity {
+                issuer: requirement.issuer.clone(),
+                claim: requirement.machine_claim.clone(),
+                id: verified.user.name,
+            },
+            claims: token.list_text_claims(),
             fingerprint: short_hash(token.signed),
             expires: verified.expires,
         })

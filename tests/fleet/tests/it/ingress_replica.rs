@@ -82,8 +82,8 @@ fn a_joined_ingress_carries_calls_while_it_is_cut_off_from_its_zone() {
     until("the replica follows again", || follows(&west));
 
     west.sh("kumactl revoke machine edge --token-only");
-    until("the replica is refused", || edge.log("dp").contains("refuses this proxy") && !follows(&west));
-    edge.sh("cd lib/kuma-dp/work/replica; test ! -e log");
+    until("the replica is refused", || edge.log("dp").contains("the token was revoked") && !follows(&west));
+    edge.sh("cd lib/kuma-dp/work; test ! -e replica && test ! -e kuma-xds-cache");
 }
 
 #[test]

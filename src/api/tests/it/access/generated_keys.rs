@@ -56,6 +56,7 @@ async fn the_administrator_of_a_mesh_neither_reads_nor_sets_them() {
         for (request, body) in [
             (format!("GET {path}"), None),
             (format!("GET {path}?format=k8s"), None),
+            (format!("DELETE {path}"), None),
             (format!("PUT {path}"), Some(build_secret(name))),
             ("POST /apply".to_owned(), Some(json!({"apply": [build_secret(name)]}))),
         ] {
@@ -70,6 +71,15 @@ async fn the_administrator_of_a_mesh_neither_reads_nor_sets_them() {
     assert_eq!(write("db-private-key").await, 201);
     server.with_token(&bob, "GET /meshes/m/secrets/db-private-key", None).await.assert(200, "Yg==");
     server.with_token(&bob, "POST /tokens/dataplane", Some(json!({"mesh": "m"}))).await.assert(200, "");
+}
+
+#[tokio::test]
+async fn the_administrator_of_a_mesh_cannot_send_the_control_plane_to_an_issuer() {
+    let (server, bob) = start().await;
+    let mut request = crate::joining::token_request(1);
+    request["grant"]["workload"]["mesh"] = json!("m");
+    request["platform"] = json!({"issuer": "http://127.0.0.1:1", "requiredClaims": {"a": "b"}, "machineClaim": "sub"});
+    server.with_token(&bob, "POST /tokens/join", Some(request)).await.assert(403, "platform.issuer");
 }
 
 #[tokio::test]

@@ -251,8 +251,9 @@ pub(super) fn store_authority(
     Ok(())
 }
 
+/// The label also marks a key as generated, if it has replaced the content of a Secret that a user stored.
 pub(super) fn secret_labels(rotation: i64) -> Labels {
-    Labels::from_iter((rotation > 0).then(|| (ROTATION.to_owned(), rotation.to_string())))
+    Labels::from([(ROTATION.to_owned(), rotation.to_string())])
 }
 
 /// Ends the stages of deleted MeshIdentities. If no identity is left, a rotation only has to delete their MeshTrusts.

@@ -27,6 +27,8 @@ pub struct PlatformRequirement {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlatformIdentity {
     pub issuer: String,
-    /// The value of [`PlatformRequirement::machine_claim`].
+    /// The [`PlatformRequirement::machine_claim`] of its join token.
+    pub claim: String,
+    /// The value of that claim.
     pub id: String,
 }

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::proxy::JoinedProxy;
-use super::revocation::wait_for_revocation;
+use super::revocation::{delete_configuration, wait_for_revocation};
 use super::rules::watcher;
 use super::service::{DataplaneFile, LocalDataplane};
 use super::state::{INCOMPLETE, StateDir};
@@ -135,11 +135,14 @@ async fn run_generation(state: &StateDir, mut proxy: JoinedProxy, flags: RunFlag
         ensure!(ended.is_none(), "the task that renews the token has stopped unexpectedly");
         Ok(())
     };
-    tokio::select! {
-        ended = Box::pin(crate::run::run(flags, log_level, link)) => ended,
-        failed = Generation::current().while_serving(CancellationToken::new(), renew) => failed,
-        revoked = Box::pin(wait_for_revocation(state, closed)) => Err(revoked.into()),
-    }
+    let work_dir = flags.work_dir.clone().map_or_else(|| state.work_dir(), PathBuf::from);
+    let revoked = tokio::select! {
+        ended = Box::pin(crate::run::run(flags, log_level, link)) => return ended,
+        failed = Generation::current().while_serving(CancellationToken::new(), renew) => return failed,
+        revoked = Box::pin(wait_for_revocation(state, closed)) => revoked,
+    };
+    delete_configuration(&work_dir);
+    Err(revoked.into())
 }
 
 /// Starts [`run`] in a process that outlives this one. It gets its own session, so it has no access to the terminal.

@@ -1,9 +1,14 @@
 //! Stops the proxy of a revoked machine. That ends its open connections, which the servers would keep.
 
+use std::io::ErrorKind;
+use std::path::Path;
+
 use join_client::{JoinError, JoinRefusal};
 use tokio::sync::watch;
 
 use super::state::StateDir;
+use crate::cache;
+use crate::envoy::replica;
 use crate::envoy::stream_status::StreamClosed;
 
 /// The exit code after a revocation (`EX_NOPERM` of sysexits.h). systemd does not restart the proxy then.
@@ -28,4 +33,15 @@ pub(super) async fn wait_for_revocation(state: &StateDir, mut closed: watch::Rec
         }
     }
     std::future::pending().await
+}
+
+/// Deletes the private keys and the configuration of a proxy that has stopped. Its own tasks may not have got that far.
+pub(super) fn delete_configuration(work_dir: &Path) {
+    for directory in [cache::DIRECTORY, replica::DIRECTORY].map(|name| work_dir.join(name)) {
+        if let Err(error) = std::fs::remove_dir_all(&directory)
+            && error.kind() != ErrorKind::NotFound
+        {
+            tracing::warn!(%error, "could not delete {}", directory.display());
+        }
+    }
 }

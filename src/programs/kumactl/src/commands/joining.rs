@@ -153,7 +153,8 @@ async fn revoke_machine(machine: &MachineRevocation, flags: &RotateFlags, client
     match response.certificates {
         None => Ok(()),
         Some(CertificateRevocation::Obstacles(obstacles)) => bail!(
-            "the certificates of the machine ARE STILL VALID, because their CA cannot be rotated:\n{}",
+            "the certificates of the machine ARE STILL VALID, because their CA cannot be rotated:\n{}\n\
+             When that is fixed, run `kumactl rotate mesh-ca --mesh {mesh}`",
             obstacles.join("\n")
         ),
         Some(CertificateRevocation::Rotation(rotation)) => {
@@ -163,7 +164,9 @@ async fn revoke_machine(machine: &MachineRevocation, flags: &RotateFlags, client
             follow_zone_rotation(mesh, zone.as_deref(), rotation, flags, client).await?;
             let except =
                 if flags.skip_unreachable { ", except at skipped proxies and zones until they reconnect" } else { "" };
-            println!("Machine {name:?} can open no connection{except}. {OPEN_CONNECTIONS}");
+            println!("The certificates of machine {name:?} open no connection{except}. {OPEN_CONNECTIONS}");
+            // The progress of the rotation may have pushed the warnings off the screen.
+            warn(&response.warnings);
             Ok(())
         }
     }

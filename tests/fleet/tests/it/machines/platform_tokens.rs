@@ -69,7 +69,7 @@ fn a_token_of_the_platform_admits_one_machine_until_that_is_revoked() {
     admit("vm1", &first);
     expect_refusal(&first, "already admitted a machine");
 
-    cp.expect_kumactl("revoke machine vm1.example", 0, "can open no connection");
+    cp.expect_kumactl("revoke machine vm1.example", 0, "open no connection");
     expect_refusal(&issue(&cp, "acme-backend", "1"), "was revoked");
     admit("vm2", &issue(&cp, "acme-backend", "2"));
 }

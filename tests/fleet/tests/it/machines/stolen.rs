@@ -66,7 +66,7 @@ fn one_command_cuts_off_a_machine_in_all_zones_and_spares_its_sibling() {
     global.expect_kumactl("revoke machine web-1 --zone west", 1, "has not joined this zone");
 
     let printed = global.sh(&find_command("--zone east"));
-    assert!(printed.contains("can open no connection."), "{printed}");
+    assert!(printed.contains("open no connection."), "{printed}");
     assert_eq!(is_accepted(&stolen), [false; 2]);
     assert!(!stolen.is_running("dp") && stolen.call(20001).is_err(), "{}", stolen.log("dp"));
     of_sibling.assert_lossless("its sibling is revoked", started, started.elapsed() + seconds(3));

@@ -51,7 +51,7 @@ fn list_remaining(report: &UserRevocation) -> Vec<String> {
             report.members.iter().map(describe_member).collect(),
         ),
         (
-            "The user has written these resources, which can give access. Review them:",
+            "The history shows that the user has written these resources, which can give access. Review them:",
             report.resources_to_review.iter().map(format_resource).collect(),
         ),
         (
