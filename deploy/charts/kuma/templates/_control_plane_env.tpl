@@ -113,7 +113,7 @@ KUMA_RUNTIME_KUBERNETES_INJECTOR_CA_CERT_FILE: /var/run/secrets/kuma.io/tls-cert
 {{- else }}
 KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_CERTIFICATE_SECRET: {{ include "kuma.tls.secret" . | quote }}
 KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_CERTIFICATE_WEBHOOKS: {{ include "kuma.webhooks.mutating" . }},{{ include "kuma.webhooks.validating" . }}
-{{- /* Also without the injector: its first Pods would otherwise mount a certificate that lacks their name, for about a minute. */}}
+# Also without the injector: its first Pods would otherwise mount a certificate that lacks their name, for about a minute.
 KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_CERTIFICATE_HOSTS: {{ include "kuma.injector.service" . }}.{{ .Release.Namespace }}.svc
 {{- end }}
 {{- if and .Values.cni.enabled .Values.cni.taintController.enabled }}
