@@ -194,7 +194,7 @@ pub(crate) async fn user(call: Call) -> Answer {
         faults.add("name", format!("has the prefix {prefix:?} of the users of an OpenID Connect provider: {remedy}"));
     }
     let valid_for = validity(&request.valid_for, &mut faults).unwrap_or(SignedDuration::ZERO);
-    check_validity("validFor", valid_for, call.settings().user_token_validity, &mut faults);
+    check_validity("validFor", "--valid-for", valid_for, call.settings().user_token_validity, &mut faults);
     if request.valid_for.is_empty() {
         faults.add("validFor", "cannot be empty");
     } else if valid_for.is_zero() {
@@ -258,7 +258,7 @@ fn choose_validity(text: &str, limit: ValidityLimit, faults: &mut Violations) ->
     let Some(requested) = validity(text, faults) else {
         return limit.max.and_then(|max| max.try_into().ok()).map_or(TEN_YEARS, |max| TEN_YEARS.min(max));
     };
-    check_validity("validFor", requested, limit, faults);
+    check_validity("validFor", "--valid-for", requested, limit, faults);
     requested
 }
 
@@ -267,19 +267,19 @@ pub(crate) fn check_join_token_validity(call: &Call, request: &JoinTokenRequest)
     let settings = call.settings();
     let limit = request.grant.zone().map_or(settings.dataplane_token_validity, |_| settings.zone_token_validity);
     let mut faults = Violations::new();
-    for (field, seconds) in [
-        ("validForSeconds", request.valid_for_seconds),
-        ("credentialValidForSeconds", request.credential_valid_for_seconds),
+    for (field, flag, seconds) in [
+        ("validForSeconds", "--valid-for", request.valid_for_seconds),
+        ("credentialValidForSeconds", "--credential-valid-for", request.credential_valid_for_seconds),
     ] {
-        check_validity(field, SignedDuration::from_secs(seconds.into()), limit, &mut faults);
+        check_validity(field, flag, SignedDuration::from_secs(seconds.into()), limit, &mut faults);
     }
     refuse(faults)
 }
 
-/// Adds a violation if the validity in a field is above the limit.
-fn check_validity(field: &str, requested: SignedDuration, limit: ValidityLimit, faults: &mut Violations) {
+/// Adds a violation if the validity in a field is above the limit. `flag` sets the field in `kumactl`.
+fn check_validity(field: &str, flag: &str, requested: SignedDuration, limit: ValidityLimit, faults: &mut Violations) {
     if let Some(max) = limit.max.filter(|max| Duration::try_from(requested).is_ok_and(|requested| requested > *max)) {
-        let remedy = format!("choose a shorter lifetime, or raise the setting {}", limit.setting);
+        let remedy = format!("choose a shorter lifetime with {flag}, or raise the setting {}", limit.setting);
         faults.add(field, format!("must be at most {}: {remedy}", GoDuration::from(max)));
     }
 }

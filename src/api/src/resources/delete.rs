@@ -37,6 +37,7 @@ pub(crate) fn checked(call: &Call, key: &Key, state: &State) -> Result<Checked, 
         check_unused(state, stored)?;
     }
     sources::check_key_holder(call, &key.mesh, &stored.meta.labels, &stored.spec)?;
+    sources::check_revocations_stay(call, stored, None)?;
     if is_generated_key(stored) {
         sources::check_generated_key(call)?;
     }

@@ -2,8 +2,10 @@
 //! own files, environment variables and all Secrets; most authors cannot. Also hides inline keys from readers.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use identity::gateway_certificate::find_unusable_secret;
+use identity::token::revoked_ids;
 use model::envoy::quotes::REDACTED;
 use model::kinds::data_source::{DataSourceType, NamedSecret};
 use model::kinds::dataplane::{Dataplane, ListenerType};
@@ -11,7 +13,7 @@ use model::kinds::htpasswd;
 use model::kinds::mesh_http_route::MeshHttpRoute;
 use model::kinds::references::{
     authority_secrets_of, connection_field, has_own_authority, identity_of_authority_secret, is_generated_key,
-    is_signing_key_name, redact_inline_keys, secrets_read_for, source_fields,
+    is_revocation_list, is_signing_key_name, redact_inline_keys, secrets_read_for, source_fields,
 };
 use model::kinds::secret::Secret;
 use model::kinds::zone_insight::ZoneInsight;
@@ -41,6 +43,17 @@ pub(crate) fn check_generated_key(call: &Call) -> Result<(), Problem> {
     Ok(call.permissions.check_administrator().map_err(|denied| denied.explain(why))?)
 }
 
+/// Refuses a write that makes a revoked token valid again, except for an administrator. `spec` is `None` for a deletion.
+pub(crate) fn check_revocations_stay(call: &Call, stored: &Resource, spec: Option<&Spec>) -> Result<(), Problem> {
+    let Some(list) = stored.spec::<Secret>().filter(|_| is_revocation_list(&stored.key.name)) else { return Ok(()) };
+    let kept: BTreeSet<_> = revoked_ids(spec.and_then(Spec::get::<Secret>).map_or(&[], Secret::bytes)).collect();
+    if revoked_ids(list.bytes()).all(|id| kept.contains(id)) {
+        return Ok(());
+    }
+    let why = "because this would make revoked tokens valid again";
+    Ok(call.permissions.check_administrator().map_err(|denied| denied.explain(why))?)
+}
+
 /// Refuses a spec with sources that its author may not use. Whether they exist does not matter.
 pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state: &State) -> Result<(), Problem> {
     for field in source_fields(spec) {
@@ -66,6 +79,7 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
     if is_signing_key_name(key) || state.get(key).is_some_and(|stored| is_generated_key(stored)) {
         check_generated_key(call)?;
     }
+    state.get(key).map(|stored| check_revocations_stay(call, stored, Some(spec))).transpose()?;
     check_connection(call, spec)?;
     check_key_holder(call, &key.mesh, labels, spec)?;
     call.permissions.check_identity(state, key, labels, call.settings().site.zone().unwrap_or_default())?;

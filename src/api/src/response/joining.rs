@@ -23,6 +23,7 @@ impl From<RevokeError> for Problem {
         match error {
             RevokeError::NoMesh => Self::invalid_field(REVOKE_TITLE, "mesh", error.to_string()),
             RevokeError::UnknownMachine { .. }
+            | RevokeError::UnknownMesh(_)
             | RevokeError::UnknownZone(_)
             | RevokeError::UnknownJoinToken
             | RevokeError::UnknownTokenId => Self::not_found_because(REVOKE_TITLE, error.to_string()),

@@ -28,14 +28,17 @@ use crate::signing::validate_with_secrets;
 pub enum RevokeError {
     #[error("a machine needs the name of its mesh")]
     NoMesh,
+    #[error("there is no mesh {0:?}: see `kumactl get meshes`")]
+    UnknownMesh(String),
     #[error("this is a global control plane: name the zone of the machine with --zone")]
     NoZone,
     /// With the name of this zone.
     #[error("this is the control plane of zone {0:?}: ask that of the machine's zone, or the global one")]
     OtherZone(String),
     #[error(
-        "machine {name:?} of mesh {mesh:?} has not joined this zone, has left, or was revoked before. If it did not use a join \
-         token, run `kumactl revoke token FILE`. In any case, `kumactl rotate mesh-ca --mesh {mesh}` revokes its certificates"
+        "machine {name:?} of mesh {mesh:?} has not joined this zone, has left, or was revoked before: see `kumactl get members`. \
+         If it did not use a join token, run `kumactl revoke token FILE`. Its certificates are valid until `kumactl rotate mesh-ca \
+         --mesh {mesh}` has ended; add --resume to wait for an earlier revocation"
     )]
     UnknownMachine { mesh: String, name: String },
     #[error(
@@ -113,7 +116,10 @@ pub(crate) fn revoke_machine(state: &State, machine: &MachineRevocation, site: &
     if zone.as_ref().is_some_and(|zone| zone != own_zone) {
         return Err(RevokeError::OtherZone(own_zone.to_owned()));
     }
-    let unknown = || RevokeError::UnknownMachine { mesh: mesh.clone(), name: name.clone() };
+    let unknown = || match state.get(&Key::global(MESH, mesh)) {
+        Some(_) => RevokeError::UnknownMachine { mesh: mesh.clone(), name: name.clone() },
+        None => RevokeError::UnknownMesh(mesh.clone()),
+    };
     let member = records::member(state, mesh, name).ok_or_else(unknown)?;
     if *is_compromised { revoke_compromised(state, &member, now) } else { Ok(revoke_member(state, &member)) }
 }
@@ -124,7 +130,8 @@ fn revoke_compromised(state: &State, member: &JoinedMember, now: Timestamp) -> R
     let mesh = member.grant.mesh();
     let mut txn = platform::revoke_identity(records::removal(state, member), state, member)?;
     let of_join_token = warn_of_join_token(state, member).filter(|_| member.platform.is_none());
-    let warnings = [of_join_token, warn_of_plaintext(state, mesh), warn_of_stored_keys(&member.grant)];
+    let of_others = warn_of_other_members(state, member).filter(|_| member.platform.is_none());
+    let warnings = [of_join_token, of_others, warn_of_plaintext(state, mesh), warn_of_stored_keys(&member.grant)];
     let mut response = RevokeResponse::new(describe(mesh, &member.name), warnings.into_iter().flatten().collect());
     let obstacles = list_obstacles(state, mesh, |_| true);
     if !issues_certificates(state, mesh) {
@@ -166,6 +173,24 @@ fn warn_of_join_token(state: &State, member: &JoinedMember) -> Option<String> {
     let record = JoinTokenRecord::find(state, id)?;
     let is_usable = record.used < record.uses && record.expires > Timestamp::now();
     is_usable.then(|| format!("it can join again until you run `kumactl revoke join-token {id}`"))
+}
+
+/// The thief may have used the join token on the disk to join under other names.
+fn warn_of_other_members(state: &State, member: &JoinedMember) -> Option<String> {
+    const NAMES_MAX: usize = 5;
+    let mut others: Vec<_> = records::members_with_join_times(state)
+        .filter(|(_, other)| other.join_token_id == member.join_token_id && other.name != member.name)
+        .collect();
+    others.sort_by_key(|(joined, _)| std::cmp::Reverse(*joined));
+    let names: Vec<_> = others.iter().take(NAMES_MAX).map(|(_, other)| other.name.as_str()).collect();
+    (!others.is_empty()).then(|| {
+        format!(
+            "{} other machine(s) have joined with its join token, most recently {}: revoke those that you do not recognize \
+             in `kumactl get members`",
+            others.len(),
+            names.join(", ")
+        )
+    })
 }
 
 fn warn_of_certificate(state: &State, mesh: &str) -> Option<String> {

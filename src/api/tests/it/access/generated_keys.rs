@@ -74,6 +74,20 @@ async fn the_administrator_of_a_mesh_neither_reads_nor_sets_them() {
 }
 
 #[tokio::test]
+async fn the_administrator_of_a_mesh_can_add_revoked_tokens_but_not_remove_them() {
+    let (server, bob) = start().await;
+    let name = "dataplane-token-revocations-m";
+    let path = format!("/meshes/m/secrets/{name}");
+    // The lists are `a`, `a,b` and `b`.
+    for (data, status) in [("YQ==", 201), ("YSxi", 200), ("Yg==", 403)] {
+        let list = json!({"type": "Secret", "mesh": "m", "name": name, "data": data});
+        server.with_token(&bob, &format!("PUT {path}"), Some(list)).await.assert(status, "");
+    }
+    server.with_token(&bob, &format!("DELETE {path}"), None).await.assert(403, "valid again");
+    server.local(&format!("DELETE {path}"), None).await.assert(200, "");
+}
+
+#[tokio::test]
 async fn the_administrator_of_a_mesh_cannot_send_the_control_plane_to_an_issuer() {
     let (server, bob) = start().await;
     let mut request = crate::joining::token_request(1);

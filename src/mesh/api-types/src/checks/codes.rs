@@ -127,7 +127,7 @@ codes! {
         "fix it, or the network to it, before the others fail too";
     CLIENTS_REFUSED = Warning "ClientsRefused":
         "clients that report nothing themselves use the wrong protocol, or have no valid certificate",
-        "unless they are scanners, add them to the mesh, or make the port permissive with MeshTLS";
+        "unless they are scanners or revoked machines, add them to the mesh, or make the port permissive with MeshTLS";
     GATEWAY_REFUSES_REQUESTS = Warning "GatewayRefusesRequests":
         "a gateway now refuses many requests itself, for example because they match no route or exceed a limit",
         "unless they come from scanners, check the routes and policies of the gateway",

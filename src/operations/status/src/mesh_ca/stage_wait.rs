@@ -173,7 +173,12 @@ fn proxies_behind(
         behind.insert(name.clone(), Obstacle { text: text.to_owned(), can_skip });
     };
     for proxy in report.propagation.pending.iter().filter(|proxy| proxy.mesh == mesh) {
-        add(&proxy.name, "no answer yet", proxy.for_ms > ANSWER_TIMEOUT_MS);
+        let is_silent = proxy.for_ms > ANSWER_TIMEOUT_MS;
+        add(
+            &proxy.name,
+            if is_silent { "no answer" } else { "no answer yet, can be skipped after 2 minutes" },
+            is_silent,
+        );
     }
     for proxy in report.propagation.rejected.iter().filter(|proxy| proxy.mesh == mesh) {
         add(&proxy.name, "rejects its configuration", true);
@@ -231,7 +236,10 @@ mod tests {
     #[test]
     fn a_proxy_that_was_up_to_date_once_is_not_waited_for() {
         let waiting = message(&[Ok(&["a", "b"]), Ok(&["b", "c"])], Duration::ZERO, false).unwrap();
-        assert!(waiting.ends_with("waiting for proxy b in zone east (no answer yet)"), "{waiting}");
+        assert!(
+            waiting.ends_with("waiting for proxy b in zone east (no answer yet, can be skipped after 2 minutes)"),
+            "{waiting}"
+        );
         assert_eq!(message(&[Ok(&["a"]), Ok(&["b"]), Err("gone")], Duration::ZERO, false), None);
     }
 

@@ -1,6 +1,6 @@
 //! Files, pipes and sockets that only the user of kuma-dp may use, whatever the umask.
 
-use std::fs::Permissions;
+use std::fs::{File, Permissions};
 use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -23,10 +23,10 @@ pub(crate) fn write(path: &Path, content: &[u8]) -> Result<()> {
 /// Like [`write`], for a file that is generated at each start. On a full disk, it takes the space of the previous version.
 pub(crate) fn write_generated(path: &Path, content: &[u8]) -> Result<()> {
     let is_full = |error: &std::io::Error| matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+    // Removing the file would free nothing while the Landlock rules of the previous Envoy refer to it.
+    let truncate = || File::options().write(true).truncate(true).open(path);
     match write(path, content) {
-        Err(error) if error.downcast_ref().is_some_and(is_full) && std::fs::remove_file(path).is_ok() => {
-            write(path, content)
-        }
+        Err(error) if error.downcast_ref().is_some_and(is_full) && truncate().is_ok() => write(path, content),
         written => written,
     }
 }

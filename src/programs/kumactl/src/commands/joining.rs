@@ -12,21 +12,19 @@ use api_types::{
 };
 use identity::token::PlatformRequirement;
 use join_client::{JoinGrant, JoinToken};
-use model::registry::DATAPLANE;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::rotate::follow_zone_rotation;
 use crate::cli::{JoinTokenFlags, PlatformFlags, RevokeCommand, RotateFlags};
-use crate::client::{ApiError, Client, is_unknown_path};
-use crate::names::Subject;
-use crate::resources;
+use crate::client::{Client, is_unknown_path};
 
 /// The number of uses of a join token that any number of machines may use.
 pub(super) const UNLIMITED_USES: u32 = u32::MAX;
 
 const OPEN_CONNECTIONS: &str = "Its open HTTP connections are closed within about a minute. Its TCP connections and running streams \
-    end when its kuma-dp learns of the revocation. If the thief is root there, restart the proxies that it may call to end these.";
+    end when its kuma-dp learns of the revocation. If the thief is root there, restart the proxies of the services that it may call: \
+    a reload keeps their connections.";
 
 /// Prints the command that joins. All other output goes to standard error.
 ///
@@ -129,7 +127,10 @@ pub(crate) async fn revoke(command: RevokeCommand, client: &Client) -> Result<()
         RevokeCommand::Token { file } if is_token_id(&file) => RevokeRequest::Token(file.display().to_string()),
         RevokeCommand::Token { file } => {
             // The argument is not quoted, because it may be the token itself.
-            RevokeRequest::Token(std::fs::read_to_string(file).context("could not read the file with the token")?)
+            RevokeRequest::Token(std::fs::read_to_string(file).context(
+                "the argument is neither a whole ID from `kumactl get tokens` nor a readable file with a token; \
+                 for a join token, run `kumactl revoke join-token`",
+            )?)
         }
     };
     send_revocation(&request, client).await.map(drop)
@@ -144,12 +145,8 @@ async fn send_revocation(request: &RevokeRequest, client: &Client) -> Result<Rev
 
 async fn revoke_machine(machine: &MachineRevocation, flags: &RotateFlags, client: &Client) -> Result<()> {
     let MachineRevocation { mesh, name, zone, .. } = machine;
-    let response = match send_revocation(&RevokeRequest::Machine(machine.clone()), client).await {
-        Err(error) if error.is::<ApiError>() => {
-            bail!("{error}{}", resources::suggest(Subject::Kind(DATAPLANE), mesh, name, client).await)
-        }
-        response => response?,
-    };
+    // No similar name is suggested, because that is usually a healthy sibling.
+    let response = send_revocation(&RevokeRequest::Machine(machine.clone()), client).await?;
     match response.certificates {
         None => Ok(()),
         Some(CertificateRevocation::Obstacles(obstacles)) => bail!(
