@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use http::HeaderMap;
-use model::Timestamp;
 use model::address::is_remote;
 use model::kinds::dataplane::{Dataplane, Inbound, InboundState, Presence};
+use model::kinds::mesh_service::{GENERATOR, MeshService};
+use model::registry::MESH_SERVICE;
+use model::{Resource, Timestamp, labels};
 use store::State;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -99,6 +101,21 @@ pub enum InboundReachability {
     UnreachableFromCluster(SocketAddr, String),
     /// The Dataplane has another address than the request has come from, so no connection was attempted.
     NotChecked,
+    /// The generated service of the workload has only these ports, which are those of another instance.
+    ServiceHasOtherPorts(Vec<i32>),
+}
+
+/// The ports of the generated service of a Dataplane, if its inbounds have none of them.
+fn find_other_ports(state: &State, dataplane: &Resource) -> Option<Vec<i32>> {
+    let workload = dataplane.label(labels::WORKLOAD)?;
+    let service = state.in_mesh(MESH_SERVICE, &dataplane.key.mesh).find(|service| {
+        service.is_local()
+            && service.label(labels::MANAGED_BY) == Some(GENERATOR)
+            && service.label(labels::DISPLAY_NAME) == Some(workload)
+    })?;
+    let ports: Vec<_> = service.spec::<MeshService>()?.ports.iter().map(|port| port.port).collect();
+    let is_served = |inbound: &Inbound| i32::try_from(inbound.port).is_ok_and(|port| ports.contains(&port));
+    (!dataplane.spec::<Dataplane>()?.inbounds().iter().any(is_served)).then_some(ports)
 }
 
 /// Connects to the inbounds of a proxy, but only at `peer`, so that a proxy cannot make the control plane connect to other machines.
@@ -110,7 +127,12 @@ pub(crate) async fn check_inbounds(
     peer: IpAddr,
 ) -> Result<InboundReachability, AdmissionError> {
     admit_reporter(shared, PresentedToken::from_headers(headers, Timestamp::now())?, id)?;
-    let stored = shared.store.snapshot().spec::<Dataplane>(&id.dataplane()).cloned();
+    let state = shared.store.snapshot();
+    if let Some(ports) = state.get(&id.dataplane()).and_then(|dataplane| find_other_ports(&state, dataplane)) {
+        return Ok(InboundReachability::ServiceHasOtherPorts(ports));
+    }
+    let stored = state.spec::<Dataplane>(&id.dataplane()).cloned();
+    drop(state);
     let is_in_cluster = shared.settings.kubernetes;
     let may_connect =
         |address: &IpAddr| *address == peer && !peer.is_loopback() || is_in_cluster && is_remote(*address);

@@ -54,6 +54,8 @@ pub struct MeshDirectory {
     parents: BTreeMap<String, Vec<String>>,
     /// The Pods and machines that services list as having no sidecar, as `IP:port`.
     without_sidecar: BTreeSet<String>,
+    /// The services that list their endpoints, by identifier. They can include machines that their selectors do not match.
+    listing: BTreeMap<String, Arc<Resource>>,
     others: Vec<Arc<Resource>>,
     index: OnceLock<ProxyIndex>,
 }
@@ -110,6 +112,9 @@ impl MeshDirectory {
             members,
             parents,
             without_sidecar: services.iter().flat_map(|service| list_without_sidecar(service)).collect(),
+            listing: (services.into_iter().filter(|it| ServiceEndpoints::from_service(it).is_some()))
+                .map(|it| (Kri::from_resource(&it).to_string(), it))
+                .collect(),
             others,
             index: OnceLock::new(),
         }
@@ -279,6 +284,8 @@ impl MeshDirectory {
                 _ => {
                     dataplane.label(NAMESPACE).is_some_and(|it| !it.is_empty() && *it == *service.kri.namespace)
                         || service.selects(name, &dataplane.meta.labels)
+                        || (self.listing.get(&service.kri.to_string()))
+                            .is_some_and(|it| ServiceEndpoints::dataplanes_of(it).contains(&*dataplane.key.name))
                 }
             })
         };

@@ -278,6 +278,19 @@ fn a_machine_cannot_claim_the_address_of_an_instance() {
 }
 
 #[test]
+fn a_machine_that_a_service_lists_is_known_by_its_address() {
+    let pods = json!([{"name": "vm-1", "address": "10.0.0.1", "ports": {"80": 80}}]);
+    let listing = resource(&json!({
+        "type": "MeshService", "name": "orders", "labels": {"kuma.io/zone": "east", "kuma.io/managed-by": "k8s-controller"},
+        "spec": {"ports": [{"port": 80}]}, "status": {"endpoints": {"pods": pods}},
+    }));
+    let resources = [listing, instance("vm-1", "10.0.0.1")];
+    let address = SeriesSubject::Endpoint("10.0.0.1:80".parse().unwrap());
+    let found = MeshDirectory::new(None, resources.iter()).identify(&service("orders", "east"), "east", &address);
+    assert_eq!(found.unwrap().name, "vm-1");
+}
+
+#[test]
 fn retries_do_not_count_against_the_instance_that_got_the_last_attempt() {
     let flows = [stays("orders-1", CallTally { retries: 20, ..good() })];
     let rows = ask(&flows, |facts| facts.list_instances(&[service("orders", "east")].into(), 30));

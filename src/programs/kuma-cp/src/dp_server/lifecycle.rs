@@ -77,6 +77,10 @@ pub(super) async fn check_inbounds(
         InboundReachability::Unreachable(socket, error) => {
             format!("the control plane cannot connect to {socket} ({error}); check that the firewall lets callers in")
         }
+        InboundReachability::ServiceHasOtherPorts(ports) => format!(
+            "its service has the ports {ports:?}, so this machine gets NO calls; give all instances of a workload the same \
+             inbound port with --port"
+        ),
         InboundReachability::NotChecked => "the control plane sees this machine at another address".to_owned(),
     };
     Ok((StatusCode::ACCEPTED, why))
