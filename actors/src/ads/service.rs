@@ -18,7 +18,7 @@ use tracing::field::Empty;
 use super::stream::{self, Peer};
 use crate::context::SharedContext;
 use crate::ingress_feed::{EnvoyStreams, REPLICATE, ReplicaFeed};
-use crate::transport::OutgoingBody;
+use crate::transport::{OutgoingBody, ResponseEncoding};
 
 const DELTA: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources";
 const STATE_OF_THE_WORLD: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
@@ -54,12 +54,15 @@ impl AdsService {
         let client = parts.extensions.get::<Client>().cloned().unwrap_or_default();
         let (out, responses) = mpsc::channel(OUTGOING_LEN_MAX);
         let connection = parts.extensions.get::<ConnectionDrain>().cloned().unwrap_or_default();
-        let body = OutgoingBody::new(responses, Arc::clone(&self.shared.settings.instance_id), connection.clone());
+        let encoding = ResponseEncoding::negotiate(&parts.headers);
+        let instance_id = Arc::clone(&self.shared.settings.instance_id);
+        let body = OutgoingBody::new(responses, instance_id, encoding, connection.clone());
         let opened = stream::Opened { peer, client, connection, headers: parts.headers, requests };
         let span = tracing::info_span!(parent: None, "xds", mesh = Empty, dataplane = Empty);
         self.shared.spawn_here(stream::serve(Arc::clone(&self.shared), opened, out).instrument(span));
         let mut response = http::Response::new(Body::new(body));
         response.headers_mut().insert(http::header::CONTENT_TYPE, GRPC_CONTENT_TYPE);
+        encoding.add_header(response.headers_mut());
         response
     }
 }

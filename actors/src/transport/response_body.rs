@@ -15,6 +15,7 @@ use tokio_util::sync::WaitForCancellationFutureOwned;
 use tonic::Status;
 use xds::session::DeltaResponse;
 
+use super::compress::{ResponseEncoding, compress};
 use super::encode::Encoder;
 use crate::permits::Permit;
 use crate::when_woken::WhenWoken;
@@ -53,6 +54,7 @@ pub(crate) type OutgoingSender = mpsc::Sender<Box<Outgoing>>;
 pub(crate) struct OutgoingBody {
     responses: mpsc::Receiver<Box<Outgoing>>,
     control_plane: Arc<str>,
+    encoding: ResponseEncoding,
     /// The unwritten rest of the current response.
     current: Option<(Encoder, Option<Permit>)>,
     /// Fires when the server closes the connection to move the proxy to another replica.
@@ -66,10 +68,11 @@ impl OutgoingBody {
     pub(crate) fn new(
         responses: mpsc::Receiver<Box<Outgoing>>,
         control_plane: Arc<str>,
+        encoding: ResponseEncoding,
         connection: ConnectionDrain,
     ) -> Self {
         let closing = WhenWoken::new(once(connection.begin_stream().cancelled_owned()));
-        Self { responses, control_plane, current: None, closing, connection, ended: false }
+        Self { responses, control_plane, encoding, current: None, closing, connection, ended: false }
     }
 
     fn end(&mut self, status: &Status) -> Frame<Bytes> {
@@ -110,6 +113,10 @@ impl Body for OutgoingBody {
                     let encoder = Encoder::new(response, Arc::clone(&self.control_plane));
                     crate::metrics::RESPONSES_SENT_BYTES.for_type(ty).record(encoder.remaining_len() as f64);
                     crate::metrics::HOP_SEND.record(since.elapsed().as_secs_f64());
+                    if self.encoding.should_compress(ty, encoder.remaining_len()) {
+                        let frame = compress(encoder).map_or_else(|error| self.end(&error.into()), Frame::data);
+                        return Poll::Ready(Some(Ok(frame)));
+                    }
                     self.current = Some((encoder, permit));
                 }
                 Poll::Ready(Some(Outgoing::Encoded(bytes))) => return Poll::Ready(Some(Ok(Frame::data(bytes)))),
@@ -140,7 +147,7 @@ mod tests {
     async fn stream_of_a_connection_that_is_closed_ends_with_its_target() {
         let (_out, responses) = mpsc::channel(1);
         let connection = ConnectionDrain::default();
-        let mut body = OutgoingBody::new(responses, "cp".into(), connection.clone());
+        let mut body = OutgoingBody::new(responses, "cp".into(), ResponseEncoding::Identity, connection.clone());
         connection.redirect("cp2:5678");
         let frame = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await.unwrap().unwrap();
         let status = Status::from_header_map(&frame.into_trailers().unwrap()).unwrap();
@@ -150,7 +157,8 @@ mod tests {
     #[tokio::test]
     async fn stream_of_an_actor_that_is_gone_ends_so_that_the_proxy_connects_anew() {
         let (out, responses) = mpsc::channel(1);
-        let mut body = OutgoingBody::new(responses, "cp".into(), ConnectionDrain::default());
+        let mut body =
+            OutgoingBody::new(responses, "cp".into(), ResponseEncoding::Identity, ConnectionDrain::default());
         drop(out);
         let frame = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await.unwrap().unwrap();
         let trailers = frame.into_trailers().unwrap();

@@ -16,6 +16,7 @@ use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use identity::client_tls::{Trust, client_config};
 use tonic::body::Body;
+use tonic::codec::CompressionEncoding;
 use tonic::metadata::MetadataValue;
 use tonic::{Status, Streaming};
 
@@ -126,7 +127,9 @@ impl XdsConnection {
                 Err(error) => Err(Status::unavailable(failover::ConnectFailure::from_error(&error).to_string())),
             })
         });
-        let mut client = tonic::client::Grpc::with_origin(send, origin).max_decoding_message_size(usize::MAX);
+        let mut client = tonic::client::Grpc::with_origin(send, origin)
+            .accept_compressed(CompressionEncoding::Gzip)
+            .max_decoding_message_size(usize::MAX);
         Ok(client.streaming(request, method, BytesCodec).await?.into_inner())
     }
 }

@@ -126,13 +126,13 @@ impl Proxy {
             send_reports(self.mesh, self.pod, self.board.is_busy.subscribe(), &interval_s, stream.requests.clone());
         let answer = async {
             loop {
-                let message = stream.receive().await?;
+                let (message, bytes) = stream.receive().await?;
                 if let Some(request) = ReportRequest::from_response(&message) {
                     interval_s.store(request.interval_s, Ordering::Relaxed);
                     continue;
                 }
                 let was_starting = self.is_missing.is_some();
-                let requests = self.answer(message).inspect_err(|error| self.board.fail(self.pod, error))?;
+                let requests = self.answer(message, bytes).inspect_err(|error| self.board.fail(self.pod, error))?;
                 if !requests.is_empty() {
                     stream.send(requests)?;
                 }
@@ -151,9 +151,8 @@ impl Proxy {
         }
     }
 
-    /// Applies a response, and returns the encoded requests that follow from it.
-    fn answer(&mut self, message: Bytes) -> Result<Bytes> {
-        let bytes = message.len();
+    /// Applies a response, and returns the encoded requests that follow from it. `bytes` is its length on the network.
+    fn answer(&mut self, message: Bytes, bytes: usize) -> Result<Bytes> {
         let received = self.decoder.decode(message)?;
         let requests = self.envoy.receive(&received.response);
         self.update_sample(&received);

@@ -1,11 +1,13 @@
 //! A delta xDS stream on its own TLS connection. Unlike tonic's client, it keeps no buffer as large as its largest message.
 
 use std::convert::Infallible;
+use std::io::Read;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bytes::{Buf, BufMut, Bytes};
 use failover::{AddressList, Connector, MOVE_TARGET_TRAILER, StreamDialer};
+use flate2::bufread::GzDecoder;
 use futures::channel::mpsc;
 use futures::stream::{BoxStream, StreamExt};
 use http_body_util::{BodyExt, StreamBody};
@@ -140,6 +142,7 @@ impl Dialer {
         let request = hyper::Request::post(URL)
             .header("content-type", "application/grpc")
             .header("te", "trailers")
+            .header("grpc-accept-encoding", "gzip")
             .header("authorization", token)
             .body(StreamBody::new(outgoing.map(|data| Ok(Frame::data(data))).boxed()))?;
         tokio::spawn(connection);
@@ -156,11 +159,18 @@ impl Stream {
         self.requests.unbounded_send(requests).context("the stream has ended")
     }
 
-    /// The next gRPC message.
-    pub(super) async fn receive(&mut self) -> Result<Bytes> {
+    /// The next gRPC message, and the bytes that it had on the network.
+    pub(super) async fn receive(&mut self) -> Result<(Bytes, usize)> {
         let mut prefix = self.read(5).await?;
-        ensure!(prefix.get_u8() == 0, "a response is compressed");
-        self.read(prefix.get_u32() as usize).await
+        let is_compressed = prefix.get_u8() != 0;
+        let len = prefix.get_u32() as usize;
+        let message = self.read(len).await?;
+        if !is_compressed {
+            return Ok((message, len));
+        }
+        let mut plain = Vec::new();
+        GzDecoder::new(&*message).read_to_end(&mut plain)?;
+        Ok((plain.into(), len))
     }
 
     async fn read(&mut self, len: usize) -> Result<Bytes> {
