@@ -175,7 +175,7 @@ impl Proxy {
     }
 
     /// Starts an agent that is configured like an injected sidecar, without waiting: a transparent proxy, 512 MiB of memory
-    /// and the default drain time. No traffic is redirected to it.
+    /// and the default drain time. No traffic is redirected to it, so it loads all services at its start.
     ///
     /// # Errors
     /// When it cannot be started.
@@ -188,6 +188,7 @@ impl Proxy {
         let variables = vec![
             ("KUMA_DATAPLANE_RESOURCES_MAX_MEMORY_BYTES", (512 << 20).to_string()),
             ("KUMA_DATAPLANE_DRAIN_TIME", "30s".to_owned()),
+            ("KUMA_DATAPLANE_RUNTIME_LOAD_ON_DEMAND", "false".to_owned()),
             // The default for this memory on a machine with four cores or more.
             ("KUMA_DATAPLANE_RUNTIME_CONCURRENCY", "4".to_owned()),
         ];

@@ -12,6 +12,7 @@
 //! - `bin/sidecar-cost` measures the latency and CPU time that sidecars add to a call.
 
 mod dns;
+pub mod joining;
 mod machine;
 mod mesh;
 mod namespace;

@@ -48,3 +48,13 @@ pub fn orders_anywhere() -> Value {
 pub fn inbound(port: u16, protocol: &str) -> Value {
     json!({"port": port, "serviceAddress": "127.0.0.1", "servicePort": 8081, "protocol": protocol})
 }
+
+/// A further service whose instances are those of `orders`. Each port has a number and a protocol.
+pub fn orders_alias(name: &str, ports: &[(u16, &str)]) -> Value {
+    let ports: Vec<_> = ports
+        .iter()
+        .map(|(port, protocol)| json!({"port": port, "targetPort": port, "appProtocol": protocol}))
+        .collect();
+    let selector = json!({"dataplaneLabels": {"matchLabels": {"kuma.io/workload": "orders"}}});
+    resource("MeshService", name, json!({"selector": selector, "ports": ports}))
+}

@@ -21,6 +21,7 @@ use model::kinds::mesh_trust::MeshTrustStatus;
 use model::{Key, Resource, registry};
 
 use crate::names::controls_access;
+use crate::policies::mesh_proxy_patch::may_control_access;
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::proxy_config::{ProxyConfig, ResourceType};
 use crate::session::Rejection;
@@ -303,27 +304,12 @@ impl ExcludedPolicies {
 ///
 /// A MeshTrust only grants access. It may be left out, unless it is that of an identity of this zone.
 pub fn may_be_left_out(resource: &Resource) -> bool {
-    /// Parts of the names of filters that may control access.
-    const GUARDS: [&str; 11] = [
-        "auth",
-        "rbac",
-        "tls",
-        "transport_socket",
-        "transportsocket",
-        "lua",
-        "wasm",
-        "ext_proc",
-        "golang",
-        "dynamic_modules",
-        "csrf",
-    ];
     // Another route would serve its requests without the check.
     if resource.spec::<MeshHttpRoute>().is_some_and(|route| route.list_access_fields().next().is_some()) {
         return false;
     }
     if resource.key.kind == registry::MESH_PROXY_PATCH {
-        let spec = resource.spec.json().to_ascii_lowercase();
-        return !GUARDS.iter().any(|guard| spec.contains(guard));
+        return !may_control_access(resource);
     }
     if resource.key.kind == registry::MESH_TRUST {
         return resource.status::<MeshTrustStatus>().is_none_or(|status| status.origin.is_none());

@@ -3,6 +3,7 @@
 use model::kinds::mesh_gateway::GATEWAY_LISTENER;
 
 pub use model::Kri;
+pub(crate) use model::envoy::on_demand::is_service_in_mesh;
 
 /// Secret with the CAs of all trust domains.
 pub const TRUST_BUNDLE: &str = "system_trust_bundle";
@@ -120,11 +121,6 @@ pub(crate) fn is_system(listener: &str) -> bool {
 /// bundle. Other resources mostly belong to services, of which others can create any number.
 pub fn controls_access(name: &str) -> bool {
     name.starts_with("self_") || name == TRUST_BUNDLE
-}
-
-/// Whether this is a cluster of a MeshService or MeshMultiZoneService.
-pub(crate) fn is_service_in_mesh(cluster: &str) -> bool {
-    cluster.starts_with("kri_msvc_") || cluster.starts_with("kri_mzsvc_")
 }
 
 /// Whether other proxies call this listener.

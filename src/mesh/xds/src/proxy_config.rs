@@ -239,6 +239,8 @@ pub struct ProxyConfig {
     pub(crate) authorizers: Vec<String>,
     /// Whether a MeshProxyPatch selects the proxy. Validation cannot tell whether Envoy accepts the result.
     pub(crate) is_patched: bool,
+    /// Whether `kuma-dp` gives Envoy a service only at its first use.
+    pub(crate) withholds_services: bool,
     /// What could not be applied. The rest is in force.
     pub unapplied: Vec<Fault>,
 }
@@ -281,6 +283,7 @@ impl ProxyConfig {
             && self.grants == other.grants
             && self.authorizers == other.authorizers
             && self.is_patched == other.is_patched
+            && self.withholds_services == other.withholds_services
             && self.unapplied == other.unapplied
     }
 

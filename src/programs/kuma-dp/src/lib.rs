@@ -18,6 +18,7 @@
 //! | `joining` | `join`, `leave` and `drain`: the survey of the host, the description of the service, the state directory, the user, the systemd units, the watcher of the iptables rules, renewal of the token |
 //! | `machine` | information about the host, and files that only their owner can read |
 //! | `metrics` | the merged metrics of Envoy and the application |
+//! | `on_demand` | gives Envoy a service only when the workload first uses it |
 //! | `otel` | access logs, traces and metrics sent to an OpenTelemetry collector |
 //! | `redirection` | what the proxy of a joined machine asks the watcher to redirect, and learns from it |
 //! | `reload` | handles signals, and replaces the agent and Envoy without downtime |
@@ -44,6 +45,7 @@ mod lifecycle;
 mod log;
 mod machine;
 mod metrics;
+mod on_demand;
 mod otel;
 mod redirection;
 mod relay;

@@ -42,6 +42,7 @@ use crate::health::service_probes::ServiceProbes;
 use crate::lifecycle::{Components, Drain, ShutdownDelay};
 use crate::machine::{self, RESOLV_CONF, private_files, socket_path};
 use crate::metrics::{self, MetricsHandler, OwnMetrics, Scraper, SharedConfig};
+use crate::on_demand::ServiceLoader;
 use crate::otel::{self, OtelHandler, SharedPlan};
 use crate::redirection::{DeclaredPort, RedirectRequester, RulesMonitor};
 use crate::relay::{AddressTableReader, CallRecorder, CallReporter, ServiceCheck, XdsSource};
@@ -145,8 +146,9 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
     let credentials = CredentialSources::open(&settings, &work_dir).await?;
     let own_metrics = OwnMetrics::install()?;
     let calls = CallRecorder::default();
+    let loader = ServiceLoader::default();
     // The queries of the machine may be redirected here already, so DNS must not wait for a control plane.
-    let dns = settings.dns.enabled.then(|| start_dns(&settings, join.serves_containers, calls.clone())).transpose()?;
+    let dns = settings.dns.enabled.then(|| start_dns(&settings, &join, calls.clone(), loader.clone())).transpose()?;
     // Nor must probes: the kubelet would kill the application of a sidecar that restarts.
     let mut probes = probes::start(&settings, std::env::var("INSTANCE_IP").ok().as_deref())?;
     let replica =
@@ -166,18 +168,21 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
     if settings.preserves_source_address() {
         source_address::check_bootstrap(&bootstrap.value)?;
     }
-    let xds = XdsSource::install(&mut bootstrap, cache, replica.clone(), &settings, &credentials, &work_dir)?;
+    let redirects = |resource: &DataplaneResource| resource.json.contains("\"transparentProxying\"");
+    let is_redirected =
+        settings.dataplane_runtime.transparent_proxy.is_some() || resource.as_ref().is_some_and(redirects);
+    // A Dataplane that only the control plane has may want redirection.
+    let has_transparent_proxy = is_redirected || resource.is_none();
+    let mut xds = XdsSource::install(&mut bootstrap, cache, replica.clone(), &settings, &credentials, &work_dir)?;
+    if has_transparent_proxy && settings.dataplane_runtime.load_on_demand {
+        xds.load_on_demand(&mut bootstrap.value, loader, &work_dir);
+    }
     confinement.logs.edit_bootstrap(&mut bootstrap.value);
     // JSON is YAML as well.
     let text = serde_json::to_string_pretty(&bootstrap.value)?;
     private_files::write_generated(&work_dir.join(BOOTSTRAP_FILE), text.as_bytes())?;
     let handover =
         Handover::prepare(&work_dir, &envoy, AdminAddress::from_bootstrap(&bootstrap.value).as_ref()).await?;
-    let redirects = |resource: &DataplaneResource| resource.json.contains("\"transparentProxying\"");
-    let is_redirected =
-        settings.dataplane_runtime.transparent_proxy.is_some() || resource.as_ref().is_some_and(redirects);
-    // A Dataplane that only the control plane has may want redirection.
-    let has_transparent_proxy = is_redirected || resource.is_none();
     let client = ProxyClient::new(&settings, credentials);
     let (stop_notice, commands) =
         resource.map(|resource| (StopNotice::new(client.clone(), resource.agent_id), resource.commands)).unzip();
@@ -226,15 +231,20 @@ fn list_protected(
     files
 }
 
-fn start_dns(settings: &Settings, serves_containers: bool, calls: CallRecorder) -> Result<(DnsTask, SharedRecords)> {
+fn start_dns(
+    settings: &Settings,
+    join: &JoinLink,
+    calls: CallRecorder,
+    loader: ServiceLoader,
+) -> Result<(DnsTask, SharedRecords)> {
     let port = u16::try_from(settings.dns.proxy_port).context("--dns-proxy-port")?;
     let mut addresses = listen_addresses(settings.dataplane_runtime.transparent_proxy.as_ref(), port);
-    if serves_containers {
+    if join.serves_containers {
         addresses.push((Ipv4Addr::UNSPECIFIED, iptables::CONTAINER_DNS_PORT).into());
     }
     let records = SharedRecords::default();
     let upstreams = Upstreams::from_resolv_conf(RESOLV_CONF);
-    let server = DnsServer::bind(&addresses, records.clone(), upstreams, &settings.dns)?.with_recorder(calls);
+    let server = DnsServer::bind(&addresses, records.clone(), upstreams, &settings.dns)?.observe(calls, loader);
     let serve = Generation::current().while_serving(CancellationToken::new(), |stop| server.run(stop));
     Ok((AbortOnDropHandle::new(tokio::spawn(background::named("dns-server", serve))), records))
 }

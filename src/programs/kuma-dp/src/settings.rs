@@ -96,6 +96,8 @@ pub(crate) struct Runtime {
     pub(crate) envoy_variables: String,
     /// Whether Landlock keeps Envoy away from the credentials and the cache.
     pub(crate) confine_envoy: bool,
+    /// Whether a transparent proxy gives Envoy a service only at its first use.
+    pub(crate) load_on_demand: bool,
     /// Heap limit told to the control plane; 0 takes the cgroup's.
     pub(crate) max_memory_bytes: u64,
     /// Connections that Envoy accepts at the same time; 0 is no limit. Unset, it follows from the limits of files and memory.
@@ -149,6 +151,7 @@ impl Default for Settings {
                 envoy_component_log_level: String::new(),
                 envoy_variables: String::new(),
                 confine_envoy: true,
+                load_on_demand: true,
                 max_memory_bytes: 0,
                 max_connections: None,
                 metrics_cert_path: String::new(),

@@ -1,4 +1,4 @@
-//! A sidecar with default settings gets all of a large, ordinary mesh: 750 services with 1,500 ports and 5,000 endpoints,
+//! A sidecar that calls every service gets all of a large, ordinary mesh: 750 services with 1,500 ports and 5,000 endpoints,
 //! mTLS, health checks and access logs. One service has 300 instances. In the gate, a service has one port instead of two.
 
 use std::time::Duration;

@@ -8,6 +8,7 @@ mod gateway;
 mod half_a_fleet;
 mod maintenance;
 mod mtls;
+mod on_demand;
 mod platform_tokens;
 mod readiness;
 mod redirection;
@@ -17,10 +18,10 @@ mod service_file;
 mod source_address;
 mod stolen;
 
-use std::rc::Rc;
 use std::time::Instant;
 
-use fleet::resources::{allow_all, identity, resource};
+pub(crate) use fleet::joining::{join, share_programs, standalone, token};
+use fleet::resources::resource;
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
 use serde_json::{Value, json};
 
@@ -45,36 +46,6 @@ serve(2223)
 
 const SSH_CLIENT: &str = "exec 3<>/dev/tcp/vm.example/2222 4<>/dev/tcp/vm.example/2223; echo connected
     read -u 4 first; echo again >&3; read -u 3 second; echo $first $second";
-
-pub(crate) fn standalone(fleet: &Fleet) -> Rc<FleetMachine> {
-    let control_plane = fleet.control_plane("cp", 1, "");
-    control_plane.apply(&[identity("identity"), allow_all()]);
-    control_plane
-}
-
-pub(crate) fn token(control_plane: &FleetMachine, flags: &str) -> String {
-    let printed = control_plane.sh(&format!("kumactl generate join-token {flags}"));
-    printed.split_whitespace().find(|word| word.starts_with("kumajoin1.")).expect("a token is printed").to_owned()
-}
-
-/// Puts `kuma-dp` and `envoy` into `/run`: the user of a transparent proxy cannot enter the directory of the test.
-pub(crate) fn share_programs(machine: &FleetMachine) {
-    machine.sh("for name in kuma-dp envoy; do touch /run/$name; mount --bind bin/$name /run/$name; ln -sf /run/$name bin; done");
-    // `userdel` sees the processes of all machines, so the user needs a UID that no other test has.
-    machine.sh(r"printf 'SYS_UID_MIN %d\nSYS_UID_MAX %d\n' $((1000000 + $$)) $((1000001 + $$)) >>/etc/login.defs");
-}
-
-/// Joins in the foreground, and returns the output once the proxy is ready.
-#[track_caller]
-pub(crate) fn join(machine: &FleetMachine, token: &str, flags: &str) -> String {
-    machine.write("dp.log", "");
-    machine.start("dp", &format!("kuma-dp join {token} {flags}"));
-    until("the proxy is ready", || {
-        assert!(machine.is_running("dp"), "{}", machine.log("dp"));
-        machine.log("dp").contains("\nReady")
-    });
-    machine.log("dp")
-}
 
 /// Waits until the output of a command has all these parts. Line breaks and indentation count as one space.
 #[track_caller]
@@ -276,4 +247,17 @@ fn each_ingress_that_joins_publishes_its_address() {
     until("the address is withdrawn", || published() == 1);
     fleet.cut("hidden", "west");
     traffic.assert_lossless("the last ingress loses its control plane", started, started.elapsed() + seconds(60));
+}
+
+#[test]
+fn a_machine_is_told_when_its_service_has_another_port() {
+    let Some(fleet) = Fleet::new() else { return };
+    let cp = standalone(&fleet);
+    let reports = [("first", 8080), ("second", 9090)].map(|(name, port)| {
+        let machine = fleet.machine(name);
+        machine.serve("127.0.0.1:8081");
+        join(&machine, &token(&cp, "--workload orders"), &format!("{SERVER} --port {port}"))
+    });
+    assert!(reports[0].contains("\nReady."), "{}", reports[0]);
+    assert!(reports[1].contains("its service has the ports [8080]"), "{}", reports[1]);
 }

@@ -46,7 +46,7 @@ const ABSENT: &[(&str, &[&str])] = &[
     ("kumactl", &["store", "xds", "actors", "openraft"]),
     ("kuma-injector", &["store", "xds", "actors", "openraft", "envoy-types"]),
     ("kuma-cni", &["store", "xds", "actors", "openraft", "envoy-types"]),
-    ("kuma-dp", &["store", "xds", "actors", "openraft", "envoy-types"]),
+    ("kuma-dp", &["store", "xds", "actors", "openraft"]),
 ];
 
 /// The dependencies that a crate's manifest names, those for tests aside.

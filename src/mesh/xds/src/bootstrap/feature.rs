@@ -21,6 +21,8 @@ pub enum Feature {
     SplitListeners,
     /// `kuma-dp` reads a line for each call from Envoy, and reports their sums (Kuma's does not).
     CallReports,
+    /// `kuma-dp` can withhold services from Envoy until their first use (Kuma's cannot).
+    OnDemand,
 }
 
 impl Feature {
@@ -29,6 +31,7 @@ impl Feature {
             Self::BindOutbounds => "feature-bind-outbounds",
             Self::CallReports => "feature-call-reports-2",
             Self::CaUpdates => "feature-ca-updates",
+            Self::OnDemand => "feature-on-demand",
             Self::SplitListeners => "feature-split-listeners",
             Self::Spire => "feature-spire",
             Self::ReadinessUnixSocket => "feature-readiness-unix-socket",

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::mesh_proxy_patch::{FilterMatch, ModOperation, Modification, ProxyPatchConf};
-use model::{Fault, FaultReason, Labels, shortened};
+use model::{Fault, FaultReason, Labels, Resource, shortened};
 use policy::{Policy, ProxyConf};
 
 use super::destinations::names_in_patches;
@@ -37,6 +37,30 @@ use patch::{Change, ParsedValue};
 /// Maximum number of modifications for one proxy. Each looks at all of its clusters or listeners.
 const MODIFICATIONS_MAX: usize = 1000;
 
+/// The fields, filters and functions with which Envoy chooses a cluster by a request, in lower case and without underscores.
+const COMPUTED_CLUSTER_NAMES: [&str; 5] =
+    ["clusterheader", "clusterspecifierplugin", "snicluster", "tcpproxy.cluster", "httpcall"];
+
+/// Whether a patch has filters or sockets that authenticate, authorise or run code.
+pub(crate) fn may_control_access(patch: &Resource) -> bool {
+    /// Parts of their names.
+    const GUARDS: [&str; 11] = [
+        "auth",
+        "rbac",
+        "tls",
+        "transport_socket",
+        "transportsocket",
+        "lua",
+        "wasm",
+        "ext_proc",
+        "golang",
+        "dynamic_modules",
+        "csrf",
+    ];
+    let spec = patch.spec.json().to_ascii_lowercase();
+    GUARDS.iter().any(|guard| spec.contains(guard))
+}
+
 /// All patches of a proxy. Their values are parsed once, for all resources and all proxies with the same patches.
 ///
 /// A modification looks at one resource at a time, so each part of a configuration is patched by itself.
@@ -51,6 +75,10 @@ pub(crate) struct Patches {
     pub(crate) names: BTreeSet<String>,
     /// Whether a modification may read or change the name, the addresses or the tags of an inbound.
     pub(crate) touches_own_inbound_fields: bool,
+    /// Whether Envoy may need a cluster that no resource names. See [`COMPUTED_CLUSTER_NAMES`].
+    pub(crate) computes_cluster_names: bool,
+    /// The indices of the modifications whose patches [may control access](may_control_access).
+    pub(crate) guards: BTreeSet<usize>,
 }
 
 /// The result of patching one part.
@@ -78,7 +106,26 @@ impl Patches {
         let touches =
             all.iter().zip(&values).any(|(modification, values)| touches_own_inbound_fields(modification, values));
         let names = names_in_patches(rules.conf.value());
-        Self { rules: Arc::clone(rules), conf, names, values, invalid, touches_own_inbound_fields: touches }
+        let text = rules.conf.value().to_string().to_ascii_lowercase().replace('_', "");
+        let is_guard = rules
+            .origin
+            .iter()
+            .flat_map(|policy| std::iter::repeat_n(may_control_access(&policy.resource), positions(policy).count()));
+        Self {
+            guards: is_guard.take(values.len()).enumerate().filter(|(_, it)| *it).map(|(index, _)| index).collect(),
+            rules: Arc::clone(rules),
+            conf,
+            names,
+            values,
+            invalid,
+            touches_own_inbound_fields: touches,
+            computes_cluster_names: COMPUTED_CLUSTER_NAMES.iter().any(|word| text.contains(word)),
+        }
+    }
+
+    /// Whether a modification has matched a part, given those that have not.
+    pub(crate) fn has_matched(&self, unmatched: &BTreeSet<usize>) -> bool {
+        unmatched.len() < self.values.len()
     }
 
     fn modifications(&self) -> impl Iterator<Item = &Modification> {

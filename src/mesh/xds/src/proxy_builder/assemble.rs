@@ -136,6 +136,7 @@ impl ProxyParts {
         config.grants = access.map(|part| Arc::clone(&part.grants));
         config.authorizers = proxy.list_authorizers().iter().map(|it| it.name_cluster()).collect();
         config.is_patched = proxy.rules.get(&MESH_PROXY_PATCH).is_some_and(|rules| !rules.policies.is_empty());
+        config.withholds_services = proxy.withholds_unused_services();
         config.unapplied = self.unapplied(proxy, &config);
         former.filter(|former| former.shares_all(&config)).cloned().unwrap_or_else(|| Arc::new(config))
     }

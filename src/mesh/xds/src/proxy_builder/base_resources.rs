@@ -4,6 +4,7 @@ mod access;
 mod direct_access;
 mod documents;
 mod instance_addresses;
+mod on_demand;
 mod passthrough;
 mod source_address;
 

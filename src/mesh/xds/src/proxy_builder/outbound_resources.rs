@@ -1,9 +1,19 @@
 //! The encoded resources that proxies share for one outbound, or for the routes and listeners of a gateway.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use envoy_types::pb::envoy::extensions::access_loggers::file::v3::FileAccessLog;
 use model::Kri;
+use model::envoy::on_demand::{ENABLED_KEY, SAMPLE_PREFIX};
 
 use super::assemble::EncodedPart;
-use crate::proxy_config::digest::InputsHash;
+use crate::envoy::accesslog::AccessLog;
+use crate::envoy::accesslog::access_log::ConfigType;
+use crate::envoy::unpack;
+use crate::names::is_service_in_mesh;
+use crate::proxy_config::digest::{InputsHash, digest};
+use crate::resource_set::ResourceSet;
 
 /// The resources of one outbound.
 #[derive(Debug)]
@@ -12,11 +22,50 @@ pub(crate) struct OutboundResources {
     pub(super) address: String,
     /// Other destinations that its routes lead to, and the hash of the rules with which their clusters were made.
     pub(super) backends: Vec<(Kri, InputsHash)>,
+    /// `None` without an address.
+    pub(super) variant: Option<OutboundVariant>,
 }
+
+/// Outbounds of one variant differ only in values that validation has checked. So Envoy accepts all of them, or none.
+///
+/// Envoy cannot reject a resource that `kuma-dp` withholds. So one outbound of each variant is a sample, which is always loaded.
+/// A rejection of the sample is diagnosed, and fails `kumactl wait`, as that of any other resource.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct OutboundVariant(pub(super) InputsHash);
 
 impl OutboundResources {
     /// For clusters without a listener, and for the listeners of a gateway.
     pub(super) fn without_address(encoded: EncodedPart) -> Self {
-        Self { encoded, address: String::new(), backends: Vec::new() }
+        Self { encoded, address: String::new(), backends: Vec::new(), variant: None }
     }
+}
+
+/// `patched` is a hash of the patches that have matched the outbound, and of its policies; `None` if no patch has matched.
+pub(super) fn find_variant(set: &mut ResourceSet, patched: Option<InputsHash>) -> OutboundVariant {
+    let mut files = BTreeSet::new();
+    let mut protocols = Vec::new();
+    for listener in set.listeners.values_mut() {
+        files.extend(listener.hcms_mut().flat_map(|hcm| list_files(&hcm.access_log)));
+        files.extend(listener.tcp_proxies_mut().flat_map(|proxy| list_files(&proxy.access_log)));
+        protocols.push((is_service_in_mesh(listener.name()), listener.protocol));
+    }
+    // The first cluster with TLS makes Envoy subscribe to the secrets that all of them share.
+    let has_tls = set.clusters.values().any(|resource| resource.cluster.transport_socket.is_some());
+    OutboundVariant(digest((protocols, has_tls, files, patched)))
+}
+
+/// Only the machine of a proxy knows whether Envoy can open a log file.
+fn list_files(loggers: &[AccessLog]) -> Vec<String> {
+    let configs = loggers.iter().flat_map(|logger| &logger.config_type).map(|ConfigType::TypedConfig(config)| config);
+    configs.filter_map(unpack::<FileAccessLog>).map(|log| log.path).collect()
+}
+
+/// The runtime keys that enable loading on demand, and name the first outbound of each variant.
+pub(super) fn list_runtime_keys(outbounds: &[Arc<OutboundResources>]) -> Arc<[String]> {
+    let mut seen = BTreeSet::new();
+    let samples = outbounds.iter().filter(|outbound| outbound.variant.is_some_and(|variant| seen.insert(variant)));
+    let resources = samples.flat_map(|sample| [&sample.encoded.listeners, &sample.encoded.clusters]);
+    let names = resources.flat_map(|layer| layer.entries()).map(|entry| &entry.resource.name);
+    let keys = names.filter(|name| is_service_in_mesh(name)).map(|name| format!("{SAMPLE_PREFIX}{name}"));
+    keys.chain([ENABLED_KEY.to_owned()]).collect()
 }

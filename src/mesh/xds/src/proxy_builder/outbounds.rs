@@ -15,7 +15,7 @@ use super::assemble::{Adapted, EncodedPart, Problems};
 use super::context::ProxyContext;
 use super::gateway::GatewayRoute;
 use super::mesh_cache::{InputsHash, digest};
-use super::outbound_resources::OutboundResources;
+use super::outbound_resources::{OutboundResources, find_variant, list_runtime_keys};
 use super::policy_inputs::hash_destination_rules;
 use crate::generators::outbound::OutboundListener;
 use crate::policies::destinations::OutboundInputs;
@@ -32,6 +32,8 @@ pub(crate) struct OutboundPart {
     pub(super) all: EncodedPart,
     /// Ordered by address.
     each: Vec<Arc<OutboundResources>>,
+    /// For a proxy that loads services on demand.
+    pub(super) runtime_keys: Arc<[String]>,
     _lookups: Lookups,
 }
 
@@ -117,8 +119,9 @@ impl ProxyContext<'_> {
             problems,
             ..EncodedPart::default()
         };
+        let runtime_keys = list_runtime_keys(&each);
         each.sort_by(|a, b| a.address.cmp(&b.address));
-        OutboundPart { all, each, _lookups: lookups }
+        OutboundPart { all, each, runtime_keys, _lookups: lookups }
     }
 
     /// `None` if the destination does not exist.
@@ -154,7 +157,14 @@ impl ProxyContext<'_> {
         let backends = backends.map(|to| (to.clone(), self.rules_digest(self.destination_rules(), to))).collect();
         let mut problems = self.edit(Part::Outbound, &self.traits(), patches, &mut set);
         problems.unapplied.append(&mut unapplied);
-        OutboundResources { encoded: self.encode(set, problems), address: outbound.address.clone(), backends }
+        let patched = patches.zip(problems.unmatched.as_ref()).and_then(|(patches, unmatched)| {
+            let rules = || self.rules_digest(self.destination_rules(), &outbound.destination);
+            // A proxy never runs without a guard, and only an outbound that Envoy has can keep its last good version.
+            let own_name = (!patches.guards.is_subset(unmatched)).then(|| set.listeners.keys().next());
+            patches.has_matched(unmatched).then(|| digest((unmatched, rules(), own_name)))
+        });
+        let variant = Some(find_variant(&mut set, patched));
+        OutboundResources { encoded: self.encode(set, problems), address: outbound.address.clone(), backends, variant }
     }
 
     /// Listeners and clusters of outbounds, with routes applied.

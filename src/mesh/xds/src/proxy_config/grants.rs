@@ -26,9 +26,9 @@ fn to_runtime_key(key: &str) -> (String, Value) {
     (key.to_owned(), Value { kind: Some(Kind::NumberValue(100.0)) })
 }
 
-/// The runtime layer with the keys of these chains.
-pub(crate) fn encode_grants(chains: &[Arc<ChainGrants>]) -> EncodedResource {
-    let keys = chains.iter().flat_map(|chain| chain.callers.keys().chain([&chain.chain_key]));
+/// The runtime layer with the keys of these chains, and with `other_keys`.
+pub(crate) fn encode_grants(chains: &[Arc<ChainGrants>], other_keys: &[String]) -> EncodedResource {
+    let keys = chains.iter().flat_map(|chain| chain.callers.keys().chain([&chain.chain_key])).chain(other_keys);
     let fields = keys.map(|key| to_runtime_key(key)).collect();
     encode(ResourceType::Runtime, GRANTS, &Runtime { name: GRANTS.to_owned(), layer: Some(Struct { fields }) })
 }

@@ -9,6 +9,9 @@ use crate::encode::has_health_checks;
 
 /// Envoy and `kuma-dp` without any service.
 const BASE_BYTES: usize = 22 << 20;
+/// A service that `kuma-dp` withholds needs this many times less memory than one in Envoy. The services that the workload calls
+/// are not known here, so they count as connections do.
+const WITHHELD_DIVISOR: usize = 8;
 /// The rest is needed for connections, and for old listeners while they drain.
 const WARNING_PERCENT: usize = 70;
 /// The warning is rounded to this step, so that it does not change with every endpoint.
@@ -29,8 +32,9 @@ pub(super) fn estimate(resource: &EncodedResource) -> usize {
 impl ProxyConfig {
     /// The estimated memory of a proxy with this configuration, in bytes.
     pub(crate) fn estimated_memory(&self, workers: usize) -> usize {
+        let loaded = self.types.iter().map(TypeConfig::estimated_memory).sum::<usize>();
         // Each worker thread beyond two adds about a 32nd.
-        BASE_BYTES + self.types.iter().map(TypeConfig::estimated_memory).sum::<usize>() / 32 * (30 + workers)
+        BASE_BYTES + if self.withholds_services { loaded / WITHHELD_DIVISOR } else { loaded / 32 * (30 + workers) }
     }
 
     /// A warning if this configuration takes most of the memory that the proxy has reported.

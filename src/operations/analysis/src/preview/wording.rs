@@ -124,7 +124,9 @@ pub(super) fn subject(resource: &str) -> String {
         names::TRUST_BUNDLE => "mTLS",
         names::DYNAMIC_CONFIG => "the DNS names and telemetry settings of kuma-dp",
         names::POD_ADDRESSES => "calls to addresses of instances",
-        _ if is(names::passthrough_outbound) => "calls to addresses outside the mesh",
+        _ if is(names::passthrough_outbound) => {
+            "calls to addresses outside the mesh, and first calls without a DNS lookup"
+        }
         _ if is(names::passthrough_inbound) => "incoming calls on other ports",
         _ => resource,
     };

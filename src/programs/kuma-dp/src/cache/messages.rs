@@ -8,27 +8,32 @@ use model::Timestamp;
 use prost::Message;
 
 pub(crate) const LISTENERS: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
-pub(super) const CLUSTERS: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
-pub(super) const ENDPOINTS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment";
-pub(super) const FILTERS: &str = "type.googleapis.com/envoy.config.core.v3.TypedExtensionConfig";
+pub(crate) const CLUSTERS: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
+pub(crate) const ENDPOINTS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment";
+pub(crate) const FILTERS: &str = "type.googleapis.com/envoy.config.core.v3.TypedExtensionConfig";
+pub(crate) const ROUTES: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
+pub(crate) const RUNTIME: &str = "type.googleapis.com/envoy.service.runtime.v3.Runtime";
 pub(super) const SECRETS: &str = "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret";
 
 /// A `DeltaDiscoveryRequest`.
 #[derive(Message)]
 pub(crate) struct DiscoveryRequest {
+    /// Encoded; only in the first request of a stream.
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub(crate) node: Option<Bytes>,
     #[prost(string, tag = "2")]
-    pub(super) type_url: String,
+    pub(crate) type_url: String,
     #[prost(string, repeated, tag = "3")]
-    pub(super) subscribe: Vec<String>,
+    pub(crate) subscribe: Vec<String>,
     #[prost(string, repeated, tag = "4")]
-    pub(super) unsubscribe: Vec<String>,
+    pub(crate) unsubscribe: Vec<String>,
     #[prost(btree_map = "string, string", tag = "5")]
-    pub(super) initial_versions: BTreeMap<String, String>,
+    pub(crate) initial_versions: BTreeMap<String, String>,
     #[prost(string, tag = "6")]
-    pub(super) nonce: String,
+    pub(crate) nonce: String,
     /// Set in a NACK.
     #[prost(bytes = "vec", optional, tag = "7")]
-    pub(super) error: Option<Vec<u8>>,
+    pub(crate) error: Option<Vec<u8>>,
 }
 
 impl DiscoveryRequest {
@@ -58,6 +63,9 @@ pub(crate) struct DiscoveryResponse {
     pub(crate) nonce: String,
     #[prost(string, repeated, tag = "6")]
     pub(crate) removed: Vec<String>,
+    /// The encoded identifier of the replica.
+    #[prost(bytes = "bytes", optional, tag = "7")]
+    pub(crate) control_plane: Option<Bytes>,
 }
 
 /// A `Resource` without its content.

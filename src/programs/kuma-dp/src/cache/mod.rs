@@ -17,7 +17,9 @@ mod tests;
 mod writer;
 
 pub(crate) use file::DIRECTORY;
-pub(crate) use messages::{DiscoveryRequest, DiscoveryResponse, LISTENERS, ResourceId};
+pub(crate) use messages::{
+    CLUSTERS, DiscoveryRequest, DiscoveryResponse, ENDPOINTS, FILTERS, LISTENERS, ROUTES, RUNTIME, ResourceId,
+};
 pub(crate) use recorder::ConfigRecorder;
 pub(crate) use startup::{CacheUse, ConfigCache};
 pub(crate) use writer::CacheUpdates;

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use call_stats::LookupResult;
+use futures::future::{BoxFuture, OptionFuture};
 use hickory_proto::op::{Message, ResponseCode};
 use server::limits::{Gate, GateLimits, LimitedListener, ReceiveBuffers};
 use socket2::{Domain, Socket, Type};
@@ -23,6 +25,7 @@ use super::resolv_conf::DNS_PORT;
 use super::upstream::{Recipient, Transport, Upstreams, read_framed, write_framed};
 use super::waiting::WaitingQueries;
 use crate::generation::sockets;
+use crate::on_demand::ServiceLoader;
 use crate::relay::CallRecorder;
 use crate::settings::{Dns, TransparentProxy};
 
@@ -64,12 +67,13 @@ struct Resolver {
     /// Queries over UDP that wait for other resolvers.
     forwarded: WaitingQueries,
     calls: CallRecorder,
+    loader: ServiceLoader,
 }
 
 /// What is known of a query without asking anybody.
 enum Known {
-    /// The bytes of the answer.
-    Answer(Vec<u8>),
+    /// The bytes of the answer, and the load of its services that it must wait for.
+    Answer(Vec<u8>, Option<BoxFuture<'static, ()>>),
     /// Another resolver may know.
     Forward(Message),
 }
@@ -101,13 +105,20 @@ impl DnsServer {
             tcp.push(LimitedListener::new(listener, gate.clone(), ReceiveBuffers::Small)?);
         }
         let forwarded = WaitingQueries::new(settings.max_forwarded_queries as usize);
-        let resolver = Resolver { records, upstreams, forwarded, calls: CallRecorder::default() };
+        let resolver = Resolver {
+            records,
+            upstreams,
+            forwarded,
+            calls: CallRecorder::default(),
+            loader: ServiceLoader::default(),
+        };
         Ok(Self { udp, tcp, resolver })
     }
 
-    /// Passes the results of queries on to the call reports.
-    pub(crate) fn with_recorder(mut self, calls: CallRecorder) -> Self {
+    /// Passes the results of queries on to the call reports, and loads the services that they name.
+    pub(crate) fn observe(mut self, calls: CallRecorder, loader: ServiceLoader) -> Self {
         self.resolver.calls = calls;
+        self.resolver.loader = loader;
         self
     }
 
@@ -164,8 +175,16 @@ async fn serve_udp(socket: Arc<UdpSocket>, resolver: Resolver) -> Result<()> {
         };
         let query = match resolver.look_up(&buffer[..len]) {
             None => continue,
-            Some(Known::Answer(answer)) => {
+            Some(Known::Answer(answer, None)) => {
                 send(&socket, client, &answer).await;
+                continue;
+            }
+            Some(Known::Answer(answer, Some(loaded))) => {
+                let socket = Arc::clone(&socket);
+                tokio::spawn(async move {
+                    loaded.await;
+                    send(&socket, client, &answer).await;
+                });
                 continue;
             }
             Some(Known::Forward(query)) => query,
@@ -218,7 +237,10 @@ async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, resolver: &Re
     while let Some(bytes) = tokio::time::timeout(TCP_IDLE, read_framed(&mut stream)).await?? {
         let answer = match resolver.look_up(&bytes) {
             None => break,
-            Some(Known::Answer(answer)) => Some(answer),
+            Some(Known::Answer(answer, loaded)) => {
+                OptionFuture::from(loaded).await;
+                Some(answer)
+            }
             Some(Known::Forward(query)) => {
                 resolver.forward(&query, &bytes, Transport::Tcp, Recipient::Any { duplicates: 0 }).await
             }
@@ -239,8 +261,8 @@ impl Resolver {
             return Some(Known::Forward(query));
         };
         let answer = answer.to_vec().ok()?;
-        self.record(&query, Source::Local, &answer, begun);
-        Some(Known::Answer(answer))
+        let loaded = self.record(&query, Source::Local, &answer, begun);
+        Some(Known::Answer(answer, loaded))
     }
 
     /// What another resolver says, or that none does.
@@ -261,15 +283,17 @@ impl Resolver {
                 failure(query)?
             }
         };
-        self.record(query, Source::Upstream, &answer, begun);
+        OptionFuture::from(self.record(query, Source::Upstream, &answer, begun)).await;
         Some(answer)
     }
 
-    fn record(&self, query: &Message, source: Source, answer: &[u8], begun: Instant) {
+    /// Returns the load of the services in the answer, if Envoy lacks any.
+    fn record(&self, query: &Message, source: Source, answer: &[u8], begun: Instant) -> Option<BoxFuture<'static, ()>> {
         counts::answered(query, source, answer, begun);
-        if let Some((name, result)) = read_lookup(query, answer) {
-            self.calls.add_lookup(&name, &result);
-        }
+        let (name, result) = read_lookup(query, answer)?;
+        self.calls.add_lookup(&name, &result);
+        let LookupResult::Found(addresses) = result else { return None };
+        Some(Box::pin(self.loader.load_resolved(&addresses)?))
     }
 }
 

@@ -21,6 +21,9 @@ use crate::confinement::ruleset;
 use crate::machine::capabilities;
 use crate::settings::confinement_flags::ConfinementFlags;
 
+/// The cluster by which Envoy reaches kuma-dp.
+pub(crate) const RELAY_CLUSTER: &str = "system_ads";
+
 /// How long Envoy may take to stop before it is killed.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 /// How long its last log lines are waited for. A process that it has started may keep its log open.

@@ -1,7 +1,7 @@
 //! Envoy's streams to the control plane pass through kuma-dp, on a Unix socket.
 //!
 //! So Envoy needs no token, CA or addresses of the control plane, and kuma-dp can cache its configuration. Messages are
-//! forwarded unchanged (except in `reloads.rs`), and each stream of Envoy is one stream to the control plane. Reports about
+//! forwarded unchanged (except in `reloads.rs` and `filtered_streams.rs`), and each stream of Envoy is one stream to the control plane. Reports about
 //! calls travel on it too.
 
 mod address_table;
@@ -9,6 +9,7 @@ mod ads;
 mod call_recorder;
 mod call_reports;
 mod codec;
+mod filtered_streams;
 mod reloads;
 mod service_check;
 mod setup;

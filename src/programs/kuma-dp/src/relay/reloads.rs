@@ -6,6 +6,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::cache::{DiscoveryRequest, DiscoveryResponse, LISTENERS, ResourceId};
+use crate::envoy::process::RELAY_CLUSTER;
 use crate::generation::{Generation, GenerationReport, Phase};
 
 /// The listeners that accept redirected connections, and pass them to the others.
@@ -17,8 +18,6 @@ const INBOUND: &str = "self_inbound_";
 const GATE: &str = "system_reload_gate";
 /// Where that listener asks for its filter.
 pub(super) const GATE_SERVICE: &str = "/envoy.service.extension.v3.ExtensionConfigDiscoveryService/";
-/// The cluster by which Envoy reaches kuma-dp.
-pub(super) const CLUSTER: &str = "system_ads";
 
 /// The `Resource` of [`GATE`], with the field numbers of Envoy's API.
 fn encode_gate() -> Bytes {
@@ -35,7 +34,7 @@ fn encode_gate() -> Bytes {
         encoded
     };
     let text = |tag, text: &str| message(tag, &[text.into()]);
-    let grpc_service = message(4, &[message(1, &[text(1, CLUSTER)])]);
+    let grpc_service = message(4, &[message(1, &[text(1, RELAY_CLUSTER)])]);
     let (api, no_timeout) = (message(2, &[number(1, API_TYPE_GRPC), grpc_service]), message(4, &[]));
     let discovery = message(5, &[message(1, &[api, no_timeout]), text(4, FILTER_TYPE)]);
     let chain = message(3, &[message(3, &[text(1, GATE), discovery])]);

@@ -1,6 +1,6 @@
 //! Points Envoy to the relay, or to the replica of an ingress, and starts that.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Result;
@@ -11,17 +11,20 @@ use tokio::sync::watch;
 use super::address_table::AddressTableReader;
 use super::ads::AdsRelay;
 use super::call_reports::CallReporter;
-use super::reloads::{CLUSTER, ListenerEdits};
+use super::filtered_streams::filter_streams;
+use super::reloads::ListenerEdits;
 use super::socket::RelaySocket;
 use super::upstream::{XdsConnection, XdsDialer};
 use crate::bootstrap::Bootstrap;
 use crate::cache::{ConfigCache, ConfigRecorder};
 use crate::confinement::LogFiles;
 use crate::credentials::CredentialSources;
+use crate::envoy::process::RELAY_CLUSTER;
 use crate::envoy::replica::LocalReplica;
 use crate::envoy::stream_status::StreamStatus;
 use crate::health::readiness::Readiness;
 use crate::lifecycle::Components;
+use crate::on_demand::{ServiceLoader, add_reentry_listener};
 use crate::settings::Settings;
 
 /// Where Envoy gets its configuration.
@@ -30,6 +33,8 @@ pub(crate) struct XdsSource {
     server: LocalServer,
     /// The current connection of the relay. It stays `None` with an ingress replica.
     pub(super) connection: watch::Sender<Option<XdsConnection>>,
+    /// With the work directory; `None` if Envoy gets all services.
+    on_demand: Option<(ServiceLoader, PathBuf)>,
 }
 
 enum LocalServer {
@@ -54,12 +59,24 @@ impl XdsSource {
         if let Some(replica) = replica {
             LocalReplica::edit_bootstrap(&mut bootstrap.value);
             use_socket(&mut bootstrap.value, &replica.socket(), None);
-            return Ok(Self { cache, server: LocalServer::Replica(replica), connection });
+            return Ok(Self { cache, server: LocalServer::Replica(replica), connection, on_demand: None });
         }
         let socket = RelaySocket::bind(work_dir)?;
         use_socket(&mut bootstrap.value, &socket.path, Some(&socket.password));
         let dialer = XdsDialer::new(settings.control_plane.clone(), credentials.clone(), bootstrap.server.clone());
-        Ok(Self { cache, server: LocalServer::Relay(socket, Box::new(dialer)), connection })
+        Ok(Self { cache, server: LocalServer::Relay(socket, Box::new(dialer)), connection, on_demand: None })
+    }
+
+    /// Lets Envoy load services at their first use, if the bootstrap has the runtime layer by which a control plane allows that.
+    pub(crate) fn load_on_demand(&mut self, bootstrap: &mut Value, loader: ServiceLoader, work_dir: &Path) {
+        let mut layers = bootstrap["layeredRuntime"]["layers"].as_array().into_iter().flatten();
+        if let LocalServer::Relay(socket, _) = &self.server
+            && layers.any(|layer| layer.get("rtdsLayer").is_some())
+        {
+            add_reentry_listener(bootstrap, &socket.reentry_path);
+            loader.read_used(work_dir);
+            self.on_demand = Some((loader, work_dir.to_owned()));
+        }
     }
 
     /// Starts serving Envoy and writing the cache.
@@ -77,7 +94,19 @@ impl XdsSource {
         readiness.set_cached(None);
         match self.server {
             LocalServer::Relay(socket, dialer) => {
-                let (sender, calls) = unbounded();
+                let (mut sender, calls) = unbounded();
+                let loader = self.on_demand.as_ref().map(|(loader, _)| loader.clone()).unwrap_or_default();
+                if let Some((loader, work_dir)) = self.on_demand {
+                    let (to_filter, streams) = unbounded();
+                    let filter =
+                        Box::pin(filter_streams(streams, std::mem::replace(&mut sender, to_filter), loader.clone()));
+                    let stop = stop.clone();
+                    components.add("xds-filter", async move {
+                        stop.run_until_cancelled(filter).await;
+                        Ok(())
+                    });
+                    components.add_serving("used-services", |stop| loader.save_used(work_dir, stop));
+                }
                 let current = self.connection.subscribe();
                 let (dialer, recorder) = (*dialer, ConfigRecorder::default());
                 let relay = AdsRelay {
@@ -94,7 +123,7 @@ impl XdsSource {
                     cache,
                     fallback,
                 };
-                let both = Box::pin(futures::future::join(socket.serve(sender, current), relay.run()));
+                let both = Box::pin(futures::future::join(socket.serve(sender, current, loader), relay.run()));
                 components.add("xds-relay", async move {
                     stop.run_until_cancelled(both).await;
                     Ok(())
@@ -125,7 +154,8 @@ fn use_socket(bootstrap: &mut Value, socket: &Path, password: Option<&str>) {
     const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
     let retry = json!({"retryBackOff": {"baseInterval": "0.1s", "maxInterval": "1s"}});
     let headers = Value::from_iter(password.map(|value| json!({"key": "authorization", "value": value})));
-    let services = json!([{"envoyGrpc": {"clusterName": CLUSTER, "retryPolicy": retry}, "initialMetadata": headers}]);
+    let services =
+        json!([{"envoyGrpc": {"clusterName": RELAY_CLUSTER, "retryPolicy": retry}, "initialMetadata": headers}]);
     if let Some(hds) = bootstrap.get_mut("hdsConfig") {
         hds["grpcServices"] = services.clone();
     }
@@ -133,8 +163,8 @@ fn use_socket(bootstrap: &mut Value, socket: &Path, password: Option<&str>) {
     if let Value::Array(clusters) = &mut bootstrap["staticResources"]["clusters"] {
         let endpoint = json!({"endpoint": {"address": {"pipe": {"path": socket.display().to_string()}}}});
         clusters.push(json!({
-            "name": CLUSTER,
-            "loadAssignment": {"clusterName": CLUSTER, "endpoints": [{"lbEndpoints": [endpoint]}]},
+            "name": RELAY_CLUSTER,
+            "loadAssignment": {"clusterName": RELAY_CLUSTER, "endpoints": [{"lbEndpoints": [endpoint]}]},
             "typedExtensionProtocolOptions": {HTTP_OPTIONS: {
                 "@type": format!("type.googleapis.com/{HTTP_OPTIONS}"),
                 "explicitHttpConfig": {"http2ProtocolOptions": {}},

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::future::ready;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +27,7 @@ use super::reloads::GATE_SERVICE;
 use super::upstream::XdsConnection;
 use crate::generation::Generation;
 use crate::machine::private_files;
+use crate::on_demand::{DELAY_SERVICE, HOLD_SERVICE, ServiceLoader};
 
 const PREFIX: &str = "kuma-xds-";
 const SUFFIX: &str = ".sock";
@@ -40,7 +41,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 /// An ADS stream that Envoy has opened.
 pub(super) struct AdsCall {
     pub(super) method: PathAndQuery,
-    pub(super) requests: Streaming<Bytes>,
+    pub(super) requests: BoxStream<'static, Result<Bytes, Status>>,
     /// Unbounded, because a control plane limits its unanswered responses.
     pub(super) responses: UnboundedSender<Result<Bytes, Status>>,
 }
@@ -58,12 +59,16 @@ pub(super) struct RelaySocket {
     pub(super) path: TempPath,
     /// Required in the header `authorization`, because policies can make Envoy forward requests of others to any socket.
     pub(super) password: String,
+    /// Where Envoy accepts held connections again, if it loads services on demand.
+    pub(super) reentry_path: TempPath,
 }
 
 struct Routes {
     password: String,
     ads: UnboundedSender<AdsCall>,
     connection: watch::Receiver<Option<XdsConnection>>,
+    loader: ServiceLoader,
+    reentry_path: PathBuf,
 }
 
 impl RelaySocket {
@@ -76,14 +81,22 @@ impl RelaySocket {
                 drop(std::fs::remove_file(entry.path()));
             }
         }
-        let path = work_dir.join(format!("{PREFIX}{:08x}{SUFFIX}", uuid::Uuid::new_v4().as_fields().0));
+        let choose_path = || work_dir.join(format!("{PREFIX}{:08x}{SUFFIX}", uuid::Uuid::new_v4().as_fields().0));
+        let path = choose_path();
+        let reentry_path = TempPath::try_from_path(choose_path())?;
         let (listener, password) = (private_files::listen(&path)?, uuid::Uuid::new_v4().to_string());
-        Ok(Self { listener, path: TempPath::try_from_path(path)?, password })
+        Ok(Self { listener, path: TempPath::try_from_path(path)?, password, reentry_path })
     }
 
     /// Sends ADS streams to `ads`. HDS streams wait for the connection of ADS, and use it too.
-    pub(super) async fn serve(self, ads: UnboundedSender<AdsCall>, connection: watch::Receiver<Option<XdsConnection>>) {
-        let routes = Arc::new(Routes { password: self.password.clone(), ads, connection });
+    pub(super) async fn serve(
+        self,
+        ads: UnboundedSender<AdsCall>,
+        connection: watch::Receiver<Option<XdsConnection>>,
+        loader: ServiceLoader,
+    ) {
+        let reentry_path = self.reentry_path.to_path_buf();
+        let routes = Arc::new(Routes { password: self.password.clone(), ads, connection, loader, reentry_path });
         loop {
             let log = |error: &std::io::Error| tracing::warn!(%error, "could not accept an xDS connection from Envoy");
             let Ok((stream, _)) = self.listener.accept().await.inspect_err(log) else {
@@ -113,8 +126,14 @@ impl Routes {
         &self,
         request: http::Request<Incoming>,
     ) -> Result<BoxStream<'static, Result<Bytes, Status>>, Status> {
-        if request.uri().path().starts_with(GATE_SERVICE) {
+        if request.uri().path().starts_with(GATE_SERVICE) || request.uri().path() == DELAY_SERVICE {
             return Ok(futures::stream::pending().boxed());
+        }
+        // The password must not be in a listener, and the workload can cause the same with a connection.
+        if request.uri().path() == HOLD_SERVICE {
+            let requests = Streaming::new_request(BytesCodec, request.into_body(), None, None);
+            let requests = requests.scan((), |(), request| ready(request.ok()));
+            return Ok(self.loader.clone().release_connections(requests, self.reentry_path.clone()).map(Ok).boxed());
         }
         if request.headers().get(http::header::AUTHORIZATION).is_none_or(|given| *given != self.password) {
             return Err(Status::unauthenticated("only Envoy may use this socket"));
@@ -125,7 +144,9 @@ impl Routes {
         match method {
             Some(method) if method.path().starts_with(ADS) => {
                 let (responses, receiver) = unbounded();
-                self.ads.unbounded_send(AdsCall { method, requests, responses }).map_err(|_| stopping())?;
+                self.ads
+                    .unbounded_send(AdsCall { method, requests: requests.boxed(), responses })
+                    .map_err(|_| stopping())?;
                 Ok(receiver.boxed())
             }
             Some(method) if method.path().starts_with(HDS) => {

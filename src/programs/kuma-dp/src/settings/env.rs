@@ -77,6 +77,8 @@ const VARIABLES: &[(&str, Target, &str)] = &[
         "Additional environment variables that Envoy inherits, separated by commas. A final `*` matches any suffix."),
     ("KUMA_DATAPLANE_RUNTIME_CONFINE_ENVOY", Switch(|s| &mut s.dataplane_runtime.confine_envoy),
         "Keeps Envoy away from the credentials and the cache of `kuma-dp`, with Landlock."),
+    ("KUMA_DATAPLANE_RUNTIME_LOAD_ON_DEMAND", Switch(|s| &mut s.dataplane_runtime.load_on_demand),
+        "With a transparent proxy, gives Envoy a service only when the workload first uses it."),
     ("KUMA_DATAPLANE_RESOURCES_MAX_MEMORY_BYTES", Size(|s| &mut s.dataplane_runtime.max_memory_bytes),
         "Memory limit of Envoy. 0 takes that of the control group."),
     ("KUMA_DATAPLANE_RUNTIME_MAX_CONNECTIONS", Size(|s| s.dataplane_runtime.max_connections.insert(0)),

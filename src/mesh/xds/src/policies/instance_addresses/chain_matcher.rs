@@ -29,7 +29,7 @@ pub(crate) struct OtherCondition;
 type Specificity = (bool, u32, (bool, usize), bool, bool);
 
 /// A matcher for the most specific chain whose conditions hold. The chains lose their conditions, and get names.
-pub(super) fn convert(chains: &mut [Chain]) -> Result<Matcher, OtherCondition> {
+pub(crate) fn convert(chains: &mut [Chain]) -> Result<Matcher, OtherCondition> {
     if chains.iter().flat_map(|chain| &chain.chain.filter_chain_match).any(depends_on_source) {
         return Err(OtherCondition);
     }

@@ -4,6 +4,6 @@
 //! ([`tunnel`]) carry the connection to it in mTLS, and accept only those IDs. The instance serves it with its inbound for
 //! that port. A Pod serves its other ports with [`super::Part::OtherPorts`].
 
-mod chain_matcher;
+pub(crate) mod chain_matcher;
 pub(crate) mod table;
 pub(crate) mod tunnel;

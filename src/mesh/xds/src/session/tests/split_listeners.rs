@@ -69,7 +69,7 @@ fn the_key_of_a_removed_caller_ends_at_once_for_tcp_and_with_the_third_tick_for_
             let callers = keys.iter().map(|key| ((*key).to_owned(), Match::default())).collect();
             let grants =
                 [Arc::new(ChainGrants { listener: INBOUND.into(), chain_key: "chain".into(), is_http, callers })];
-            let mut config = with_entries(vec![VersionedResource::new(Arc::new(encode_grants(&grants)))]);
+            let mut config = with_entries(vec![VersionedResource::new(Arc::new(encode_grants(&grants, &[])))]);
             Arc::make_mut(&mut config).grants = Some(grants.into());
             config
         };

@@ -1,0 +1,89 @@
+//! Passes Envoy's ADS streams through the filter that withholds unused services, on their way to the relay.
+
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
+use tokio::time::{Instant, sleep_until};
+use tonic::Status;
+
+use super::socket::AdsCall;
+use crate::on_demand::{FilterAction, ServiceFilter, ServiceLoader};
+
+/// How long a load may delay other changes, and the end of a stream. Envoy waits as long for the endpoints of a cluster.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long loads wait at most for the control plane to replace a change that Envoy has rejected. It may have no replacement.
+const REJECTION_PAUSE: Duration = Duration::from_secs(10);
+/// How long loads still wait after Envoy has accepted a replacement. Those of other services come in further responses.
+const REPLACEMENT_PAUSE: Duration = Duration::from_secs(1);
+
+/// Opens a stream to the relay for each stream of Envoy. Runs as long as the socket.
+pub(super) async fn filter_streams(
+    mut streams: UnboundedReceiver<AdsCall>,
+    relay: UnboundedSender<AdsCall>,
+    loader: ServiceLoader,
+) {
+    let mut filter = ServiceFilter::default();
+    while let Some(mut envoy) = streams.next().await {
+        let status = filter_stream(&mut filter, &mut envoy, &relay, &loader).await;
+        envoy.send(Err(status));
+    }
+}
+
+/// Returns why the stream ends. If the relay ends it, it stays open until the running loads are complete. So during an outage,
+/// a service is loaded when Envoy next tries to connect.
+async fn filter_stream(
+    filter: &mut ServiceFilter,
+    envoy: &mut AdsCall,
+    relay: &UnboundedSender<AdsCall>,
+    loader: &ServiceLoader,
+) -> Status {
+    let (to_relay, requests) = unbounded();
+    let (responses, mut from_relay) = unbounded();
+    // If this fails, `from_relay` ends.
+    drop(relay.unbounded_send(AdsCall { method: envoy.method.clone(), requests: requests.boxed(), responses }));
+    let mut used = loader.watch_used();
+    filter.open_stream(&used.borrow_and_update());
+    let mut end = None;
+    let mut deadline = None;
+    let mut paused_until = None;
+    loop {
+        if let Some(addresses) = filter.take_unloaded() {
+            loader.set_unloaded(addresses);
+        }
+        for action in filter.take_actions() {
+            match action {
+                FilterAction::ToEnvoy(response) => envoy.send(Ok(response)),
+                FilterAction::ToControlPlane(request) => drop(to_relay.unbounded_send(Ok(request))),
+                FilterAction::PauseLoads => paused_until = Some(Instant::now() + REJECTION_PAUSE),
+                FilterAction::ResumeLoads => paused_until = Some(Instant::now() + REPLACEMENT_PAUSE),
+                FilterAction::Reconnect(why) => {
+                    tracing::warn!("Envoy has rejected a service at its first use: {:.500}", model::printable(&why));
+                    end = Some(Status::unavailable("Envoy has rejected a service at its first use"));
+                    deadline = Some(Instant::now());
+                }
+            }
+        }
+        if let Some(status) = end.take_if(|_| !filter.is_loading()) {
+            return status;
+        }
+        deadline = filter.is_loading().then(|| deadline.unwrap_or_else(|| Instant::now() + LOAD_TIMEOUT));
+        tokio::select! {
+            request = envoy.requests.next() => match request {
+                Some(Ok(request)) => filter.read_request(request),
+                _ => return Status::unavailable("Envoy has closed its stream"),
+            },
+            response = from_relay.next(), if end.is_none() => match response {
+                Some(Ok(response)) => filter.read_response(response),
+                Some(Err(status)) => end = Some(status),
+                None => end = Some(Status::unavailable("kuma-dp is stopping")),
+            },
+            () = sleep_until(paused_until.unwrap_or_else(Instant::now)), if paused_until.is_some() => paused_until = None,
+            _ = used.changed(), if paused_until.is_none() => filter.mark_used(&used.borrow_and_update()),
+            () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
+                filter.stop_waiting();
+                deadline = deadline.filter(|_| end.is_some());
+            }
+        }
+    }
+}
