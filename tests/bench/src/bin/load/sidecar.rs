@@ -1,12 +1,17 @@
 //! One real `kuma-dp` with its Envoy in the production mesh. No traffic is redirected to it.
 
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use envoy_model::Type;
+use hickory_proto::op::{Message, Query};
+use hickory_proto::rr::{Name, RecordType};
 use sandbox::{Process, free_ports};
 use serde_json::{Value, json};
+use tokio::net::UdpSocket;
+use tokio::time::timeout;
 
 use crate::compare::in_turn;
 use crate::figures::{Figures, ms};
@@ -42,6 +47,9 @@ pub(crate) struct Flags {
     /// The sidecar may call this many services, and a MeshScope gives it only those [default: it gets all]
     #[arg(long)]
     permitted: Option<usize>,
+    /// The workload looks up this many services before the memory is measured
+    #[arg(long, default_value_t = 20)]
+    called: usize,
     /// Worker threads of Envoy
     #[arg(long, default_value_t = 2)]
     workers: usize,
@@ -50,41 +58,69 @@ pub(crate) struct Flags {
 /// Measures the sidecar and prints a table.
 pub(crate) async fn run(flags: Flags) -> Result<()> {
     let mesh = Mesh::new(Profile::Production, flags.services, flags.endpoints, flags.permitted)?;
-    let mut variants = Vec::from_iter(flags.before.map(|program| ("before".to_owned(), Some(program))));
-    variants.push(("now".to_owned(), flags.program));
-    in_turn(&variants, flags.runs, async |program| measure(program.as_deref(), mesh, flags.workers).await).await
+    let mut variants = Vec::from_iter(flags.before.clone().map(|program| ("before".to_owned(), Some(program))));
+    variants.push(("now".to_owned(), flags.program.clone()));
+    in_turn(&variants, flags.runs, async |program| measure(program.as_deref(), mesh, &flags).await).await
 }
 
-async fn measure(program: Option<&Path>, mesh: Mesh, workers: usize) -> Result<Figures> {
+async fn measure(program: Option<&Path>, mesh: Mesh, flags: &Flags) -> Result<Figures> {
     let target = Target::start(program, mesh, 1).await?;
     target.store_dataplanes().await?;
     target.until_idle(&Fleet::default()).await?;
-    let mut agent = start_agent(&target, workers).await?;
-    let usage = Usage::read(child_of(agent.id().context("kuma-dp has ended")?)?)?;
+    let [dns_port] = free_ports()?;
+    let mut agent = start_agent(&target, flags.workers, dns_port).await?;
+    let agent_id = agent.id().context("kuma-dp has ended")?;
+    let envoy_id = child_of(agent_id)?;
+    let until_ready = Usage::read(envoy_id)?.cpu_since(&Usage::default());
+    let agent_until_ready = Usage::read(agent_id)?.cpu_since(&Usage::default());
+    let mut reachable = (0..mesh.services).filter(|service| mesh.reaches(0, *service));
+    for service in reachable.by_ref().take(flags.called) {
+        look_up(service, dns_port).await?;
+    }
     let socket = target.sandbox.dir().join(NAME).join("kuma-envoy-admin.sock");
     let admin = sandbox::http_client().timeout(TIMEOUT).unix_socket(socket).build()?;
     let get = async |path: &str| admin.get(format!("http://localhost/{path}")).send().await?.json::<Value>().await;
     let heap_bytes: f64 = get("memory").await?["allocated"].as_str().context("Envoy reports no heap")?.parse()?;
     ensure!(heap_bytes > 0.0, "Envoy reports no heap: use a build with tcmalloc");
-    // This comes last, because it costs Envoy much memory and time.
+    let heap_mib = heap_bytes / f64::from(1 << 20);
+    let agent_mib = Usage::read(agent_id)?.private_mib;
+
+    let mut figures = Figures::default();
+    figures.add("Envoy's heap, MiB", heap_mib);
+    figures.add("kuma-dp, MiB", agent_mib);
+    figures.add("both, MiB", heap_mib + agent_mib);
+    figures.add("Envoy's RSS, MiB", Usage::read(envoy_id)?.rss_mib);
+    figures.add("Envoy's CPU until ready, ms", ms(until_ready));
+    figures.add("kuma-dp's CPU until ready, ms", ms(agent_until_ready));
+    let listeners = get("listeners?format=json").await?;
+    figures.add("listeners", listeners["listener_statuses"].as_array().map_or(0, Vec::len) as f64);
+    figures.log();
+
+    // The check comes last, because it costs Envoy much memory and time.
+    for service in reachable {
+        look_up(service, dns_port).await?;
+    }
     let sample = sample(&get("config_dump?include_eds").await?);
     sample.check(mesh, 0, ADDRESS).with_context(|| format!("the log of the sidecar:\n{}", agent.log_tail()))?;
     agent.kill().await?;
-
-    let mut figures = Figures::default();
-    figures.add("Envoy's heap, MiB", heap_bytes / f64::from(1 << 20));
-    figures.add("Envoy's RSS, MiB", usage.rss_mib);
-    figures.add("Envoy's CPU until ready, ms", ms(usage.cpu_since(&Usage::default())));
-    figures.add("clusters", sample.names(Type::Cluster).count() as f64);
-    figures.add("listeners", sample.names(Type::Listener).count() as f64);
-    figures.log();
     Ok(figures)
 }
 
+/// Asks `kuma-dp` for the address of a service, which makes it load the service.
+async fn look_up(service: usize, dns_port: u16) -> Result<()> {
+    let name = Name::from_ascii(format!("{}.svc.mesh.local.", workload(service)))?;
+    let mut query = Message::query();
+    query.add_query(Query::query(name, RecordType::A));
+    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+    socket.send_to(&query.to_vec()?, (Ipv4Addr::LOCALHOST, dns_port)).await?;
+    timeout(TIMEOUT, socket.recv(&mut [0; 512])).await.context("kuma-dp does not answer a DNS query")??;
+    Ok(())
+}
+
 /// Starts another instance of the first service, and waits until it is ready.
-async fn start_agent(target: &Target, workers: usize) -> Result<Process> {
+async fn start_agent(target: &Target, workers: usize, dns_port: u16) -> Result<Process> {
     let (control_plane, sandbox) = (target.api()?, &target.sandbox);
-    let [inbound, outbound, admin, dns, readiness] = free_ports()?;
+    let [inbound, outbound, admin, readiness] = free_ports()?;
     let mut dataplane = target.mesh.dataplane(0);
     dataplane["name"] = json!(NAME);
     let networking = &mut dataplane["networking"];
@@ -106,7 +142,7 @@ async fn start_agent(target: &Target, workers: usize) -> Result<Process> {
     ];
     let variables = [
         ("KUMA_DNS_ENABLED", "true".to_owned()),
-        ("KUMA_DNS_PROXY_PORT", dns.to_string()),
+        ("KUMA_DNS_PROXY_PORT", dns_port.to_string()),
         ("KUMA_READINESS_PORT", readiness.to_string()),
         ("KUMA_DATAPLANE_RUNTIME_CONCURRENCY", workers.to_string()),
         ("KUMA_DATAPLANE_RESOURCES_MAX_MEMORY_BYTES", MEMORY_BYTES.to_string()),

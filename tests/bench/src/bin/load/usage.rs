@@ -16,6 +16,8 @@ pub(crate) struct Usage {
     /// Resident memory.
     pub(crate) rss_mib: f64,
     pub(crate) peak_rss_mib: f64,
+    /// Resident memory without the program's code, which the processes of a machine share.
+    pub(crate) private_mib: f64,
     /// Precise, but without the threads that have ended.
     cpu_by_thread: BTreeMap<OsString, Duration>,
     /// Of all threads, but up to two ticks too low.
@@ -40,7 +42,13 @@ impl Usage {
         });
         let cpu_by_thread: BTreeMap<_, _> = threads.collect();
         ensure!(!cpu_by_thread.is_empty(), "/proc/{pid}/schedstat is missing: use a kernel with CONFIG_SCHED_INFO");
-        Ok(Self { rss_mib: mib("VmRSS:")?, peak_rss_mib: mib("VmHWM:")?, cpu_by_thread, coarse_cpu })
+        Ok(Self {
+            rss_mib: mib("VmRSS:")?,
+            peak_rss_mib: mib("VmHWM:")?,
+            private_mib: mib("RssAnon:")?,
+            cpu_by_thread,
+            coarse_cpu,
+        })
     }
 
     /// The CPU time since `before`.

@@ -2,8 +2,9 @@
 //! only forward plain HTTP. Needs root, and prints the table of `docs/concepts/sidecar.md`.
 //!
 //! With `--before DIRECTORY`, it compares the programs beside it with those of an earlier version instead: their time for a
-//! request, or with numbers of services, what these cost.
+//! request, or with numbers of services, what these cost. `--first-calls` compares the first and later calls of a transparent proxy.
 
+mod first_calls;
 mod measure;
 mod requests;
 mod versions;
@@ -23,12 +24,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
         [] => compare_paths(),
         [flag, directory] if flag == "--before" => requests::compare(&std::fs::canonicalize(directory)?),
+        [flag, directory, mode] if flag == "--before" && mode == "--first-calls" => {
+            first_calls::compare(&std::fs::canonicalize(directory)?);
+        }
         [flag, directory, sizes @ ..] if flag == "--before" => {
             for services in sizes {
                 versions::compare(&std::fs::canonicalize(directory)?, services.parse()?);
             }
         }
-        _ => return Err("usage: sidecar-cost [--before DIRECTORY [SERVICES...]]".into()),
+        _ => return Err("usage: sidecar-cost [--before DIRECTORY [SERVICES... | --first-calls]]".into()),
     }
     Ok(())
 }

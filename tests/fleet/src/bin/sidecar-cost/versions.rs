@@ -36,6 +36,17 @@ pub(crate) fn compare(before: &Path, services: usize) {
     println!();
 }
 
+/// Creates the machines `cp`, [`SERVER`] and `client`. They run the programs in this directory, or else the current ones.
+pub(crate) fn create_fleet(programs: Option<&Path>) -> Fleet {
+    let Some(fleet) = Fleet::new() else { std::process::exit(1) };
+    if let Some(directory) = programs {
+        for name in ["cp", SERVER, "client"] {
+            fleet.machine(name).sh(&format!("ln -sf '{}'/{{kuma-cp,kuma-dp,kumactl}} bin", directory.display()));
+        }
+    }
+    fleet
+}
+
 /// A client with an outbound for each service. The first two lead to the server.
 pub(crate) struct MeasuredMesh {
     pub(crate) fleet: Fleet,
@@ -45,12 +56,7 @@ pub(crate) struct MeasuredMesh {
 
 impl MeasuredMesh {
     pub(crate) fn start(programs: Option<&Path>, services: usize) -> Self {
-        let Some(fleet) = Fleet::new() else { std::process::exit(1) };
-        if let Some(directory) = programs {
-            for name in ["cp", SERVER, "client"] {
-                fleet.machine(name).sh(&format!("ln -sf '{}'/{{kuma-cp,kuma-dp,kumactl}} bin", directory.display()));
-            }
-        }
+        let fleet = create_fleet(programs);
         let backend = |name: &str, port: u16| json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}, "port": port});
         let mut backends = vec![backend("orders", 8080), backend("orders", 8082)];
         let mut resources = vec![identity("identity"), allow_all()];
