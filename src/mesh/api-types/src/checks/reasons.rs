@@ -63,11 +63,11 @@ reasons! {
     Progressing:
         "a stored change has not reached all proxies, because it is being staged",
         "follow it with `kumactl rollout status`; if it is urgent, run `kumactl rollout promote --full`",
-        "tasks/automatic-rollouts.md";
+        "tasks/rollouts.md#stage-every-change";
     HeldBack:
         "a stored change is held back, and proxies run the previous version",
         "read why in `kumactl rollout status`, and then fix the policy or restore its previous version",
-        "tasks/automatic-rollouts.md#when-a-change-is-reverted";
+        "tasks/rollouts.md#when-a-change-is-reverted";
     PassthroughBypassed:
         "a MeshPassthrough is not enforced, because a machine redirects only the addresses of the mesh",
         "join the machine with `--redirect-all`, or give it a MeshPassthrough with the mode `All`",
