@@ -95,7 +95,7 @@ reasons! {
     PolicySuspended:
         "a zone ignores a policy of its global control plane for a limited time",
         "fix or delete the policy on the global control plane before the suspension ends; then run `kumactl resume` in the zone",
-        "tasks/regions/without-global.md";
+        "tasks/regions/evacuate.md#act-without-the-global-control-plane";
     FailoverOff:
         "a preference for near instances turns the failover to other zones off",
         "add `crossZone.failover` for the MeshMultiZoneService: the type `Any` allows all zones, and `None` confirms that calls stay",
