@@ -185,7 +185,7 @@ reasons! {
     KubernetesUnavailable:
         "a replica gets no changes from the Kubernetes API server, or there is no leader",
         "check the health and the load of the API server",
-        "tasks/kubernetes/probes.md#a-slow-api-server";
+        "operate/kubernetes.md#a-slow-api-server";
     ZoneDisconnected:
         "the zone gets no changes from the global control plane",
         "check the global control plane, the network to it, and the token of the zone",
