@@ -1,11 +1,11 @@
-//! Runs the page of the manual that replaces the operator's own CA of a control plane.
+//! Runs the section of the manual that replaces the operator's own CA of a control plane.
 
 use std::time::Instant;
 
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use sandbox::manual;
 
-const PAGE: &str = include_str!("../../../../docs/operate/own-ca.md");
+const PAGE: &str = include_str!("../../../../docs/operate/certificates.md");
 const OWN_FILES: &str = "KUMA_GENERAL_TLS_CERT_FILE=tls.crt KUMA_GENERAL_TLS_KEY_FILE=tls.key";
 const CA_FILE: &str = "/var/lib/kuma-dp/credentials/ca.crt";
 
@@ -29,7 +29,9 @@ fn join(machine: &FleetMachine, command: &str) {
 #[test]
 fn joined_machines_and_zones_follow_a_new_ca_of_the_operator_or_are_repaired() {
     let Some(fleet) = Fleet::new() else { return };
-    let [add, switch, check, remove, repair_machine, repair_zone] = &manual::code_blocks(PAGE, "sh")[..] else {
+    let title = "Replace your own control plane CA";
+    let section = PAGE.split("\n## ").find(|section| section.starts_with(title)).expect("the page has the section");
+    let [add, switch, check, remove, repair_machine, repair_zone] = &manual::code_blocks(section, "sh")[..] else {
         panic!("the page has other commands")
     };
     let [global, east, west, server, caller, away, late] =
