@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.code }} in {{ $labels.zone }} {{ $labels.service }}"
-          runbook: docs/operate/monitoring.md#kumaerror
+          runbook: docs/operate/paged.md#kumaerror
 
       - alert: KumaWarning
         expr: max by (zone, mesh, code, service, root_cause) (findings{job="kuma-control-plane", severity="warning"}) > 0
@@ -16,7 +16,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.code }} in {{ $labels.zone }} {{ $labels.service }}"
-          runbook: docs/operate/monitoring.md#kumawarning
+          runbook: docs/operate/paged.md#kumawarning
 
       - alert: KumaRolloutReverted
         expr: |
@@ -24,7 +24,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The rollout {{ $labels.rollout }} in {{ $labels.zone }} was reverted."
-          runbook: docs/operate/monitoring.md#kumarolloutreverted
+          runbook: docs/operate/paged.md#kumarolloutreverted
 
       - alert: KumaFindingsStale
         expr: time() - max by (zone) (findings_evaluation_timestamp_seconds{job="kuma-control-plane"}) > 300
@@ -32,7 +32,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No replica of {{ $labels.zone }} has evaluated its findings for five minutes."
-          runbook: docs/operate/monitoring.md#kumafindingsstale
+          runbook: docs/operate/paged.md#kumafindingsstale
 
   - name: kuma-control-plane
     rules:
@@ -42,7 +42,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus reaches no control plane."
-          runbook: docs/operate/monitoring.md#kumacontrolplanedown
+          runbook: docs/operate/paged.md#kumacontrolplanedown
 
       - alert: KumaReplicaDown
         expr: up{job="kuma-control-plane"} == 0
@@ -50,14 +50,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The replica {{ $labels.instance }} does not answer."
-          runbook: docs/operate/monitoring.md#kumareplicadown
+          runbook: docs/operate/paged.md#kumareplicadown
 
       - alert: KumaReplicaRestarting
         expr: changes(process_start_time_seconds{job="kuma-control-plane"}[30m]) > 3
         labels: {severity: warning}
         annotations:
           summary: "The replica {{ $labels.instance }} keeps restarting."
-          runbook: docs/operate/monitoring.md#kumareplicarestarting
+          runbook: docs/operate/paged.md#kumareplicarestarting
 
       - alert: KumaNoLeader
         expr: max by (zone) (leader{job="kuma-control-plane"}) == 0
@@ -65,7 +65,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The control plane {{ $labels.zone }} has no leader."
-          runbook: docs/operate/monitoring.md#kumanoleader
+          runbook: docs/operate/paged.md#kumanoleader
 
       - alert: KumaFileDescriptorsLow
         expr: process_open_fds{job="kuma-control-plane"} / process_max_fds{job="kuma-control-plane"} > 0.8
@@ -73,28 +73,28 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The replica {{ $labels.instance }} uses over 80% of its file descriptors."
-          runbook: docs/operate/monitoring.md#kumafiledescriptorslow
+          runbook: docs/operate/paged.md#kumafiledescriptorslow
 
       - alert: KumaRequestsRejected
         expr: increase(sum by (zone, instance) (queue_rejected_total{job="kuma-control-plane"})[15m:30s]) > 0
         labels: {severity: warning}
         annotations:
           summary: "The replica {{ $labels.instance }} is overloaded and rejects requests."
-          runbook: docs/operate/monitoring.md#kumarequestsrejected
+          runbook: docs/operate/paged.md#kumarequestsrejected
 
       - alert: KumaQuotaExceeded
         expr: increase(sum by (zone, instance) (quota_refusals_total{job="kuma-control-plane"})[15m:30s]) > 0
         labels: {severity: warning}
         annotations:
           summary: "A quota refuses writes in {{ $labels.zone }}."
-          runbook: docs/operate/monitoring.md#kumaquotaexceeded
+          runbook: docs/operate/paged.md#kumaquotaexceeded
 
       - alert: KumaComponentPanicked
         expr: increase(actor_panics_total{job="kuma-control-plane"}[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "A component ({{ $labels.actor }}) of the replica {{ $labels.instance }} has panicked."
-          runbook: docs/operate/monitoring.md#kumacomponentpanicked
+          runbook: docs/operate/paged.md#kumacomponentpanicked
 
   - name: kuma-store
     rules:
@@ -106,7 +106,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A voter of the Raft group of {{ $labels.zone }} is down or is not scraped."
-          runbook: docs/operate/monitoring.md#kumavotermissing
+          runbook: docs/operate/paged.md#kumavotermissing
 
       - alert: KumaReplicaCutOff
         expr: |
@@ -116,7 +116,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The replica {{ $labels.instance }} cannot reach the leader of {{ $labels.zone }}."
-          runbook: docs/operate/monitoring.md#kumareplicacutoff
+          runbook: docs/operate/paged.md#kumareplicacutoff
 
       - alert: KumaReplicaUnhealthy
         expr: raft_healthy{job="kuma-control-plane"} == 0
@@ -124,7 +124,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The replica {{ $labels.instance }} of {{ $labels.zone }} lags, or cannot write to its disk."
-          runbook: docs/operate/monitoring.md#kumareplicaunhealthy
+          runbook: docs/operate/paged.md#kumareplicaunhealthy
 
       - alert: KumaDiskSpaceLow
         expr: |
@@ -134,7 +134,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of the replica {{ $labels.instance }} of {{ $labels.zone }} is almost full."
-          runbook: docs/operate/monitoring.md#kumadiskspacelow
+          runbook: docs/operate/paged.md#kumadiskspacelow
 
       - alert: KumaStoreUnavailable
         expr: |
@@ -143,7 +143,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The control plane {{ $labels.zone }} cannot use its store ({{ $labels.reason }})."
-          runbook: docs/operate/monitoring.md#kumastoreunavailable
+          runbook: docs/operate/paged.md#kumastoreunavailable
 
       - alert: KumaStoreErrors
         expr: sum by (zone, reason) (rate(store_errors_total{job="kuma-control-plane"}[5m])) > 0
@@ -151,7 +151,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Operations of the store of {{ $labels.zone }} keep failing ({{ $labels.reason }})."
-          runbook: docs/operate/monitoring.md#kumastoreerrors
+          runbook: docs/operate/paged.md#kumastoreerrors
 
       - alert: KumaStoreSlow
         expr: histogram_quantile(0.9, sum by (zone, le) (rate(store_bucket{job="kuma-control-plane"}[5m]))) > 2.5
@@ -159,14 +159,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The store of {{ $labels.zone }} is slow."
-          runbook: docs/operate/monitoring.md#kumastoreslow
+          runbook: docs/operate/paged.md#kumastoreslow
 
       - alert: KumaWritesLost
         expr: max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason="WritesLost"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "The database of {{ $labels.zone }} has lost writes."
-          runbook: docs/operate/monitoring.md#kumawriteslost
+          runbook: docs/operate/paged.md#kumawriteslost
 
   - name: kuma-proxies
     rules:
@@ -180,7 +180,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A certificate in {{ $labels.zone }} has expired or is not valid yet."
-          runbook: docs/operate/monitoring.md#kumacredentialinvalid
+          runbook: docs/operate/paged.md#kumacredentialinvalid
 
       - alert: KumaProxiesOffline
         expr: |
@@ -190,7 +190,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Over 20% of the proxies of the mesh {{ $labels.mesh }} in {{ $labels.zone }} are offline."
-          runbook: docs/operate/monitoring.md#kumaproxiesoffline
+          runbook: docs/operate/paged.md#kumaproxiesoffline
 
       - alert: KumaPropagationSlow
         expr: |
@@ -199,7 +199,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Changes take over 10 seconds to reach proxies in {{ $labels.zone }}."
-          runbook: docs/operate/monitoring.md#kumapropagationslow
+          runbook: docs/operate/paged.md#kumapropagationslow
 
       - alert: KumaInjectionFailing
         expr: |
@@ -207,4 +207,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses Pods, because it cannot add their sidecar."
-          runbook: docs/operate/monitoring.md#kumainjectionfailing
+          runbook: docs/operate/paged.md#kumainjectionfailing

@@ -159,7 +159,7 @@ codes! {
     RECEIVER_UNREACHABLE = Error "ReceiverUnreachable":
         "a receiver of notifications is unreachable or refuses them, so nobody may be paged",
         "check the receiver, the network to it, and its URL in the settings `notifications`; the control plane keeps retrying",
-        "operate/notifications.md";
+        "operate/monitoring.md#get-paged";
     ERRORS_OMITTED = Error "ErrorsOmitted":
         "there are too many errors to record and notify them all",
         "run `kumactl check` for the whole list, and fix the first errors";
