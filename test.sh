@@ -150,9 +150,12 @@ lint_scripts() {
 }
 
 test_pods() {
-    install_packages runc containernetworking-plugins busybox-static mariadb-server-core mariadb-client-core &&
+    local gitea
+    install_packages runc containernetworking-plugins busybox-static git mariadb-server-core mariadb-client-core &&
+        unpack_program prometheus-alertmanager /usr/bin/amtool &&
         go -C tests/kubernetes/conformance mod download &&
-        tests/isolate.sh "$target/debug/kubernetes-nodes"
+        gitea=$(tests/tools.sh gitea=1.25.5) &&
+        PATH=$PATH:$gitea tests/isolate.sh "$target/debug/kubernetes-nodes" "$@"
 }
 
 test_packages() {

@@ -45,6 +45,7 @@ pub(crate) const CASES: &[Case] = &[
     Case::new("lifecycle", OwnCluster(|cluster| Box::pin(super::lifecycle::all(cluster)))),
     Case::new("machines", OwnCluster(|cluster| Box::pin(super::zones::joined_machines::move_into_pods(cluster)))),
     Case::new("manual", OwnCluster(|cluster| Box::pin(super::manual::get_started(cluster)))),
+    Case::new("tutorial", OwnCluster(|cluster| Box::pin(super::zones::tutorial::follow_page(cluster)))),
     Case::new("upgrade", OwnCluster(|cluster| Box::pin(super::lifecycle::releases::upgrade_and_roll_back(cluster)))),
     Case::new("zones", OwnCluster(|cluster| Box::pin(super::zones::cluster_and_machines(cluster)))),
     Case::new("zones-evacuation", OwnCluster(|cluster| Box::pin(super::zones::evacuation::drain_each_kind(cluster)))),

@@ -3,6 +3,7 @@
 pub(super) mod evacuation;
 pub(super) mod joined_machines;
 mod setup;
+pub(super) mod tutorial;
 
 use anyhow::{Context, Result, ensure};
 use fleet::resources::{identity, resource};

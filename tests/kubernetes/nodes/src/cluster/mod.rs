@@ -4,4 +4,4 @@ pub(crate) mod host;
 mod machine;
 mod node;
 pub(crate) mod servers;
-mod test_images;
+pub(crate) mod test_images;

@@ -1,0 +1,3 @@
+# shellcheck shell=bash
+# The customers.
+exec python3 -u visitors.py
