@@ -171,7 +171,7 @@ async fn undo(call: Call) -> Answer {
         check_calls(&call, &state, &key.mesh, &rollout).await?;
     }
     if is_read_only(MESH_ROLLOUT, call.settings()) {
-        let command = format!("kumactl rollout undo {} --dry-run | kubectl create -f -", display_name(stored));
+        let command = format!("kumactl rollout undo {} --manifest | kubectl create -f -", display_name(stored));
         return Err(Problem::read_only(&format!("this API is read-only. On Kubernetes, run `{command}`")));
     }
     let committed = call.commit(txn).await?.map_err(|error| Problem::from_commit(TITLE, &created, &error))?;

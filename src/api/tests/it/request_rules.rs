@@ -68,13 +68,22 @@ async fn conditions_are_refused_while_a_replica_would_ignore_them() {
 }
 
 #[tokio::test]
+async fn the_path_type_of_routes_is_stored_as_the_word_that_release_0_2_knows() {
+    let server = Server::new();
+    server.mesh("m").await;
+    assert_eq!(allow(&server, "p", json!({"path": {"type": "PathPrefix", "value": "/orders"}})).await.status, 201);
+    let stored = server.local("GET /meshes/m/meshtrafficpermissions/p", None).await.text;
+    assert!(stored.contains("\"Prefix\"") && !stored.contains("PathPrefix"), "{stored}");
+}
+
+#[tokio::test]
 async fn likely_mistakes_get_a_hint() {
     let server = Server::new();
     server.mesh("m").await;
     server.dataplane("m", "web").await;
     allow(&server, "all", json!({"spiffeID": prefix("spiffe://td/")})).await;
     for (entry, hint, is_given) in [
-        (json!({"path": "/orders"}), "expected {type: Exact|Prefix, value: ...}", true),
+        (json!({"path": "/orders"}), "expected {type: Exact|Prefix|PathPrefix, value: ...}", true),
         (json!({"grpc": {"service": "Orders"}}), "has a package", true),
         (json!({"grpc": {"service": "shop.Orders"}}), "has a package", false),
         (json!({"spiffeID": prefix("spiffe://td/a"), "method": "GET"}), "restrict nothing", true),

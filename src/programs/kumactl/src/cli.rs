@@ -98,7 +98,7 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: AuthCommand,
     },
-    /// Find the problems of control planes, proxies and resources, and show their remedies
+    /// Find what is wrong now, and how to fix it
     Check(CheckFlags),
     /// Manage kumactl config
     Config {
@@ -134,7 +134,7 @@ pub(crate) enum Command {
     Suspend(SuspendFlags),
     /// End the suspension of a policy
     Resume(PolicyName),
-    /// Explain the values of a proxy, or what happens to a request
+    /// Show why a proxy has a value, or what would happen to a request
     Explain {
         #[command(subcommand)]
         command: ExplainCommand,
@@ -146,7 +146,7 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: GenerateCommand,
     },
-    /// Show resources, and the state of proxies, services and zones
+    /// List resources, proxies, services and zones, or print one resource
     #[command(arg_required_else_help = true, after_help = crate::names::help())]
     Get(GetFlags),
     /// Show who changed which resources, and how
@@ -158,7 +158,7 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: RolloutCommand,
     },
-    /// Show the details of a proxy, service or policy, or the state of all
+    /// Show the details of one proxy, service or policy
     #[command(arg_required_else_help = true)]
     Inspect(InspectFlags),
     /// Turn on mTLS, redirect this machine, or print manifests for Kubernetes
@@ -210,13 +210,13 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: BackupCommand,
     },
-    /// Show the replicas and zones of the control plane; `check` covers services and proxies too
+    /// Show whether the replicas and zones of the control plane are up
     Status {
         /// output format
         #[arg(short = 'o', long, default_value = "table", value_parser = values::text_format())]
         output: Format,
     },
-    /// Show the live requests, errors, denials and latency of services
+    /// Show the live calls of services: rates, errors and latency
     Top {
         #[command(subcommand)]
         command: TopCommand,

@@ -172,7 +172,7 @@ async fn send(url: &str, request: RequestBuilder) -> Result<(StatusCode, Vec<u8>
         }
         cause @ ConnectFailure::UnknownCa => ProviderError::misconfigured(
             url,
-            format!("{cause}; put its CA in the setting caFile, in caCert of a policy, or in --issuer-ca-file"),
+            format!("{cause}; put its CA in the setting caFile, in caCert of a policy, or in --issuer-ca-cert-file"),
         ),
         cause => ProviderError::misconfigured(url, cause),
     };

@@ -18,7 +18,7 @@ test("the list shows what is not in effect, and a rejected policy is deleted wit
   await expect(page.getByRole("row", { name: "cleint" })).toContainText("Selects nothing");
   await expectAccessible();
   await picture("policies");
-  expect(await api.kumactl("inspect", "policies", "--state=selectsNothing")).toMatch(/slow +selectsNothing +cleint/);
+  expect(await api.kumactl("get", "policies", "--status=selectsNothing")).toMatch(/slow +selectsNothing +cleint/);
   await button(page, "Rejected 1").click();
   await expect(page.getByRole("row")).toHaveCount(2);
   await page.getByRole("link", { name: patch.name }).click();

@@ -142,7 +142,7 @@ async fn alertmanager_gets_quiet_outages_and_their_end_across_a_change_of_leader
     until_more(&answered, 600).await?;
 
     is_broken.store(true, Ordering::Release);
-    alertmanager.await_alerts(PAGE_TIME, &["ApplicationErrors shop", "RequestsRejected login"]).await?;
+    alertmanager.await_alerts(PAGE_TIME, &["ApplicationErrors shop", "OnlyClientErrors login"]).await?;
     let kumactl = &Kumactl::for_control_plane(sandbox, control_plane).await?;
     let prints = async |command: &str, code, text: &str| {
         expect(kumactl, &Vec::from_iter(command.split(' ')), &Value::Null, code, text).await
@@ -155,7 +155,7 @@ async fn alertmanager_gets_quiet_outages_and_their_end_across_a_change_of_leader
         prints("get services --status Failing", 0, "the status 401"),
         prints("top service shop", 0, "POST /checkout   error"),
     )?;
-    ensure!(control_plane.metric("findings", "RequestsRejected").await? == 1.0);
+    ensure!(control_plane.metric("findings", "OnlyClientErrors").await? == 1.0);
     ensure!(!control_plane.get("/config").await?.to_string().contains("/hook"));
 
     let leader = replicas.leader().await?;
@@ -164,7 +164,7 @@ async fn alertmanager_gets_quiet_outages_and_their_end_across_a_change_of_leader
     alertmanager.await_alerts(2 * PAGE_TIME, &[]).await?;
     let list_states = async || {
         let messages = messages.lock().unwrap().clone();
-        let about_login = messages.iter().filter(|message| message.to_string().contains("RequestsRejected"));
+        let about_login = messages.iter().filter(|message| message.to_string().contains("OnlyClientErrors"));
         Ok(Vec::from_iter(about_login.map(|message| message["status"].clone())))
     };
     poll("one message for the start, and one for the end", SOON, list_states, |it| *it == ["firing", "resolved"])

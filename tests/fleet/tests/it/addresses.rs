@@ -108,7 +108,7 @@ fn a_zone_leaves_a_global_replica_that_is_cut_off_and_both_sides_report_an_outag
     assert!(!is_online());
     assert_eq!(observer.run("kumactl check").code, 1);
     let outage = "not connected to the global control plane since";
-    within(seconds(20), "the zone notices", || zone.sh("kumactl status").contains(outage));
+    within(seconds(20), "the zone notices", || zone.run("kumactl check").text.contains(outage));
     let check = zone.run("kumactl check");
     assert!(check.code == 1 && check.text.contains(outage), "{}", check.text);
     println!("{}\n{}", check.text, observer.run("kumactl status; kumactl check").text);

@@ -38,7 +38,7 @@ fn expiry_is_announced_and_a_new_token_file_ends_a_lockout() {
     assert_eq!(check_says(&control_plane, &["CredentialExpiring: Dataplane default/renewed"]), 0);
     assert!(control_plane.get(5680, "/metrics").unwrap().contains("credential=\"dataplane token\""));
     fleet.token("cp", "renewed", "--workload orders --valid-for 1h");
-    within(seconds(10), "the warning ends", || !control_plane.sh("kumactl status").contains("default/renewed"));
+    within(seconds(10), "the warning ends", || !control_plane.run("kumactl check").text.contains("default/renewed"));
     assert_eq!(check_says(&control_plane, &["CredentialExpired: Dataplane default/forgotten"]), 1);
 
     control_plane.stop("cp");

@@ -153,8 +153,7 @@ fn a_zone_is_trusted_only_for_the_domain_of_its_current_name() {
     let forgotten = global.run("echo '{type: Mesh, name: default}' | kumactl apply -f -");
     assert!(forgotten.text.contains("must be kept"), "{forgotten:?}");
     global.apply(&[json!({"type": "Mesh", "name": "default", "labels": {"trust.kuma.io/zones": "disabled"}})]);
-    for (control_plane, command) in [(&global, "kumactl check"), (&global, "kumactl status"), (&east, "kumactl check")]
-    {
-        until("missing trust is reported", || control_plane.run(command).text.contains("MissingTrust"));
+    for control_plane in [&global, &east] {
+        until("missing trust is reported", || control_plane.run("kumactl check").text.contains("MissingTrust"));
     }
 }

@@ -91,7 +91,7 @@ codes! {
     NAME_NOT_RESOLVED = Error "NameNotResolved":
         "the name of the destination does not resolve in DNS",
         "check the DNS record and the resolvers; for a service of the mesh, check the MeshScope of the caller";
-    REQUESTS_REJECTED = Error "RequestsRejected":
+    ONLY_CLIENT_ERRORS = Error "OnlyClientErrors":
         "the application answers nearly all requests with the status 4xx or a client error of gRPC, which was rare before",
         "check the last deployment of both sides, the credentials and the quota of the caller, and routes that rewrite paths";
     SERVER_STALLED = Error "ServerStalled":

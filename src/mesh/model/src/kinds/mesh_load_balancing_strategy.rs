@@ -183,6 +183,13 @@ text_enum! {
     }
 }
 
+impl LoadBalancerType {
+    /// Whether the endpoint of a request follows from a hash.
+    pub fn uses_hashes(&self) -> bool {
+        matches!(self, Self::RingHash | Self::Maglev)
+    }
+}
+
 /// How an endpoint is chosen.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

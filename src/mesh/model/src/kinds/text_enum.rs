@@ -3,9 +3,11 @@
 //! A stored resource may carry a value that this build does not know (written by a newer control
 //! plane, or before validation existed). It must survive decoding: validation reports it, and what
 //! cannot be understood has no effect.
+//!
+//! `Variant = "Text" | "Alias"` also accepts an alias, which is stored as the first text.
 
 macro_rules! text_enum {
-    ($(#[$meta:meta])* pub enum $name:ident { $($(#[$vmeta:meta])* $variant:ident = $text:literal),+ $(,)? }) => {
+    ($(#[$meta:meta])* pub enum $name:ident { $($(#[$vmeta:meta])* $variant:ident = $text:literal $(| $alias:literal)*),+ $(,)? }) => {
         $(#[$meta])*
         #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum $name {
@@ -16,7 +18,7 @@ macro_rules! text_enum {
 
         impl $name {
             /// The texts of all known values, in declaration order.
-            pub const TEXTS: &'static [&'static str] = &[$($text),+];
+            pub const TEXTS: &'static [&'static str] = &[$($text $(, $alias)*),+];
 
             /// The value as it stands in JSON.
             pub fn as_str(&self) -> &str {
@@ -35,7 +37,7 @@ macro_rules! text_enum {
         impl From<&str> for $name {
             fn from(text: &str) -> Self {
                 match text {
-                    $($text => Self::$variant,)+
+                    $($text $(| $alias)* => Self::$variant,)+
                     other => Self::Unknown(other.into()),
                 }
             }

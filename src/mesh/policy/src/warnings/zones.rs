@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::kinds::mesh_circuit_breaker::MeshCircuitBreaker;
 use model::kinds::mesh_drain::DrainConf;
-use model::kinds::mesh_load_balancing_strategy::{LoadBalancerType, LocalityAwareness, MeshLoadBalancingStrategy};
+use model::kinds::mesh_load_balancing_strategy::{LocalityAwareness, MeshLoadBalancingStrategy};
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::kri::display_name;
 use model::labels::ZONE;
@@ -111,10 +111,7 @@ fn describe_limit(policy: &Resource, item: usize) -> Option<&'static str> {
         return Some("outlier detection ejects the whole zone or nothing: give the instances a readiness probe");
     }
     let conf = &policy.spec::<MeshLoadBalancingStrategy>()?.to.get(item)?.default;
-    let hashes = conf
-        .load_balancer
-        .as_ref()
-        .is_some_and(|it| matches!(it.kind, LoadBalancerType::RingHash | LoadBalancerType::Maglev));
+    let hashes = conf.load_balancer.as_ref().is_some_and(|it| it.kind.uses_hashes());
     if hashes || conf.hash_policies.is_some() {
         return Some("a session stays with a zone, but not with an instance: keep sessions in a shared store");
     }

@@ -14,9 +14,9 @@ use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
 use super::mesh_circuit_breaker::lift_limits;
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::circuit_breakers::Thresholds;
+use crate::envoy::core::TrafficDirection;
 use crate::envoy::core::address::Address;
 use crate::envoy::core::socket_option::SocketState;
-use crate::envoy::core::{TrafficDirection, TypedExtensionConfig};
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
 use crate::envoy::tcp_proxy::UpstreamConnectMode;
@@ -25,7 +25,7 @@ use crate::generators::envoy_builders::predicate::{
     all_of, any_of, extension, not, regex_pattern, single, skip_filter_if,
 };
 use crate::generators::envoy_builders::protected_headers::ProtectedHeaders;
-use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES, tcp_option};
+use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES, name_extension, tcp_option};
 use crate::generators::inbound::{CALLER_ADDRESS_HEADER, CALLER_IDENTITY_HEADER};
 use crate::generators::tls::MESH_ALPN;
 use crate::resource_set::{Chain, ListenerResource, NetworkFilter, Origin, ResourceSet};
@@ -173,7 +173,7 @@ pub(crate) fn limit_grpc_statistics(set: &mut ResourceSet) {
     let outbounds = set.listeners.values_mut().filter(|listener| listener.origin == Origin::Outbound);
     for filter in outbounds.flat_map(ListenerResource::hcms_mut).flat_map(|hcm| &mut hcm.http_filters) {
         if let (GRPC_STATS, Some(ConfigType::TypedConfig(config))) = (&*filter.name, &mut filter.config_type) {
-            let inner = TypedExtensionConfig { name: GRPC_STATS.to_owned(), typed_config: Some(config.clone()) };
+            let inner = name_extension(GRPC_STATS, config.clone());
             let (extension_config, xds_matcher) = (Some(inner), skip_odd_status());
             *config = pack(&ExtensionWithMatcher { extension_config, xds_matcher, ..Default::default() });
         }

@@ -8,10 +8,10 @@ use model::registry;
 use policy::InboundRules;
 
 use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
-use crate::envoy::core::TypedExtensionConfig;
 use crate::envoy::http::fault::v3::{FaultAbort, HttpFault, fault_abort};
 use crate::envoy::types::{FractionalPercent, fractional_percent::DenominatorType};
 use crate::envoy::{Any, duration, pack};
+use crate::generators::envoy_builders::name_extension;
 use crate::generators::envoy_builders::predicate::{from_match, not, skip_filter_if};
 use crate::resource_set::{FilterStage, ListenerResource, add_http_filter};
 use envoy_types::pb::envoy::extensions::common::matching::v3::ExtensionWithMatcher;
@@ -78,8 +78,7 @@ fn filter(fault: &InjectedFault, matcher: Matcher) -> Any {
         disable_downstream_cluster_stats: true,
         ..Default::default()
     };
-    let fault =
-        TypedExtensionConfig { name: "envoy.filters.http.fault".to_owned(), typed_config: Some(pack(&message)) };
+    let fault = name_extension("envoy.filters.http.fault", pack(&message));
     pack(&ExtensionWithMatcher { extension_config: Some(fault), xds_matcher: Some(matcher), ..Default::default() })
 }
 

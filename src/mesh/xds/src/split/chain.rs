@@ -6,7 +6,7 @@ use super::identities::AcceptedIdentities;
 use super::{http, renewal, request_checks, revocation};
 use crate::bootstrap::ProxyMetadata;
 use crate::encode::encode;
-use crate::envoy::core::{ExtensionConfigSource, TypedExtensionConfig};
+use crate::envoy::core::ExtensionConfigSource;
 use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::listener::filter::ConfigType;
 use crate::envoy::listener::{Filter, FilterChain};
@@ -15,6 +15,7 @@ use crate::envoy::network::rbac::v3::Rbac;
 use crate::envoy::network::set_filter_state::v3::Config as SetFilterState;
 use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::{Any, Struct, is_packed, pack, required_ads_source};
+use crate::generators::envoy_builders::name_extension;
 use crate::names::{ACCEPTED_IDENTITIES, part_of};
 use crate::proxy_config::{ChainGrants, ContentHash, EncodedResource, ResourceType};
 use crate::resource_set::{CallerRules, Chain, NetworkFilter, Origin, route_config_mut};
@@ -176,7 +177,7 @@ impl<'a> ChainSplit<'a> {
     }
 
     fn discover(&mut self, role: &str, config: Any, source: ExtensionConfigSource) -> Filter {
-        let resource = TypedExtensionConfig { name: part_of(&self.name, role), typed_config: Some(config) };
+        let resource = name_extension(&part_of(&self.name, role), config);
         self.encoded.push(encode(ResourceType::ExtensionConfig, &resource.name, &resource));
         let source = ExtensionConfigSource { config_source: Some(required_ads_source()), ..source };
         Filter { name: resource.name, config_type: Some(ConfigType::ConfigDiscovery(source)) }

@@ -118,23 +118,16 @@ impl DrainFacts<'_> {
         self.change.drain.has_instance(dataplane.label(ZONE).unwrap_or_default(), &dataplane.meta.labels)
     }
 
-    /// The MeshMultiZoneServices that select a MeshService.
-    fn list_parents(&self, service: &Resource) -> Vec<Kri> {
-        let selects = |it: &&Resource| {
-            it.spec::<MeshMultiZoneService>().is_some_and(|it| it.selector.mesh_service.matches(&service.meta.labels))
-        };
-        self.list_kind(MESH_MULTI_ZONE_SERVICE).filter(selects).map(Kri::from_resource).collect()
-    }
-
     /// The MeshServices with drained instances, each with the names under which callers reach it, and with whether the service has no
     /// other ready instance in any zone.
     fn list_drained(&self) -> Vec<(Kri, Vec<Kri>, bool)> {
         let drain = &self.change.drain;
         let mut drained = Vec::new();
         let mut remaining = BTreeSet::new();
+        let multi_zone = Vec::from_iter(self.list_kind(MESH_MULTI_ZONE_SERVICE));
         for service in self.list_kind(MESH_SERVICE).filter(|it| it.label(IS_HEADLESS_SERVICE) != Some("true")) {
             let kri = Kri::from_resource(service);
-            let parents = self.list_parents(service);
+            let parents = list_parents(service, &multi_zone);
             let is_available = service.spec::<MeshService>().is_some_and(|it| it.state == ServiceState::Available);
             let counts = self.answers.get(&*kri.zone).and_then(|zone| zone.instances.get(&namespaced_name(&kri)));
             let is_whole =
@@ -274,4 +267,12 @@ impl DrainFacts<'_> {
         loads.sort_by(|a, b| (b.calls_after - b.calls_before).total_cmp(&(a.calls_after - a.calls_before)));
         loads
     }
+}
+
+/// The MeshMultiZoneServices among `multi_zone` that select a MeshService.
+fn list_parents(service: &Resource, multi_zone: &[&Resource]) -> Vec<Kri> {
+    let selects = |it: &&Resource| {
+        it.spec::<MeshMultiZoneService>().is_some_and(|it| it.selector.mesh_service.matches(&service.meta.labels))
+    };
+    multi_zone.iter().copied().filter(selects).map(Kri::from_resource).collect()
 }

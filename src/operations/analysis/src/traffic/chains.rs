@@ -33,7 +33,7 @@ pub(super) fn order<'a>(facts: &TrafficFacts<'_>, mut problems: Vec<CallProblem<
                 (CheckSeverity::Error, _) => root.code,
                 (_, Symptom::Failing(cause)) => to_code(cause),
                 (_, Symptom::Unanswered) => codes::CONNECTION_RESET,
-                (_, Symptom::ClientErrors) => codes::REQUESTS_REJECTED,
+                (_, Symptom::ClientErrors) => codes::ONLY_CLIENT_ERRORS,
                 (_, Symptom::Stalled) => codes::NO_RESPONSE,
                 _ => codes::DEPENDENCY_SLOW,
             };

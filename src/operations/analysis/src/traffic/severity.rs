@@ -31,7 +31,7 @@ pub(super) const fn to_code(cause: FailureCause) -> CheckCode {
     match cause {
         ProxyError => codes::REFUSED_BY_PROXY,
         ApplicationError => codes::APPLICATION_ERRORS,
-        ClientError => codes::REQUESTS_REJECTED,
+        ClientError => codes::ONLY_CLIENT_ERRORS,
         NameNotResolved => codes::NAME_NOT_RESOLVED,
         ApplicationDown => codes::APPLICATION_DOWN,
         NoConnection => codes::CANNOT_CONNECT,
@@ -136,7 +136,7 @@ impl Search<'_> {
             Symptom::Stalled | Symptom::Unanswered if self.ignores_clients(series, episode) => codes::SERVER_STALLED,
             Symptom::Stalled => codes::CALLS_STALLED,
             Symptom::Unanswered => codes::CONNECTIONS_UNANSWERED,
-            Symptom::ClientErrors if self.rejects_requests(port, series, episode) => codes::REQUESTS_REJECTED,
+            Symptom::ClientErrors if self.rejects_requests(port, series, episode) => codes::ONLY_CLIENT_ERRORS,
             Symptom::ClientErrors => codes::CLIENT_ERRORS,
             Symptom::Unreachable => codes::RETRIES_HIDE_FAILURES,
             Symptom::Slow => codes::CALLS_SLOW,

@@ -363,7 +363,7 @@ fn quiet_failures_are_errors_only_if_a_working_application_cannot_cause_them() {
     ]);
     expect_test::expect![[r#"
         only 401
-          RequestsRejected | 100% of the calls from web to orders:80 now get the status 401 from the application
+          OnlyClientErrors | 100% of the calls from web to orders:80 now get the status 401 from the application
         a scanner at night
           ClientErrors | 100% of the calls from web to orders:80 now get the status 404 from the application
         users cancel some requests

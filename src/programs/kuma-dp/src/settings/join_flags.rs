@@ -75,7 +75,7 @@ pub(crate) struct ProxyFlags {
     pub(crate) protocol: Option<String>,
     /// How to check the application: listening, tcp[:PORT], http:[PORT]/PATH, grpc[:PORT][/SERVICE] or exec:COMMAND. Without a
     /// port, it checks the first service port [default: listening, which does not connect]
-    #[arg(long, alias = "check", requires = "service_port", value_parser = parse_probe)]
+    #[arg(long, requires = "service_port", value_parser = parse_probe)]
     pub(crate) probe: Option<ServiceProbe>,
     /// A role that the first service port has while a probe passes, such as primary=http:8008/primary; repeatable. A MeshService
     /// with the name as its targetPort follows the role

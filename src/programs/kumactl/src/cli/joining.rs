@@ -72,7 +72,7 @@ pub(crate) struct PlatformFlags {
     pub(crate) audience: Option<String>,
     /// PEM file with the CA of the issuer; default: the CAs of the control plane's system
     #[arg(long, value_name = "FILE", requires = "issuer")]
-    pub(crate) issuer_ca_file: Option<PathBuf>,
+    pub(crate) issuer_ca_cert_file: Option<PathBuf>,
 }
 
 /// `revoke`.

@@ -177,9 +177,9 @@ pub(crate) struct FilterFlags {
     /// only policies or services of this kind, such as MeshTimeout
     #[arg(id = "only_kind", long = "kind", value_name = "KIND")]
     pub(crate) kind: Option<String>,
-    /// only policies in this state: rejected, notApplied, selectsNothing, warning, shadow, unknown or inEffect
-    /// (for services and proxies: a value of the column STATUS)
-    #[arg(long, visible_alias = "status")]
+    /// only the policies, services or proxies with this value in the column STATUS; for policies it is rejected, notApplied,
+    /// selectsNothing, warning, shadow, unknown or inEffect
+    #[arg(long = "status", alias = "state", value_name = "STATUS")]
     pub(crate) state: Option<String>,
     /// only services or proxies of this zone
     #[arg(long)]
@@ -195,7 +195,7 @@ pub(crate) struct FilterFlags {
 /// `inspect`.
 #[derive(Debug, Args)]
 pub(crate) struct InspectFlags {
-    /// proxy, service, policy, zone, mesh, replicas, identity, or any other type of `kumactl get`
+    /// proxy, service, identity, or a kind of policy; as in Kuma, a plural such as dataplanes prints a list
     #[arg(value_name = "TYPE")]
     pub(crate) what: String,
     /// name of the service, proxy or policy; after a plural, a part of the names
@@ -222,7 +222,7 @@ pub(crate) struct InspectFlags {
     #[arg(long, value_delimiter = ',')]
     pub(crate) include: Vec<String>,
     /// has no effect: zone ingresses are listed with the other dataplanes
-    #[arg(long = "ingress")]
+    #[arg(long = "ingress", hide = true)]
     pub(crate) _ingress: bool,
     /// has no effect
     #[arg(long = "new-api", hide = true)]

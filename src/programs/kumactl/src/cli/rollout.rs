@@ -111,9 +111,9 @@ pub(crate) struct CanaryFlags {
     /// start the rollout, and do not wait for it
     #[arg(long)]
     pub(crate) detach: bool,
-    /// print the MeshRollout, and do not start it
+    /// print the MeshRollout for kubectl, and do not start it
     #[arg(long)]
-    pub(crate) dry_run: bool,
+    pub(crate) manifest: bool,
 }
 
 impl CanaryFlags {
@@ -173,9 +173,9 @@ pub(crate) enum RolloutCommand {
         /// restore them even if that breaks calls
         #[arg(long)]
         force: bool,
-        /// print the MeshRollout that restores them, and do not create it
+        /// print the MeshRollout that restores them for kubectl, and do not create it
         #[arg(long)]
-        dry_run: bool,
+        manifest: bool,
     },
     /// Move the calls of a service to a new version in steps, and move them back if that version is worse
     Canary(CanaryFlags),

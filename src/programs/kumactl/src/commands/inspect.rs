@@ -1,8 +1,8 @@
 //! `kumactl inspect`.
 
+pub(super) mod control_plane;
 pub(crate) mod search;
 
-mod control_plane;
 mod findings;
 mod joins;
 mod policy;

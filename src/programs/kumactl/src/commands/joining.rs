@@ -90,7 +90,8 @@ fn read_requirement(flags: PlatformFlags) -> Result<Option<PlatformRequirement>>
             bail!("--claim {name} is given twice: create a join token for each value");
         }
     }
-    let ca_cert = flags.issuer_ca_file.map(std::fs::read_to_string).transpose().context("--issuer-ca-file")?;
+    let ca_cert =
+        flags.issuer_ca_cert_file.map(std::fs::read_to_string).transpose().context("--issuer-ca-cert-file")?;
     let audience = flags.audience.unwrap_or_default();
     Ok(Some(PlatformRequirement { issuer, ca_cert, audience, required_claims, machine_claim: flags.machine_claim }))
 }

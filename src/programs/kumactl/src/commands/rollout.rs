@@ -6,6 +6,7 @@ mod neighbors;
 mod text;
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -60,16 +61,16 @@ pub(crate) async fn run(command: &RolloutCommand, client: &Client, now: Timestam
             println!("Rollout {} is aborted. Its proxies return to the previous policies.", rollout.name);
             text::note_connections(&rollout.spec).iter().for_each(|note| println!("{note}"));
         }
-        RolloutCommand::Undo { rollout, force, dry_run } => {
-            undo(&find(rollout, client).await?, UndoRequest { force: *force }, *dry_run, client).await?
+        RolloutCommand::Undo { rollout, force, manifest } => {
+            undo(&find(rollout, client).await?, UndoRequest { force: *force }, *manifest, client).await?
         }
         RolloutCommand::Canary(flags) => canary::run(flags, client).await?,
     }
     Ok(())
 }
 
-async fn undo(rollout: &Rollout, request: UndoRequest, dry_run: bool, client: &Client) -> Result<()> {
-    if dry_run {
+async fn undo(rollout: &Rollout, request: UndoRequest, prints_manifest: bool, client: &Client) -> Result<()> {
+    if prints_manifest {
         ensure!(rollout.status.phase == RolloutPhase::Completed, "rollout {} is not completed", rollout.name);
         let form =
             rollout.labels.get(model::labels::NAMESPACE).map_or(Form::Universal, |it| Form::Kubernetes(Some(it)));
@@ -146,7 +147,8 @@ pub(super) async fn follow_changes_of(
     let all = listed.map(|(_, all)| all).unwrap_or_default();
     let changing = all.iter().filter(|it| !it.status.phase.has_ended() && keys.iter().any(|key| it.changes(key)));
     let named = keys.iter().filter(|key| key.kind == MESH_ROLLOUT).cloned();
-    for key in Vec::from_iter(named.chain(changing.map(Rollout::key))) {
+    let mut followed = BTreeSet::new();
+    for key in named.chain(changing.map(Rollout::key)).filter(|key| followed.insert(key.clone())) {
         follow(&key, timeout, Format::Table, client).await?;
     }
     for (key, spec) in expected.iter().filter(|(key, _)| key.kind.is_policy) {

@@ -23,7 +23,7 @@
   const replicas = query((signal) => data(api.GET("/replicas", { signal })), { everyMs: 2000 });
 </script>
 
-<PageHeader title="Control plane" question="Can I lose a machine now?" command="kumactl inspect replicas" />
+<PageHeader title="Control plane" question="Can I lose a machine now?" command="kumactl status" />
 
 <Loaded query={replicas}>
   {#snippet children({ spareMachines, summary, advice, items, faults })}

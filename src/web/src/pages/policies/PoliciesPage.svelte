@@ -35,7 +35,7 @@
     { proxies: true },
   );
   const command = $derived(
-    kumactl(["inspect", "policies", filters.name], { kind: filters.type, state: filters.state }),
+    kumactl(["inspect", "policies", filters.name], { kind: filters.type, status: filters.state }),
   );
   const noun = $derived(filters.type && !session.kind(filters.type)?.policy ? "resource" : "policy");
 </script>

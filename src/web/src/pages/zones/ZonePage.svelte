@@ -16,7 +16,7 @@
   title={name}
   question="Is this zone up to date?"
   crumbs={[{ label: "Zones", href: links.zones() }]}
-  command={global ? "kumactl inspect zones" : "kumactl status"}
+  command={global ? "kumactl get zones" : "kumactl status"}
 >
   <a class="button" href={links.evacuation(name)}>Can it be lost?</a>
 </PageHeader>

@@ -11,6 +11,6 @@
 <PageHeader
   title="Zones"
   question="Which zone is behind, or cut off?"
-  command={global ? "kumactl inspect zones" : "kumactl status"}
+  command={global ? "kumactl get zones" : "kumactl status"}
 />
 {#if global}<ZoneList />{:else}<OwnZone />{/if}

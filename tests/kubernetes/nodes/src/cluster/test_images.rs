@@ -46,7 +46,9 @@ fn workload(me: &Path, tools: &Path) -> Result<Image> {
 /// Writes the image of the tutorial's web application. It is large, so other cases do not get it.
 pub(crate) fn write_gitea(archive: &Path) -> Result<()> {
     let mut files = busybox()?;
-    let gitea = find_program("gitea", "gitea").ok().context("Gitea is not on the PATH: see deploy/examples/company/README.md")?;
+    let gitea = find_program("gitea", "gitea")
+        .ok()
+        .context("Gitea is not on the PATH: see deploy/examples/company/README.md")?;
     files.add_program(&gitea, "/usr/bin/gitea")?;
     files.add_program(Path::new("/usr/bin/git"), "/usr/bin/git")?;
     images::write(&image(files, &["/usr/bin/gitea"]), "gitea:1.25.5", archive)

@@ -34,15 +34,15 @@ text_enum! {
     pub enum PathConditionType {
         /// Equal.
         Exact = "Exact",
-        /// Starts with, by whole segments.
-        Prefix = "Prefix",
+        /// Starts with, by whole segments. Routes call this `PathPrefix`, and release 0.2.0 knows only `Prefix`.
+        Prefix = "Prefix" | "PathPrefix",
     }
 }
 
 /// A path, or all paths below it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PathCondition {
-    /// How the path is compared. A prefix matches whole segments.
+    /// How the path is compared. `PathPrefix` matches whole segments, as in a route. It is stored as `Prefix`, which means the same.
     #[serde(rename = "type")]
     pub kind: PathConditionType,
     /// The path or prefix, such as `/orders`.
@@ -105,7 +105,7 @@ impl PathCondition {
         } else if path.len() > 512 {
             "must not be longer than 512 bytes"
         } else if path.contains(['*', '{']) {
-            "must not have wildcards: use the type Prefix to match all paths below one"
+            "must not have wildcards: use the type PathPrefix to match all paths below one"
         } else if !path.chars().all(|it| it.is_ascii_alphanumeric() || "/-._~!$&'()+,=:@".contains(it)) {
             "must be a path without a query or escapes: use only letters, digits and /-._~!$&'()+,=:@"
         } else if path.contains("//") || path.split('/').any(|segment| matches!(segment, "." | "..")) {

@@ -92,7 +92,7 @@ impl LocalityRules<'_> {
 
     pub(super) fn uses_hashes(&self) -> bool {
         let balancer = self.conf.as_ref().and_then(|conf| conf.load_balancer.as_ref());
-        balancer.is_some_and(|it| matches!(it.kind, LoadBalancerType::RingHash | LoadBalancerType::Maglev))
+        balancer.is_some_and(|it| it.kind.uses_hashes())
     }
 
     /// The position of a zone in the order of failover, from 0; `None` if a policy or route excludes the zone.

@@ -10,7 +10,7 @@ use model::{Fault, FaultReason, Kri};
 use policy::Policy;
 use policy::backend::list_in_policy;
 
-use super::rules::{describe_rule, match_verified_address};
+use super::rules::{describe_matches, match_verified_address};
 use crate::envoy::route::route::Action;
 use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::{duration, seconds};
@@ -109,8 +109,7 @@ impl ProxyContext<'_> {
             self.end_idle_streams(&policy.kri, listener);
             if let Some(rule) = rule {
                 let hosts = listener.route_configs_mut().flat_map(|config| config.virtual_hosts.drain(..));
-                let matches = rule.matches.iter().zip(hosts);
-                item.http.extend(matches.map(|(matched, host)| describe_rule(&rule.default, matched, host.routes)));
+                item.http.extend(describe_matches(rule, hosts));
             }
             item.tcp = listener.tcp_proxies_mut().next().map(|proxy| Box::new(std::mem::take(proxy)));
         }

@@ -4,12 +4,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use model::kinds::mesh_gateway::ADDRESS_HEADERS;
-use model::kinds::mesh_http_route::{GatewaySettings, HttpRouteRuleConf, MeshHttpRoute, RouteMatch};
+use model::kinds::mesh_http_route::{GatewaySettings, HttpRouteRule, HttpRouteRuleConf, MeshHttpRoute, RouteMatch};
 use model::{Fault, FaultReason};
 use policy::Policy;
 
 use super::routes::RuleOutbounds;
-use crate::envoy::route::Route;
+use crate::envoy::route::VirtualHost;
 use crate::generators::authorization::{build_failing_filter, build_filters, list_protected_headers};
 use crate::generators::envoy_builders::protected_headers::ProtectedHeaders;
 use crate::generators::gateway::{GatewayFilters, HostRule, ROUTED_ADDRESS_HEADER};
@@ -102,13 +102,18 @@ pub(super) fn match_verified_address(route: &mut Route) {
     }
 }
 
-pub(super) fn describe_rule(rule: &HttpRouteRuleConf, matched: &RouteMatch, routes: Vec<Route>) -> HostRule {
-    HostRule {
+/// Describes each match of a rule. `hosts` has the routes of each one.
+pub(super) fn describe_matches(rule: &HttpRouteRule, hosts: impl Iterator<Item = VirtualHost>) -> Vec<HostRule> {
+    let conf = &rule.default;
+    let access = conf.describe_access().map(digest);
+    let reads_address = GatewayFilters::new(&conf.gateway).reads_address();
+    let describe = |(matched, host): (&RouteMatch, VirtualHost)| HostRule {
         matched: matched.clone(),
-        routes,
-        access: rule.describe_access().map(digest),
-        reads_address: GatewayFilters::new(&rule.gateway).reads_address(),
-        is_authorized: rule.gateway.external_auth.is_some(),
-        path_change: rule.list_path_changes().last().map(|change| change.kind.clone()),
-    }
+        routes: host.routes,
+        access,
+        reads_address,
+        is_authorized: conf.gateway.external_auth.is_some(),
+        path_change: conf.list_path_changes().last().map(|change| change.kind.clone()),
+    };
+    rule.matches.iter().zip(hosts).map(describe).collect()
 }

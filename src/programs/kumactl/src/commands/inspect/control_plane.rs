@@ -1,4 +1,4 @@
-//! The reports of `kumactl inspect replicas` and `kumactl inspect identity`.
+//! The reports of the replicas and of `kumactl inspect identity`.
 
 use api_types::{IdentityReport, RedundancyReport};
 
@@ -8,7 +8,13 @@ use crate::output::table::Fit::{self, Always, Below, Optional};
 use crate::output::table::{section, wrap};
 use crate::output::{clean, optional, variant_name};
 
-pub(super) fn replicas(report: &RedundancyReport, format: Format) -> String {
+/// Whether the control plane can lose a machine, and what to do if not.
+pub(crate) fn describe_redundancy(report: &RedundancyReport) -> String {
+    let summary = wrap(&format!("Can the control plane lose a machine? {}", clean(&report.summary)));
+    format!("{}{}", summary.trim_start(), wrap(&clean(&report.advice)))
+}
+
+pub(crate) fn replicas(report: &RedundancyReport, format: Format) -> String {
     let headers = [
         ("ID", Optional(4)),
         ("INSTANCE", Optional(2)),
@@ -23,11 +29,10 @@ pub(super) fn replicas(report: &RedundancyReport, format: Format) -> String {
         .map(|it| row![optional(it.id), it.instance, it.address, it.role, it.release, optional(it.problem.as_ref())]);
     let faults = report.faults.iter().map(|fault| row![fault.reason.name(), fault.message]);
     format!(
-        "{}{}{}{}",
-        wrap(&format!("Can the control plane lose a machine? {}", clean(&report.summary))).trim_start(),
-        wrap(&clean(&report.advice)),
+        "{}{}{}",
+        describe_redundancy(report),
         section(format, &headers, replicas),
-        section(format, &[("FAULT", Always), ("MESSAGE", Below)], faults),
+        section(format, &[("REASON", Always), ("DETAILS", Below)], faults),
     )
 }
 
@@ -40,7 +45,7 @@ pub(super) fn identity(report: &IdentityReport, format: Format) -> String {
         );
     }
     let headers =
-        [("CREDENTIAL", Always), ("ZONE", Optional(1)), ("STATE", Always), ("FIRST EXPIRY", Always), ("OF", Below)];
+        [("CREDENTIAL", Always), ("ZONE", Optional(1)), ("STATUS", Always), ("FIRST EXPIRY", Always), ("OF", Below)];
     let credentials = report
         .credentials
         .iter()
@@ -53,7 +58,7 @@ pub(super) fn identity(report: &IdentityReport, format: Format) -> String {
     });
     let domains = section(format, &headers, domains);
     let faults = report.faults.iter().map(|it| row![it.first.reason.name(), it.total, it.first.message]);
-    let faults = section(format, &[("FAULT", Always), ("COUNT", Always), ("EXAMPLE", Below)], faults);
+    let faults = section(format, &[("REASON", Always), ("COUNT", Always), ("EXAMPLE", Below)], faults);
     format!(
         "Proxies: {}, without an identity: {}\n{credentials}{domains}{faults}",
         report.proxies, report.without_identity

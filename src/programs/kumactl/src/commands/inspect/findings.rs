@@ -38,15 +38,15 @@ fn format_list(FindingList { items, unknown }: &FindingList, format: Format, now
     }
     let headers = [
         ("ID", Always),
-        ("STATE", Always),
+        ("STATUS", Always),
         ("SEVERITY", Always),
         ("START", Always),
         ("DURATION", Always),
         ("ZONE", Fit::if_varying(2, items.iter().map(|it| &it.zone))),
         ("MESH", Fit::if_varying(1, items.iter().map(|it| &it.mesh))),
         ("CAUSED BY", Wide),
-        ("CODE", Always),
-        ("PROBLEM", Below),
+        ("REASON", Always),
+        ("DETAILS", Below),
     ];
     let rows = items.iter().map(|it| {
         let state = if it.end.is_some() { "ended" } else { "open" };

@@ -14,7 +14,7 @@ pub(super) fn format_tokens(list: &JoinTokenList, format: Format, now: Timestamp
     let headers = [
         ("ID", Always),
         ("FOR", Always),
-        ("STATE", Always),
+        ("STATUS", Always),
         ("USED", Always),
         ("AGE", Always),
         ("CREATED BY", Optional(3)),

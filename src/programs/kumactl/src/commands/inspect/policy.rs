@@ -54,7 +54,7 @@ fn fault_table(list: &UnappliedList, format: Format) -> String {
         .iter()
         .chain(&list.warnings)
         .map(|it| row![if it.dataplane.is_empty() { "-" } else { &it.dataplane }, it.reason.name(), why(it)]);
-    let text = table(format, &[("DATAPLANE", Fit::Always), ("REASON", Fit::Always), ("WHY", Fit::Below)], rows);
+    let text = table(format, &[("DATAPLANE", Fit::Always), ("REASON", Fit::Always), ("DETAILS", Fit::Below)], rows);
     match list.unknown.as_slice() {
         [] => text,
         peers => format!("{text}\nThere may be more; these did not answer:\n{}\n", format_unreachable(peers)),

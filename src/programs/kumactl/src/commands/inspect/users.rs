@@ -12,7 +12,7 @@ pub(super) fn format_tokens(list: &IssuedTokenList, format: Format, now: Timesta
     let headers = [
         ("ID", Always),
         ("FOR", Always),
-        ("STATE", Always),
+        ("STATUS", Always),
         ("CREATED BY", Always),
         ("AGE", Optional(2)),
         ("EXPIRES", Optional(1)),

@@ -51,7 +51,7 @@ fn render(policies: &[PolicyStateItem], format: Format) -> String {
     let headers = [
         ("TYPE", Fit::Always),
         ("NAME", Fit::Always),
-        ("STATE", Fit::Always),
+        ("STATUS", Fit::Always),
         ("TARGET", Fit::Cut(1)),
         ("REASON", Fit::Optional(2)),
         ("DETAILS", Fit::Wide),

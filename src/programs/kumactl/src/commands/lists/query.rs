@@ -23,7 +23,7 @@ pub(crate) struct ListQuery<'a> {
     pub(crate) name: NameFilter<'a>,
     /// The name of a kind, for lists of several kinds.
     pub(crate) kind: Option<&'a str>,
-    /// A value of the column STATUS or STATE.
+    /// A value of the column STATUS.
     pub(crate) status: Option<&'a str>,
     pub(crate) zone: Option<&'a str>,
     /// Only the proxies of this service.

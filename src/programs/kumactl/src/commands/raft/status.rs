@@ -3,59 +3,53 @@
 use anyhow::Result;
 use api_types::checks::{CheckReport, CheckSeverity};
 use api_types::{
-    CheckItem, IngressReplicaStatus, Latency, RaftStatus, ReplicaVitals, ReplicaVitalsList, UnappliedList,
-    UnappliedStatus, ZoneSummaries,
+    CheckItem, IngressReplicaStatus, Latency, RaftStatus, RedundancyReport, ReplicaVitals, ReplicaVitalsList,
+    ZoneSummaries,
 };
 use jiff::Timestamp;
-use model::FaultReason;
 
 use crate::cli::Format;
-use crate::client::{Client, DecodeError};
+use crate::client::{ApiError, Client};
+use crate::commands::inspect::control_plane;
 use crate::commands::lists::zones;
-use crate::output::faults::{format_faults, partial_note};
 use crate::output::optional;
 use crate::output::table::Fit::{Always, Below, Optional};
 use crate::output::table::table;
-
-/// The reasons of faults that are about connections and credentials, and not about resources.
-const CONNECTION_REASONS: [FaultReason; 11] = [
-    FaultReason::CertificateNotYetValid,
-    FaultReason::ClientRefused,
-    FaultReason::CredentialExpired,
-    FaultReason::CredentialExpiring,
-    FaultReason::DatabaseUnavailable,
-    FaultReason::DuplicateProxy,
-    FaultReason::JoinRefused,
-    FaultReason::KubernetesUnavailable,
-    FaultReason::LockedOut,
-    FaultReason::WaitingForReconnects,
-    FaultReason::ZoneDisconnected,
-];
 
 /// Prints the state of the control plane.
 ///
 /// # Errors
 /// If the control plane refuses, or a response cannot be decoded.
 pub(crate) async fn run(format: Format, client: &Client, now: Timestamp) -> Result<()> {
-    let raft: RaftStatus = client.fetch("/raft").await?;
-    let vitals = client.fetch::<ReplicaVitalsList>("/raft/vitals").await?.items;
+    let raft = fetch_raft(client).await?;
     let zones = zones::fetch_states(client).await?;
-    println!("{}", summary_table(&raft, &vitals, zones.as_ref()));
-    print!("{}{}", vitals_table(&vitals, format), ingress_table(&raft.ingress_replicas, format));
+    let redundancy: RedundancyReport = client.fetch("/replicas").await?;
+    if let Some(raft) = raft {
+        let vitals = client.fetch::<ReplicaVitalsList>("/raft/vitals").await?.items;
+        println!("{}", summary_table(&raft, &vitals, zones.as_ref()));
+        println!("{}{}", vitals_table(&vitals, format), ingress_table(&raft.ingress_replicas, format));
+        print!("{}", control_plane::describe_redundancy(&redundancy));
+    } else {
+        print!("{}", control_plane::replicas(&redundancy, format));
+    }
     if let Some(zones) = &zones {
         print!("\n{}", zones::render(zones, format, now));
     }
-    let (faults, check) = tokio::join!(client.fetch("/faults"), client.fetch("/check"));
-    match faults {
-        Ok(faults) => print!("{}", fault_sections(&faults)),
-        Err(error) if error.is::<DecodeError>() => return Err(error),
-        Err(error) => println!("\ncould not read the errors of proxies and zones: {error}"),
-    }
-    match check {
+    match client.fetch("/check").await {
         Ok(report) => print!("\n{}", check_summary(&report)),
         Err(error) => println!("\ncould not run the checks: {error}. See `kumactl check`."),
     }
     Ok(())
+}
+
+/// `None` with another store than Raft, and for a user who is no administrator.
+async fn fetch_raft(client: &Client) -> Result<Option<RaftStatus>> {
+    match client.fetch("/raft").await {
+        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| [403, 501].contains(&error.status)) => {
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
 }
 
 /// The number of findings, and where to read them.
@@ -69,17 +63,6 @@ fn check_summary(report: &CheckReport<CheckItem>) -> String {
     )
 }
 
-/// All errors, and the warnings about connections and credentials.
-fn fault_sections(list: &UnappliedList) -> String {
-    let is_connection = |fault: &&UnappliedStatus| CONNECTION_REASONS.contains(&fault.reason);
-    let (errors, not_applied): (Vec<_>, Vec<_>) = list.items.iter().partition(is_connection);
-    let warnings = list.warnings.iter().filter(is_connection).collect();
-    let sections = [("errors", errors), ("not applied", not_applied), ("warnings", warnings)].into_iter();
-    let sections = sections.filter(|(_, items)| !items.is_empty());
-    let text: String = sections.map(|(title, items)| format!("\n{title}:\n{}\n", format_faults(items))).collect();
-    text + &partial_note(&list.unknown)
-}
-
 /// One row per zone ingress with a replica, after an empty line; nothing if there is none.
 pub(super) fn ingress_table(replicas: &[IngressReplicaStatus], format: Format) -> String {
     if replicas.is_empty() {
@@ -90,7 +73,7 @@ pub(super) fn ingress_table(replicas: &[IngressReplicaStatus], format: Format) -
         ("MESH", Optional(2)),
         ("ADDRESS", Optional(1)),
         ("LAG", Always),
-        ("STATE", Always),
+        ("STATUS", Always),
     ];
     let rows = replicas.iter().map(|it| {
         let state =
@@ -188,7 +171,7 @@ mod tests {
     use api_types::{GroupStatus, ReplicaRole, VitalsAnswer};
 
     use super::*;
-    use crate::testing::{ADDRESS, check_tables, check_text, fault, offline_zone};
+    use crate::testing::{ADDRESS, check_tables, check_text};
 
     fn vitals(is_between_authorities: bool) -> [ReplicaVitals; 2] {
         let answer = VitalsAnswer {
@@ -233,16 +216,5 @@ mod tests {
             report.add(code, CheckItem::new("", ""));
         }
         check_text("status_checks", &check_summary(&report));
-    }
-
-    #[test]
-    fn faults_of_connections_come_first() {
-        let list = UnappliedList {
-            items: vec![fault(FaultReason::RejectedByEnvoy), fault(FaultReason::LockedOut)],
-            warnings: vec![fault(FaultReason::NoMatch), fault(FaultReason::CredentialExpiring)],
-            unknown: vec![offline_zone("west")],
-            ..UnappliedList::default()
-        };
-        check_text("status_faults", &fault_sections(&list));
     }
 }

@@ -57,9 +57,7 @@ impl Backend {
         let path = format!("{}?filter[labels.{DISPLAY_NAME}]={name}", list_path(MESH_SERVICE, mesh));
         let services = pages::all(client, &path).await?.decode::<List<Service>>()?.items;
         let Some(first) = services.first() else {
-            bail!(
-                "there is no service {name:?} in mesh {mesh}: start its instances, and see `kumactl inspect services`"
-            )
+            bail!("there is no service {name:?} in mesh {mesh}: start its instances, and see `kumactl get services`")
         };
         let is_unique = services.iter().all(|it| it.labels.get(NAMESPACE) == first.labels.get(NAMESPACE));
         ensure!(
@@ -92,7 +90,7 @@ pub(super) async fn run(flags: &CanaryFlags, client: &Client) -> Result<()> {
     let Neighbors { matches, warnings } = Neighbors::fetch(flags, &name, &current, client).await?;
     warnings.iter().for_each(|warning| eprintln!("Warning: {}", clean(warning)));
     let routes = build_routes(&service, &backends, matches)?;
-    if flags.dry_run {
+    if flags.manifest {
         let to_policy = |(kind, spec): (Kind, Value)| RolloutPolicy {
             kind: kind.name.to_owned(),
             name: name.clone(),

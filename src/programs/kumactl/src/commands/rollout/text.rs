@@ -63,7 +63,7 @@ pub(super) fn format_list(all: &[Rollout], format: Format, now: Timestamp) -> St
         ("STAGE", Fit::Always),
         ("POLICIES", Fit::Optional(2)),
         ("AUTHOR", Fit::Optional(3)),
-        ("MESSAGE", Fit::Below),
+        ("DETAILS", Fit::Below),
     ];
     let rows = all.iter().map(|Rollout { mesh, name, creation_time, spec, status, .. }| {
         let total = spec.strategy.stages.len();

@@ -5,7 +5,7 @@ use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
-use api_types::{WriteAction, WriteRequest};
+use api_types::{NamedResource, WriteAction, WriteRequest};
 use model::document::render;
 use model::kinds::mesh_rollout::MeshRollout;
 use model::{Document, Form, Resource, labels};
@@ -63,7 +63,9 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
     send::follow_rollout(&report, flags.staging.detach, flags.timeout, &client).await?;
     if flags.wait {
         let timeout = flags.timeout.unwrap_or(WAIT_TIMEOUT);
-        send::follow_holds(&report, flags.timeout, &client).await?;
+        let keys = Vec::from_iter(resources.into_iter().map(|resource| resource.key));
+        let held_by = report.held_by.iter().filter_map(NamedResource::key);
+        rollout::follow_changes_of(&Vec::from_iter(held_by.chain(keys.clone())), &[], flags.timeout, &client).await?;
         if report.rollout.is_some() || !report.held_by.is_empty() {
             println!("\nWaiting for all proxies:");
         }
@@ -72,8 +74,6 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
         if let Some(revision) = report.revision.filter(|_| has_pruned) {
             wait::for_revision(revision, timeout, &client).await?;
         }
-        let keys = Vec::from_iter(resources.into_iter().map(|resource| resource.key));
-        rollout::follow_changes_of(&keys, &[], flags.timeout, &client).await?;
         wait::for_resources(&keys, timeout, &client).await?;
     }
     Ok(())

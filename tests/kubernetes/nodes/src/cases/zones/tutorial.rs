@@ -71,7 +71,8 @@ fn collect_results(fleet: &Fleet, counted: &mut [usize; CLIENTS.len()]) -> Vec<S
             lines[before..].iter().rev().take_while(|line| line.starts_with("ok")).count() >= SUCCESSES_AT_END
         })
     });
-    let new_results = results.iter().zip(counted).flat_map(|(lines, counted)| &lines[std::mem::replace(counted, lines.len())..]);
+    let new_results =
+        results.iter().zip(counted).flat_map(|(lines, counted)| &lines[std::mem::replace(counted, lines.len())..]);
     new_results.cloned().collect()
 }
 
@@ -94,18 +95,34 @@ fn check_comments(fleet: &Fleet) -> Result<()> {
 
 // DEV-BEGIN
 fn dev_loop(cluster: &Cluster, fleet: &Fleet, terminals: &mut Terminals, counted: &mut [usize; 3]) {
-    if std::env::var_os("TUTORIAL_DEV").is_none() { return; }
+    if std::env::var_os("TUTORIAL_DEV").is_none() {
+        return;
+    }
     println!("HOME {}", fleet.router().home().display());
     loop {
-        let Ok(text) = std::fs::read_to_string("/tmp/dev/in") else { std::thread::sleep(std::time::Duration::from_millis(200)); continue };
+        let Ok(text) = std::fs::read_to_string("/tmp/dev/in") else {
+            std::thread::sleep(std::time::Duration::from_millis(200));
+            continue;
+        };
         std::fs::remove_file("/tmp/dev/in").ok();
         let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             for step in page::parse_steps(&text) {
-                if let Err(e) = step.commands.iter().try_for_each(|command| terminals.enter(command)) { println!("STOP {e:#}"); return; }
-                if step.title == "-" { continue; }
+                if let Err(e) = step.commands.iter().try_for_each(|command| terminals.enter(command)) {
+                    println!("STOP {e:#}");
+                    return;
+                }
+                if step.title == "-" {
+                    continue;
+                }
                 let results = collect_results(fleet, counted);
                 let failures: Vec<_> = results.iter().filter(|line| line.starts_with("failed")).collect();
-                cluster.say(format!("=== {}: {} of {} requests failed {:#?}", step.title, failures.len(), results.len(), &failures[..failures.len().min(12)]));
+                cluster.say(format!(
+                    "=== {}: {} of {} requests failed {:#?}",
+                    step.title,
+                    failures.len(),
+                    results.len(),
+                    &failures[..failures.len().min(12)]
+                ));
             }
         }));
         std::fs::write("/tmp/dev/done", "").ok();

@@ -3,8 +3,14 @@
 use sandbox::manual::code_blocks;
 
 /// Commands that only read. A reader repeats them until they show what the page says.
-const QUERIES: [&str; 6] =
-    ["kumactl check", "kumactl status", "kumactl top", "amtool ", "./service log", "kumactl undrain zone west --dry-run"];
+const QUERIES: [&str; 6] = [
+    "kumactl check",
+    "kumactl status",
+    "kumactl top",
+    "amtool ",
+    "./service log",
+    "kumactl undrain zone west --dry-run",
+];
 
 /// A section of the page.
 pub(super) struct Step {

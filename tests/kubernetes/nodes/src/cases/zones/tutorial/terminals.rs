@@ -34,7 +34,9 @@ impl<'a> Terminals<'a> {
                 share_programs(&fleet.machine(name));
             }
         }
-        fleet.machine("global").sh("git config --global user.name Alice; git config --global user.email alice@tickets.example");
+        fleet
+            .machine("global")
+            .sh("git config --global user.name Alice; git config --global user.email alice@tickets.example");
         Self { fleet, directory: fleet.router().home().join("company"), token: String::new() }
     }
 
@@ -43,7 +45,8 @@ impl<'a> Terminals<'a> {
         let line = command.line.replace(" TOKEN", &format!(" {}", self.token));
         let started = Instant::now();
         let mut result = Ok((false, String::new()));
-        let is_accepted = |result: &Result<(bool, String)>| result.as_ref().is_ok_and(|(ok, text)| command.accepts(*ok, text));
+        let is_accepted =
+            |result: &Result<(bool, String)>| result.as_ref().is_ok_and(|(ok, text)| command.accepts(*ok, text));
         test_support::poll_blocking(
             "the command prints what the page shows",
             seconds(if command.is_query() { 180 } else { 0 }),
