@@ -198,6 +198,10 @@ async fn exchange(
         if reporter.has_started(&stored) && is_serving(dataplane) {
             (was_serving, start_reports) = (true, 0);
         }
+        // After its maintenance, an instance starts again: its next report decides, and comes soon.
+        if dataplane.drain().is_some() {
+            (was_serving, start_reports) = (false, START_REPORTS_MAX);
+        }
         // A proxy without health checks is not asked to report.
         if (has_probes(dataplane) || sent.is_some()) && reporter.may_probe(&stored) {
             // Prefer the Dataplane from the mesh view, in which a host name is replaced by its IP address. If the view does not
@@ -211,7 +215,7 @@ async fn exchange(
             let dataplane = entry.map_or(dataplane, |entry| &entry.spec);
             let started = std::time::Instant::now();
             let mut settings = shared.settings.health.unwrap_or_default();
-            if start_reports > 0 && !stored.spec().is_some_and(is_serving) {
+            if start_reports > 0 && dataplane.drain().is_none() && !stored.spec().is_some_and(is_serving) {
                 settings.report_interval = settings.report_interval.min(START_REPORT_INTERVAL);
             }
             let wanted = specifier(dataplane, metadata, &settings);

@@ -122,7 +122,7 @@ pub fn plan_drain(
     let mut txn = Txn::new().require_as_in(state, key.clone());
     let mut changed = dataplane.clone();
     match action {
-        DrainAction::Undrain => changed.set_drain(None),
+        DrainAction::Undrain => changed.undrain(),
         DrainAction::Drain { reason, force } => {
             if dataplane.inbounds().is_empty() {
                 return Err(DrainRefusal::NoInbounds(key.name.to_string()));

@@ -18,7 +18,7 @@ use super::rules::watcher::list_direct_clients;
 use super::service::LocalDataplane;
 use super::state::{INCOMPLETE, StateDir};
 use crate::go_duration;
-use crate::settings::join_flags::{DrainFlags, StateFlags};
+use crate::settings::join_flags::{DrainFlags, UndrainFlags};
 
 /// The pause between two counts. The first one also gives callers time to learn of the change.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -41,26 +41,32 @@ pub(crate) async fn drain(flags: &DrainFlags) -> Result<()> {
     .await
 }
 
-/// Returns the instance to service.
+/// Returns the instance to service, and waits until it gets calls.
 ///
 /// # Errors
-/// If the control plane refuses.
-pub(crate) async fn undrain(flags: &StateFlags) -> Result<()> {
-    let state = StateDir::open(flags.state_dir.as_deref())?;
+/// If the control plane refuses, or the instance is not ready within the timeout.
+pub(crate) async fn undrain(flags: &UndrainFlags) -> Result<()> {
+    let state = StateDir::open(flags.state.state_dir.as_deref())?;
     let proxy = state.proxy()?.context(INCOMPLETE)?;
-    let is_running = state.running_proxy()?.is_some();
-    let user = state.user()?;
-    act_as(user.as_ref(), send(&state, &proxy, "/undrain", &[])).await?;
-    let (status, _) = act_as(user.as_ref(), requests::post(&state, &proxy, "/service-check", &[])).await?;
-    match (is_running, status) {
-        (false, _) => println!("{} is no longer drained, but gets no calls until its proxy runs.", proxy.name),
-        (true, StatusCode::NO_CONTENT) => println!("{} is in service again.", proxy.name),
-        (true, _) => println!(
-            "{} is no longer drained, but gets no calls yet. For the cause, run: curl localhost:{}/in-service",
-            proxy.name, proxy.readiness_port
-        ),
-    }
-    Ok(())
+    let deadline = Instant::now() + flags.timeout;
+    act_as(state.user()?.as_ref(), async {
+        send(&state, &proxy, "/undrain", &[]).await?;
+        println!("{} is no longer drained. Waiting until its proxy runs and its probe passes.", proxy.name);
+        while requests::post(&state, &proxy, "/service-check", &[]).await?.0 != StatusCode::NO_CONTENT {
+            ensure!(
+                Instant::now() < deadline,
+                "{} still gets no calls after {}. Check that its proxy runs, and then run: \
+                 curl localhost:{}/in-service",
+                proxy.name,
+                go_duration::format(flags.timeout),
+                proxy.readiness_port
+            );
+            sleep(POLL_INTERVAL).await;
+        }
+        println!("{} is in service again.", proxy.name);
+        Ok(())
+    })
+    .await
 }
 
 async fn send(state: &StateDir, proxy: &JoinedProxy, path: &str, query: &[(&str, &str)]) -> Result<()> {

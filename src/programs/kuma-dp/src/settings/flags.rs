@@ -7,7 +7,7 @@ use command_docs::{DocsCommand, Documented};
 use model::go::boolean;
 
 use super::Settings;
-use super::join_flags::{DrainFlags, JoinFlags, LeaveFlags, RedirectFlags, StateFlags};
+use super::join_flags::{DrainFlags, JoinFlags, LeaveFlags, RedirectFlags, StateFlags, UndrainFlags};
 use crate::go_duration;
 
 /// kuma-dp: runs a data plane proxy beside a workload.
@@ -64,8 +64,8 @@ pub(crate) enum Command {
     ///
     /// The instance stays out of service until `kuma-dp undrain`, also after a restart.
     Drain(DrainFlags),
-    /// Return the instance on this machine to service
-    Undrain(StateFlags),
+    /// Return the instance on this machine to service, and wait until it gets calls
+    Undrain(UndrainFlags),
     /// Remove this machine from its mesh, and undo all that join has done
     Leave(LeaveFlags),
     /// Installs and watches the iptables rules of a joined proxy

@@ -170,6 +170,16 @@ pub(crate) struct DrainFlags {
     pub(crate) timeout: Duration,
 }
 
+/// `kuma-dp undrain`.
+#[derive(Debug, Args)]
+pub(crate) struct UndrainFlags {
+    #[command(flatten)]
+    pub(crate) state: StateFlags,
+    /// How long to wait until the instance is ready
+    #[arg(long, default_value = "5m", value_parser = go_duration::parse)]
+    pub(crate) timeout: Duration,
+}
+
 /// The value of `--advertised-address`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AdvertisedAddress {

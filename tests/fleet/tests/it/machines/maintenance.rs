@@ -81,6 +81,30 @@ fn a_drained_instance_gets_no_calls_until_it_is_undrained() {
 }
 
 #[test]
+fn instances_that_restart_in_turn_lose_no_call() {
+    let Some(fleet) = Fleet::new() else { return };
+    let cp = standalone(&fleet);
+    let instances = ["orders-1", "orders-2"].map(|name| fleet.machine(name));
+    let mut applications = instances.each_ref().map(|machine| machine.serve("127.0.0.1:8081"));
+    let orders = token(&cp, "--workload orders --uses 2");
+    instances.iter().for_each(|machine| drop(join(machine, &orders, SERVER)));
+    let caller = fleet.machine("caller");
+    join(&caller, &token(&cp, "--workload client"), "--outbound 20001=orders:8080");
+    let traffic = caller.traffic(CallKind::Post, 20001);
+    let started = Instant::now();
+    for (machine, application) in instances.iter().zip(&mut applications) {
+        machine.sh("kuma-dp drain --reason restart");
+        application.abort();
+        until("the probe fails", || machine.log("dp").contains("the probe of the application fails"));
+        // The control plane may not know of that failure yet.
+        assert_refused(machine, "kuma-dp undrain --timeout 1s", "still gets no calls");
+        *application = machine.serve("127.0.0.1:8081");
+        machine.sh("kuma-dp undrain");
+    }
+    traffic.assert_lossless("both restarts", started, started.elapsed() + seconds(6));
+}
+
+#[test]
 fn a_drain_waits_for_an_open_connection_and_does_not_close_it() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -109,7 +133,7 @@ fn a_drain_waits_for_an_open_connection_and_does_not_close_it() {
     let is_healthy =
         || cp.api("/meshes/default/dataplanes/db-1")["networking"]["inbound"][0]["health"]["ready"] == true;
     until("the probe fails", || !is_healthy());
-    assert!(run_and_print(&cp, "kumactl undrain instance db-1").contains("still gets no calls"));
+    cp.expect_kumactl("undrain instance db-1 --timeout 2s", 3, "still gets no calls");
     run_and_print(&cp, "kumactl drain instance db-1 --reason 'new disk'");
     db.stop("dp");
     let uncounted = cp.run("kumactl drain instance db-1 --reason 'new disk' --timeout 10s");

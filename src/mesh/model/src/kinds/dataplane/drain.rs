@@ -37,6 +37,15 @@ impl Dataplane {
         }
         networking.drain = drain;
     }
+
+    /// Ends maintenance. An inbound whose proxy reports a probe stays unready until the next report, because the stored result
+    /// can be older than a restart of the application.
+    pub fn undrain(&mut self) {
+        let networking = self.networking.as_mut().filter(|it| it.drain.is_some());
+        let probed = networking.into_iter().flat_map(|it| &mut it.inbound).filter(|it| it.service_probe.is_some());
+        probed.filter_map(|inbound| inbound.health.as_mut()).for_each(|health| health.ready = false);
+        self.set_drain(None);
+    }
 }
 
 #[cfg(test)]
@@ -55,5 +64,17 @@ mod tests {
         assert!(dataplane.inbounds().iter().all(|inbound| !inbound.is_ready()));
         dataplane.set_drain(None);
         assert_eq!(dataplane, before);
+    }
+
+    #[test]
+    fn an_undrain_does_not_trust_the_stored_result_of_a_probe() {
+        let inbounds = json!([{"port": 1}, {"port": 2, "health": {"ready": true}, "serviceProbe": {"tcp": {}}}]);
+        let mut dataplane: Dataplane = serde_json::from_value(json!({"networking": {"inbound": inbounds}})).unwrap();
+        let list_ready = |dataplane: &Dataplane| Vec::from_iter(dataplane.inbounds().iter().map(|it| it.is_ready()));
+        dataplane.undrain();
+        assert_eq!(list_ready(&dataplane), [true, true], "it was not drained");
+        dataplane.set_drain(Some(InstanceDrain::default()));
+        dataplane.undrain();
+        assert_eq!(list_ready(&dataplane), [true, false]);
     }
 }

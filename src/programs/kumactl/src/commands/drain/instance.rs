@@ -16,7 +16,7 @@ use crate::commands::wait;
 use crate::names::Subject;
 use crate::resources::{self, item_path};
 
-/// Pause between two counts of the connections.
+/// Pause between two looks at the connections or the status.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The command fails when this many counts in a row have failed.
@@ -31,7 +31,7 @@ pub(super) async fn drain(instance: InstanceFlags, request: DrainRequest, client
     let deadline = Instant::now() + instance.timeout;
     let outcome = send(&instance, "_drain", &request, client).await?;
     println!("{name} is drained");
-    let delivered = wait_for_callers(&instance, &outcome, client).await;
+    let delivered = wait_for_callers(&instance, outcome.revision, client).await;
     delivered.with_context(|| format!("{name} is drained, but some callers may still send it calls"))?;
     let mut scope = "";
     if wait_for_connections(&instance, deadline, client).await?.was_reloaded {
@@ -44,27 +44,40 @@ pub(super) async fn drain(instance: InstanceFlags, request: DrainRequest, client
     Ok(())
 }
 
-/// Returns an instance to service, and says whether it gets calls.
+/// Returns an instance to service, and waits until it gets calls.
 ///
 /// # Errors
-/// If the control plane refuses, or the change does not reach the callers.
+/// If the control plane refuses, or the instance gets no calls within the timeout.
 pub(super) async fn undrain(instance: InstanceFlags, client: &Client) -> Result<()> {
     let name = &instance.name;
     let outcome = send(&instance, "_undrain", &serde_json::Map::new(), client).await?;
     println!("{name} {}", if outcome.revision.is_some() { "is no longer drained" } else { "was not drained" });
-    let path = format!("/meshes/{}/_proxies/{}", escaped(&instance.mesh), escaped(name));
-    let proxy = client.fetch::<ProxyDetails>(&path).await?.summary;
-    if !matches!(proxy.status, ProxyHealth::Online | ProxyHealth::Pending | ProxyHealth::Failing) {
-        let problem = match proxy.status {
-            ProxyHealth::NotReady => "still gets no calls",
-            ProxyHealth::Offline => "is offline",
-            _ => "may still get no calls",
-        };
-        eprintln!("Warning: {name} {problem}: {}", proxy.message);
-        return Ok(());
-    }
-    let delivered = wait_for_callers(&instance, &outcome, client).await;
+    wait_until_ready(&instance, client).await?;
+    let delivered = wait_for_callers(&instance, None, client).await;
     delivered.with_context(|| format!("{name} is not drained, but some callers may not know that"))
+}
+
+/// Prints why the instance gets no calls whenever that changes, until it is ready.
+async fn wait_until_ready(instance: &InstanceFlags, client: &Client) -> Result<()> {
+    let name = &instance.name;
+    let deadline = Instant::now() + instance.timeout;
+    let path = format!("/meshes/{}/_proxies/{}", escaped(&instance.mesh), escaped(name));
+    let mut shown = String::new();
+    loop {
+        sleep(PAUSE).await;
+        let proxy = client.fetch::<ProxyDetails>(&path).await?.summary;
+        if matches!(proxy.status, ProxyHealth::Online | ProxyHealth::Pending | ProxyHealth::Failing) {
+            return Ok(());
+        }
+        if Instant::now() >= deadline {
+            let problem = format!("{name} is not drained, but after {:?} it still gets no calls", instance.timeout);
+            return Err(NotEverywhere::Late(format!("{problem}: {}", proxy.message)).into());
+        }
+        if proxy.message != shown {
+            println!("waiting until it is ready: {}", proxy.message);
+        }
+        shown = proxy.message;
+    }
 }
 
 async fn send(instance: &InstanceFlags, action: &str, body: &impl Serialize, client: &Client) -> Result<DrainOutcome> {
@@ -72,10 +85,10 @@ async fn send(instance: &InstanceFlags, action: &str, body: &impl Serialize, cli
     client.post(&build_path(instance, action), body).await?.decode()
 }
 
-/// Without a new revision, this waits for the last write, because an earlier command may have ended before that arrived.
-async fn wait_for_callers(instance: &InstanceFlags, outcome: &DrainOutcome, client: &Client) -> Result<()> {
+/// Without a revision, this waits for the last write of the Dataplane.
+async fn wait_for_callers(instance: &InstanceFlags, revision: Option<u64>, client: &Client) -> Result<()> {
     let key = Key::new(DATAPLANE, &instance.mesh, &instance.name);
-    wait::for_callers(&key, outcome.revision, instance.timeout, client).await
+    wait::for_callers(&key, revision, instance.timeout, client).await
 }
 
 /// Prints the open connections whenever their number changes, until there are none.
