@@ -6,6 +6,7 @@ use std::time::Duration;
 use envoy_types::pb::envoy::config::core::v3::HealthCheck;
 use envoy_types::pb::envoy::config::core::v3::health_check::{HealthChecker, HttpHealthCheck, TcpHealthCheck};
 use envoy_types::pb::envoy::service::health::v3::{ClusterHealthCheck, HealthCheckSpecifier, LocalityEndpoints};
+use envoy_types::pb::envoy::r#type::v3::Int64Range;
 use model::address::is_ipv6;
 use model::kinds::dataplane::{Dataplane, Inbound, InboundState, ProbeRequest, RedirectState, ServiceProbe};
 use settings::{SettingsTree, keys};
@@ -19,6 +20,8 @@ use crate::proxy_builder::redirection_of;
 
 /// Address of Envoy's admin interface when it has a port.
 const LOOPBACK: &str = "127.0.0.1";
+/// The timeouts in a row that end a role by default. No other instance takes its calls, so one slow probe must not end it.
+const ROLE_TIMEOUTS: u32 = 3;
 /// The states of iptables rules, the worst first. Each has a cluster, and the path of a check that passes in that state.
 pub(super) const RULE_CHECKS: [(RedirectState, &str, &str); 4] = [
     (RedirectState::Missing, "rules:missing", ProbeRequest::RULES_MISSING_PATH),
@@ -75,6 +78,16 @@ impl PlannedProbe<'_> {
     /// `None` if Envoy runs the probe itself.
     fn request(&self) -> Option<ProbeRequest> {
         ProbeRequest::new(self.probe, self.inbound, self.role, self.target)
+    }
+
+    /// Envoy applies the threshold of an HTTP check only to timeouts and to "retriable" statuses. Any other status fails it at once.
+    fn count_failures(&self, check: &mut HealthCheck) {
+        let Some(threshold) = &mut check.unhealthy_threshold else { return };
+        if let (2.., Some(HealthChecker::HttpHealthCheck(http))) = (threshold.value, &mut check.health_checker) {
+            http.retriable_statuses = vec![Int64Range { start: 503, end: 504 }];
+        } else if self.role.is_some() && self.probe.unhealthy_threshold.is_none() {
+            threshold.value = ROLE_TIMEOUTS;
+        }
     }
 }
 
@@ -133,7 +146,9 @@ pub fn specifier(dataplane: &Dataplane, metadata: &ProxyMetadata, settings: &Hea
     for planned in list_probes(dataplane) {
         let name = probe_name(planned.inbound, planned.role);
         if let Some(request) = planned.request() {
-            clusters.push(ask_agent(name, planned.probe, &request.encode()));
+            let mut asked = ask_agent(name, planned.probe, &request.encode());
+            asked.health_checks.iter_mut().for_each(|check| planned.count_failures(check));
+            clusters.push(asked);
             continue;
         }
         let ip = planned.target.ip();

@@ -63,6 +63,22 @@ fn the_workload_and_the_proxy_are_checked() {
 }
 
 #[test]
+fn a_threshold_counts_failed_probes_and_a_role_survives_single_timeouts() {
+    let [plain, patient] = [json!({"listening": {}}), json!({"listening": {}, "unhealthyThreshold": 2})];
+    for (inbound, threshold, counts_failures) in [
+        (json!({"port": 80, "serviceProbe": plain}), 1, false),
+        (json!({"port": 80, "serviceProbe": patient}), 2, true),
+        (json!({"port": 80, "roles": [{"name": "primary", "probe": plain}]}), 3, false),
+        (json!({"port": 80, "roles": [{"name": "primary", "probe": patient}]}), 2, true),
+    ] {
+        let message = specifier(&dataplane(inbound), &ProxyMetadata::default(), &HealthSettings::default());
+        let check = to_json(&message).unwrap()["clusterHealthChecks"][1]["healthChecks"][0].take();
+        assert_eq!(check["unhealthyThreshold"], threshold, "{check}");
+        assert_eq!(check["httpHealthCheck"]["retriableStatuses"].is_array(), counts_failures, "{check}");
+    }
+}
+
+#[test]
 fn reports_turn_checked_inbounds_and_leave_others() {
     let started = brought(dataplane(json!({"port": 80, "serviceProbe": {"tcp": {}}})), None);
     assert_eq!(states(&started), [(InboundState::NotReady, false)]);
