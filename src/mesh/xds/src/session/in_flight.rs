@@ -21,6 +21,10 @@ const LEN_MAX: usize = 256;
 /// Health checks and DNS can take many seconds.
 pub const WARMING_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// How often [`WARMING_TIMEOUT`] passes before filters and routes stop waiting for a new cluster. They fail requests until it is warm,
+/// and a busy Envoy can need seconds for that.
+pub(super) const NEW_CLUSTER_TIMEOUTS: u8 = 10;
+
 /// How long a cluster that never warms blocks the next batch. This is longer than the default timeout of a health check.
 pub(super) const BATCH_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -128,8 +132,13 @@ impl InFlight {
 
     /// The same for resources of which the proxy may have no version yet.
     pub(super) fn is_waited_for_new(&self) -> bool {
+        self.has_new_within(1)
+    }
+
+    /// Whether a resource of which the proxy may have no version yet is unanswered, after fewer than so many timeouts.
+    pub(super) fn has_new_within(&self, timeouts: u8) -> bool {
         let is_version = |has| matches!(has, ProxyHas::Version(_));
-        let mut changes = self.0.iter().filter(|sent| !sent.is_overdue()).flat_map(|sent| &sent.changes);
+        let mut changes = self.0.iter().filter(|sent| sent.timeouts < timeouts).flat_map(|sent| &sent.changes);
         changes.any(|change| is_version(change.after) && !is_version(change.before))
     }
 

@@ -51,6 +51,21 @@ fn parts_wait_for_their_clusters_and_are_never_removed() {
 }
 
 #[test]
+fn parts_wait_five_seconds_for_a_new_cluster_however_many_follow() {
+    for ty in [ExtensionConfig, Route] {
+        let mut session = subscribed(&config(&[(Cluster, "a", "1"), (ty, "part", "a")]));
+        for timeouts in 0..=10 {
+            let backend = if timeouts < 5 { "b" } else { "c" };
+            session.offer(2 + timeouts, config(&[(Cluster, backend, "1"), (ty, "part", backend)]));
+            let is_sent = responses(&mut session).iter().any(|response| response.ty == ty);
+            assert_eq!(is_sent, timeouts == 10, "{ty:?} after {timeouts} timeouts");
+            assert!(is_sent || session.waits_for_clusters());
+            session.stop_waiting();
+        }
+    }
+}
+
+#[test]
 fn a_filter_does_not_overtake_its_runtime_keys() {
     let with = |keys, filter| config(&[(Runtime, GRANTS, keys), (ExtensionConfig, INBOUND, filter)]);
     let mut session = subscribed(&with("1", "1"));
