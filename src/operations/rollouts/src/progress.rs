@@ -190,9 +190,14 @@ impl Progress<'_> {
         if late_s > Some(ANSWER_TIMEOUT_S) { RolloutPhase::Paused } else { RolloutPhase::Progressing }
     }
 
+    /// The routes of a canary all test the same backend, so the calls of one count for the others of its kind.
     fn list_untested(&self) -> Vec<usize> {
-        let all = self.status.policies.iter().enumerate();
-        all.filter(|(_, policy)| policy.evidence == RolloutEvidence::Missing).map(|(index, _)| index).collect()
+        let all =
+            || self.spec.policies.iter().zip(&self.status.policies).map(|(it, staged)| (&it.kind, staged.evidence));
+        let is_backend_tested =
+            |kind| self.spec.strategy.backend.is_some() && all().any(|it| it == (kind, RolloutEvidence::Seen));
+        let is_untested = |(kind, evidence)| evidence == RolloutEvidence::Missing && !is_backend_tested(kind);
+        all().enumerate().filter(|(_, policy)| is_untested(*policy)).map(|(index, _)| index).collect()
     }
 
     /// The policies that change proxies, and have had too few calls; `None` if there is none.

@@ -136,10 +136,10 @@ fn calls_that_would_break_must_be_accepted_exactly() {
     }
 }
 
-#[test]
-fn no_whole_zone_gets_a_policy_that_the_covering_stage_has_not_tested() {
-    let policies = ["a", "b"].map(|name| json!({"type": "MeshTimeout", "name": name}));
-    let strategy = json!({"pause": "10s", "stages": [{"proxies": 1}, {"proxies": "all"}]});
+/// The message of a covering stage in which only the first of two policies has had calls.
+fn judge_covering_stage(kinds: [&str; 2], backend: Option<&str>) -> String {
+    let policies = json!([{"type": kinds[0], "name": "a"}, {"type": kinds[1], "name": "b"}]);
+    let strategy = json!({"pause": "10s", "backend": backend, "stages": [{"proxies": 1}, {"proxies": "all"}]});
     let spec: MeshRollout = serde_json::from_value(json!({"policies": policies, "strategy": strategy})).unwrap();
     let status = RolloutStatus { policies: vec![Default::default(); 2], ..RolloutStatus::default() };
     let mut progress = Progress { spec: &spec, status, now: Timestamp::UNIX_EPOCH, is_automatic: false };
@@ -154,5 +154,19 @@ fn no_whole_zone_gets_a_policy_that_the_covering_stage_has_not_tested() {
         progress.now = Timestamp::from_second(seconds).unwrap();
         progress.judge(&observed);
     }
-    assert_eq!(progress.status.message, "there is no evidence: too few calls have tested MeshTimeout b");
+    progress.status.message
+}
+
+#[test]
+fn no_whole_zone_gets_a_policy_that_the_covering_stage_has_not_tested() {
+    assert_eq!(
+        judge_covering_stage(["MeshTimeout"; 2], None),
+        "there is no evidence: too few calls have tested MeshTimeout b"
+    );
+}
+
+#[test]
+fn the_routes_of_a_canary_share_their_evidence_if_they_have_the_same_kind() {
+    assert!(!judge_covering_stage(["MeshHTTPRoute"; 2], Some("v2")).contains("no evidence"));
+    assert!(judge_covering_stage(["MeshHTTPRoute", "MeshTCPRoute"], Some("v2")).contains("MeshTCPRoute b"));
 }

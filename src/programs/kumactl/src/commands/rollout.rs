@@ -1,6 +1,7 @@
 //! `kumactl rollout`, and the wait for a rollout in other commands.
 
 mod canary;
+mod gateway_routes;
 pub(super) mod manifest;
 mod neighbors;
 mod text;

@@ -9,6 +9,7 @@ use model::{Kind, Labels};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::gateway_routes::GatewayRoutes;
 use super::manifest::{Form, print_rollout};
 use super::neighbors::Neighbors;
 use crate::cli::CanaryFlags;
@@ -33,9 +34,9 @@ struct ServiceSpec {
 
 #[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct ServicePort {
+pub(super) struct ServicePort {
     name: Option<String>,
-    port: u16,
+    pub(super) port: u16,
     app_protocol: Option<String>,
 }
 
@@ -47,9 +48,9 @@ impl ServicePort {
 }
 
 /// A service that gets the calls, or will get them.
-struct Backend {
-    name: String,
-    ports: Vec<ServicePort>,
+pub(super) struct Backend {
+    pub(super) name: String,
+    pub(super) ports: Vec<ServicePort>,
 }
 
 impl Backend {
@@ -67,14 +68,19 @@ impl Backend {
         Ok(Self { name: name.to_owned(), ports: first.spec.ports.clone() })
     }
 
-    /// The reference to its port for the calls to `called`: the one with the same number or name, or else its only one.
-    fn to_reference(&self, called: &ServicePort, weight: u8) -> Result<Value> {
+    /// The port of this service for the calls to `called`: the one with the same number or name, or else its only one.
+    pub(super) fn find_port(&self, called: &ServicePort) -> Result<u16> {
         let same = self.ports.iter().find(|it| it.port == called.port || it.name.is_some() && it.name == called.name);
         let port = same.or(self.ports.first().filter(|_| self.ports.len() == 1));
         let port = port.with_context(|| {
             format!("service {} has no port with the number or name of port {}", self.name, called.port)
         })?;
-        Ok(json!({"kind": MESH_SERVICE.name, "labels": {DISPLAY_NAME: self.name}, "port": port.port, "weight": weight}))
+        Ok(port.port)
+    }
+
+    fn to_reference(&self, called: &ServicePort, weight: u8) -> Result<Value> {
+        let port = self.find_port(called)?;
+        Ok(json!({"kind": MESH_SERVICE.name, "labels": {DISPLAY_NAME: self.name}, "port": port, "weight": weight}))
     }
 }
 
@@ -88,7 +94,8 @@ pub(super) async fn run(flags: &CanaryFlags, client: &Client) -> Result<()> {
     ensure!(current != flags.to, "{} already gets the calls to {}", flags.to, flags.service);
     let backends = [Backend::fetch(&current, mesh, client).await?, Backend::fetch(&flags.to, mesh, client).await?];
     let Neighbors { matches, warnings } = Neighbors::fetch(flags, &name, &current, client).await?;
-    warnings.iter().for_each(|warning| eprintln!("Warning: {}", clean(warning)));
+    let gateways = GatewayRoutes::fetch(flags, &backends, client).await?;
+    warnings.iter().chain(&gateways.warnings).for_each(|warning| eprintln!("Warning: {}", clean(warning)));
     let routes = build_routes(&service, &backends, matches)?;
     if flags.manifest {
         let to_policy = |(kind, spec): (Kind, Value)| RolloutPolicy {
@@ -105,7 +112,11 @@ pub(super) async fn run(flags: &CanaryFlags, client: &Client) -> Result<()> {
     }
     let documents =
         routes.into_iter().map(|(kind, spec)| json!({"type": kind.name, "mesh": mesh, "name": name, "spec": spec}));
-    let request = WriteRequest { apply: documents.collect(), rollout: Some(strategy), ..WriteRequest::default() };
+    let request = WriteRequest {
+        apply: documents.chain(gateways.documents).collect(),
+        rollout: Some(strategy),
+        ..WriteRequest::default()
+    };
     send::follow_rollout(&send::write(&request, "", &[], client).await?, flags.detach, None, client).await
 }
 

@@ -1,9 +1,9 @@
 //! Finds what other policies mean for a canary: the rules of other routes, and the settings that stay with the previous backend.
 
 use anyhow::Result;
-use model::Kind;
 use model::labels::DISPLAY_NAME;
 use model::registry::{MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE, MESH_LOAD_BALANCING_STRATEGY};
+use model::{Kind, Labels};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -13,9 +13,15 @@ use crate::pages::{self, List};
 use crate::resources::list_path;
 
 #[derive(Deserialize)]
-struct StoredPolicy {
-    name: String,
-    spec: Value,
+pub(super) struct StoredPolicy {
+    pub(super) name: String,
+    #[serde(default)]
+    pub(super) labels: Labels,
+    pub(super) spec: Value,
+}
+
+pub(super) async fn fetch_policies(kind: Kind, mesh: &str, client: &Client) -> Result<Vec<StoredPolicy>> {
+    Ok(pages::all(client, &list_path(kind, mesh)).await?.decode::<List<StoredPolicy>>()?.items)
 }
 
 impl StoredPolicy {
@@ -34,9 +40,7 @@ pub(super) struct Neighbors {
 impl Neighbors {
     /// `own` is the name of the route of the canary, and `current` is the backend that gets the calls now.
     pub(super) async fn fetch(flags: &CanaryFlags, own: &str, current: &str, client: &Client) -> Result<Self> {
-        let read = async |kind: Kind| {
-            anyhow::Ok(pages::all(client, &list_path(kind, &flags.mesh)).await?.decode::<List<StoredPolicy>>()?.items)
-        };
+        let read = |kind| fetch_policies(kind, &flags.mesh, client);
         let mut found = Self::default();
         for route in read(MESH_HTTP_ROUTE).await?.iter().filter(|route| route.name != own) {
             let rules = Vec::from_iter(route.list_items_for(&flags.service).flat_map(|item| list(&item["rules"])));
@@ -69,6 +73,6 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-fn is_named(reference: &Value, service: &str) -> bool {
+pub(super) fn is_named(reference: &Value, service: &str) -> bool {
     reference["labels"][DISPLAY_NAME] == service
 }
