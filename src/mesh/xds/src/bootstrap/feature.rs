@@ -23,6 +23,8 @@ pub enum Feature {
     CallReports,
     /// `kuma-dp` can withhold services from Envoy until their first use (Kuma's cannot).
     OnDemand,
+    /// HTTP inbounds log failed handshakes. `kuma-dp` 0.2 lacks the flag, because that logger would drain its listeners during an upgrade.
+    HandshakeReports,
 }
 
 impl Feature {
@@ -31,6 +33,7 @@ impl Feature {
             Self::BindOutbounds => "feature-bind-outbounds",
             Self::CallReports => "feature-call-reports-2",
             Self::CaUpdates => "feature-ca-updates",
+            Self::HandshakeReports => "feature-handshake-reports",
             Self::OnDemand => "feature-on-demand",
             Self::SplitListeners => "feature-split-listeners",
             Self::Spire => "feature-spire",

@@ -64,7 +64,7 @@ impl ProxyContext<'_> {
         }
         let left_out = remove_invalid(set);
         if self.inputs.metadata.reports_calls() {
-            call_log::add_loggers(set, self.entry.has_declared_ports_only());
+            call_log::add_loggers(set, &self.inputs.metadata, self.entry.has_declared_ports_only());
         }
         Problems { left_out, ..problems }
     }

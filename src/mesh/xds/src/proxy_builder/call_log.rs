@@ -5,6 +5,7 @@ use envoy_types::pb::envoy::data::accesslog::v3::AccessLogType;
 use envoy_types::pb::envoy::extensions::access_loggers::file::v3::FileAccessLog;
 use envoy_types::pb::envoy::extensions::access_loggers::file::v3::file_access_log::AccessLogFormat;
 
+use crate::bootstrap::{Feature, ProxyMetadata};
 use crate::envoy::accesslog::access_log_filter::FilterSpecifier;
 use crate::envoy::accesslog::{AccessLog, AccessLogFilter, AndFilter, LogTypeFilter, access_log};
 use crate::envoy::core::substitution_format_string::Format;
@@ -25,7 +26,7 @@ use crate::resource_set::{FilterStage, ListenerResource, Origin, ResourceSet};
 const LOCAL_PORT: &str = "%DOWNSTREAM_LOCAL_PORT%";
 
 /// A zone ingress logs nothing: it cannot read the calls, and their callers report how they fare through it.
-pub(super) fn add_loggers(set: &mut ResourceSet, has_declared_ports_only: bool) {
+pub(super) fn add_loggers(set: &mut ResourceSet, metadata: &ProxyMetadata, has_declared_ports_only: bool) {
     for listener in set.listeners.values_mut() {
         if has_declared_ports_only && listener.name().starts_with(PASSTHROUGH_INBOUND) {
             log_other_addresses(listener);
@@ -56,7 +57,7 @@ pub(super) fn add_loggers(set: &mut ResourceSet, has_declared_ports_only: bool) 
         // A TCP proxy logs a failed handshake itself, but an HTTP connection manager logs only requests.
         let is_strict =
             listener.origin == Origin::Inbound && listener.chains.iter().all(|chain| chain.terminates_tls());
-        if is_strict && listener.hcms_mut().next().is_some() {
+        if is_strict && metadata.has(Feature::HandshakeReports) && listener.hcms_mut().next().is_some() {
             listener.listener.access_log.push(build_logger(LogFormat::Handshake, side, &port, None));
         }
         for chain in listener.chains.iter_mut().filter(|chain| port != OTHER_PORTS || chain.terminates_tls()) {

@@ -12,6 +12,7 @@ use prost::Message;
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
 use super::proxy_cache::points_to;
+use crate::bootstrap::Feature;
 use crate::policies::{POLICIES, Part, Reads};
 use crate::proxy_config::digest::InputsHasher;
 use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView, Policies};
@@ -151,7 +152,8 @@ impl ProxyContext<'_> {
         let mut hasher = InputsHasher::default();
         let tls = (&self.identity, self.upstream_tls.as_ref().map(Message::encode_to_vec));
         let has_values = self.values.placeholders().map(str::is_empty);
-        let features = (self.inputs.metadata.has_old_envoy(), self.inputs.metadata.reports_calls(), self.inputs.form);
+        let reports = (self.inputs.metadata.reports_calls(), self.has(Feature::HandshakeReports));
+        let features = (self.inputs.metadata.has_old_envoy(), reports, self.inputs.form);
         (tls, self.internal(), has_values, features, self.inputs.metadata.verifies_tokens_per_route())
             .hash(&mut hasher);
         let patches = self.rules.get(&registry::MESH_PROXY_PATCH).and_then(|rules| rules.proxy.as_ref());

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use fleet::resources::resource;
 use fleet::{FleetMachine, until};
 use serde_json::{Value, json};
 
@@ -28,6 +29,19 @@ pub(super) const LONG_LIVED: [&str; 4] = [
 pub(super) fn list_inbounds() -> [Value; 5] {
     PORTS.map(
         |(name, protocol, port, own)| json!({"name": name, "protocol": protocol, "port": port, "servicePort": own}),
+    )
+}
+
+/// The route of the gateway `edge` to the HTTP port of `orders` in `west`.
+pub(super) fn route_to_orders() -> Value {
+    let backend = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "orders", "kuma.io/zone": "west"}, "port": 8002});
+    let rule =
+        json!({"matches": [{"path": {"type": "PathPrefix", "value": "/"}}], "default": {"backendRefs": [backend]}});
+    let gateway = json!({"kind": "MeshGateway", "labels": {"kuma.io/display-name": "edge"}});
+    resource(
+        "MeshHTTPRoute",
+        "edge",
+        json!({"targetRef": gateway, "to": [{"targetRef": {"kind": "Mesh"}, "rules": [rule]}]}),
     )
 }
 

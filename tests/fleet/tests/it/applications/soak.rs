@@ -8,7 +8,8 @@ use sandbox::manual::code_blocks;
 use serde_json::{Value, json};
 
 use super::connections::{
-    HeldConnection, LONG_LIVED, assert_lossless, list_inbounds, start_holder, start_load, start_servers,
+    HeldConnection, LONG_LIVED, assert_lossless, list_inbounds, route_to_orders, start_holder, start_load,
+    start_servers,
 };
 use super::policy_samples::specs;
 use super::servers::create_fleet;
@@ -153,17 +154,9 @@ fn build_gateway(acme_ca: &str) -> Value {
 fn build_policies() -> Vec<Value> {
     let orders = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "orders"}, "sectionName": "web"});
     let at_orders = |default: Value| json!({"targetRef": orders, "rules": [{"default": default}]});
-    let backend = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "orders", "kuma.io/zone": "west"}, "port": 8002});
-    let rule =
-        json!({"matches": [{"path": {"type": "PathPrefix", "value": "/"}}], "default": {"backendRefs": [backend]}});
-    let gateway = json!({"kind": "MeshGateway", "labels": {"kuma.io/display-name": "edge"}});
     let auditor = json!({"type": "Exact", "value": "spiffe://default.west.mesh.local/workload/orders"});
     let mut policies = vec![
-        resource(
-            "MeshHTTPRoute",
-            "edge",
-            json!({"targetRef": gateway, "to": [{"targetRef": {"kind": "Mesh"}, "rules": [rule]}]}),
-        ),
+        route_to_orders(),
         resource("MeshExternalAuthorization", "agent", at_orders(json!({"protocol": "HTTP", "localPort": 8081}))),
         resource(
             "MeshTrafficPermission",

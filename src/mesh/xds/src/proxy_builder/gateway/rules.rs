@@ -9,7 +9,7 @@ use model::{Fault, FaultReason};
 use policy::Policy;
 
 use super::routes::RuleOutbounds;
-use crate::envoy::route::VirtualHost;
+use crate::envoy::route::{Route, VirtualHost};
 use crate::generators::authorization::{build_failing_filter, build_filters, list_protected_headers};
 use crate::generators::envoy_builders::protected_headers::ProtectedHeaders;
 use crate::generators::gateway::{GatewayFilters, HostRule, ROUTED_ADDRESS_HEADER};

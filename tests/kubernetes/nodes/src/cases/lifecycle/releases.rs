@@ -20,7 +20,7 @@ pub(crate) async fn upgrade_and_roll_back(cluster: &Cluster) -> Result<()> {
     run_helm(&format!("install kuma {} --create-namespace --set=controlPlane.replicas=2", chart.display())).await?;
     cluster.enable_mtls().await?;
     let shop = Namespace::create(cluster, "shop", true).await?;
-    // With release 0.1.0, a server that exits at once loses POSTs.
+    // As without a mesh, POSTs can fail if a server stops before its callers know.
     let app = with(container(), json!({"lifecycle": {"preStop": {"exec": {"command": ["sleep", "8"]}}}}));
     let web = with(deployment("web", 2), json!({"spec": {"template": {"spec": {"containers": [app]}}}}));
     shop.apply(&[web, service("web")]).await?;
