@@ -5,16 +5,18 @@ cd "$(dirname "$0")" || exit
 
 usage() {
     cat <<'EOF'
-usage: ./test.sh            the unit tests, and the main scenarios with real Envoys, replicas and zones; installs no system package
-       ./test.sh --gate     what must pass before a merge: also lints, browsers, a Kubernetes API server and failing machines
-       ./test.sh --all      the gate, and what takes long: real Pods, packages, fleets, simulation, fuzzing
-       ./test.sh NAME...    only the tests whose names contain one of these words, long ones included
+usage: ./test.sh                  the unit tests, and the main scenarios with real Envoys, replicas and zones; installs no system package
+       ./test.sh --gate           what must pass before a merge: also lints, browsers, a Kubernetes API server and failing machines
+       ./test.sh --all            the gate, and what takes long: real Pods, packages, fleets, simulation, fuzzing
+       ./test.sh --pods NAME...   only the cases with real Pods whose names start like this, such as tutorial
+       ./test.sh NAME...          only the tests whose names contain one of these words, long ones included
 EOF
 }
 case "$*" in
     "") mode=short ;;
     --gate) mode=gate ;;
     --all) mode=all ;;
+    "--pods "*) mode=pods; shift ;;
     -h | --help) usage; exit ;;
     -*) usage >&2; exit 2 ;;
     *) mode=named ;;
@@ -145,7 +147,8 @@ lint_crates() {
 }
 
 lint_scripts() {
-    shellcheck --severity warning --external-sources ./*.sh .ci/* tests/{,packages/}*.sh deploy/sandbox/*.sh deploy/packages/{*.sh,deb/p*} &&
+    shellcheck --severity warning --external-sources ./*.sh .ci/* tests/{,packages/}*.sh deploy/sandbox/*.sh deploy/packages/{*.sh,deb/p*} \
+        deploy/examples/company/{service,outage,point-dns,browse,programs/*.sh} &&
         actionlint .github/workflows/*
 }
 
@@ -157,6 +160,9 @@ test_pods() {
         gitea=$(tests/tools.sh gitea=1.25.5) &&
         PATH=$PATH:$gitea tests/isolate.sh "$target/debug/kubernetes-nodes" "$@"
 }
+
+# Debian would start containerd as a system service, so it is not installed here.
+step_pods() { is_root "real Pods" && PATH=$PATH:/usr/sbin can_run "real Pods" containerd nginx go && step "real Pods" test_pods "$@"; }
 
 test_packages() {
     rm -rf "$target/test-release"
@@ -209,6 +215,9 @@ if [ $mode = short ]; then
 elif [ $mode = named ]; then
     step tests run_tests --profile long "$@"
     finish
+elif [ $mode = pods ]; then
+    step_pods "$@"
+    finish
 fi
 
 # Clippy uses the CPU time that the following steps leave.
@@ -232,7 +241,6 @@ step tests run_tests --profile $profile
 
 step fuzzing tests/isolate.sh "$target/debug/fuzz" --seed 1 --inputs 15000
 step fleets run_fleets
-# Debian would start containerd as a system service, so it is not installed here.
-is_root "real Pods" && PATH=$PATH:/usr/sbin can_run "real Pods" containerd nginx go && step "real Pods" test_pods
+step_pods
 is_root packages && step packages test_packages
 finish

@@ -2,9 +2,9 @@
 # The background jobs. Each run counts the comments on the replica, stores the number in etcd, and waits until a gRPC stream
 # reports that write. It prints "ok job", or "failed job" and the reason.
 export PGPASSWORD=example PGCONNECT_TIMEOUT=10 ETCDCTL_ENDPOINTS=etcd-1.example:2379
-trap 'trap - INT; kill 0' INT
 etcdctl put comments 0 >/dev/null
 exec {events}< <(exec etcdctl watch comments)
+trap 'kill $!; exit' TERM
 sleep 1
 
 run_job() {

@@ -40,7 +40,8 @@ def create_tickets():
     """Returns the header with a new API token."""
     token = create(connect(), "/api/v1/users/alice/tokens", PASSWORD, {"name": "visitors", "scopes": ["all"]})
     credentials = {"Authorization": "token " + token["sha1"]}
-    create(connect(), "/api/v1/user/repos", credentials, {"name": "support"})
+    # The other instances already have the directory of this repository.
+    create(http.client.HTTPConnection("web-1.example", 3000), "/api/v1/user/repos", credentials, {"name": "support"})
     for title in ["Welcome", "Chat"]:
         create(connect(), TICKETS, credentials, {"title": title})
     return credentials

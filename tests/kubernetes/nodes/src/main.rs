@@ -35,7 +35,7 @@ struct Cli {
     /// Keep the Pods, and leave the cluster running until Ctrl-C
     #[arg(long)]
     keep: bool,
-    /// Start the cluster, as the first process of its Linux namespaces; `names` are exact
+    /// Start the cluster, inside its Linux namespaces; `names` are exact
     #[arg(long, hide = true)]
     init: bool,
 }

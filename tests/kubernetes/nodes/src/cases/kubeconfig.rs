@@ -134,6 +134,7 @@ pub(super) async fn rights(ns: &Namespace) -> Result<()> {
         user.gets(&format!("wait --file {}", file.display()), "revision").await?;
         user.gets("inspect dataplanes", &format!("web.{name}")).await?;
     }
+    admin.gets("status", "Can the control plane lose a machine?").await?;
     admin.gets(&format!("inspect dataplane web.{name} --type config-dump"), "77s").await?;
     run(&format!(
         "kubectl -n kuma-system delete role/{name} rolebinding/{name} rolebinding/{name}-view clusterrolebinding/{name}"

@@ -56,11 +56,13 @@ pub(crate) async fn run(cases: &[&Case], keep: bool) -> Result<()> {
     Ok(())
 }
 
-/// Runs this program as the first process of new namespaces, which end with it or with this process. Returns whether the
+/// Runs this program in new namespaces, which end with it or with this process. Returns whether the
 /// cases passed.
 async fn run_inside(me: &Path, directory: &Path, cases: &[&Case], keep: bool) -> Result<bool> {
     let mut child = Command::new("setpriv")
         .args(["--pdeathsig", "KILL", "unshare", "--mount", "--net", "--pid", "--fork", "--kill-child"])
+        // As the first process, the shell reaps the orphans.
+        .args(["sh", "-c", r#""$@"; exit"#, "init"])
         .arg(me)
         .arg("--init")
         .args(keep.then_some("--keep"))

@@ -51,7 +51,7 @@ pub(crate) fn write_gitea(archive: &Path) -> Result<()> {
         .context("Gitea is not on the PATH: see deploy/examples/company/README.md")?;
     files.add_program(&gitea, "/usr/bin/gitea")?;
     files.add_program(Path::new("/usr/bin/git"), "/usr/bin/git")?;
-    images::write(&image(files, &["/usr/bin/gitea"]), "gitea:1.25.5", archive)
+    images::write(&image(files, &["/usr/bin/gitea"]), "gitea:1.25.5", archive).map(drop)
 }
 
 fn busybox() -> Result<Files> {

@@ -51,7 +51,7 @@ async fn grow(ns: &Namespace, teams: usize) -> Result<()> {
         create_team(ns, team).await?;
     }
     let to_all = |conf: Value| json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": conf}]});
-    until_count(ns, "listeners", "team-.*svc", teams * 50).await?;
+    // Health checks make Envoy load the clusters of all services, also of those that the Pod does not call.
     apply_policy(ns, "MeshHealthCheck", to_all(json!({"http": {"path": "/ready"}}))).await?;
     until_count(ns, "stats?filter=health_check.attempt", "team-.*svc", teams * 50).await?;
     apply_policy(

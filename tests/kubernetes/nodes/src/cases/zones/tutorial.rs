@@ -38,7 +38,6 @@ pub(crate) async fn follow_page(cluster: &Cluster) -> Result<()> {
         let mut terminals = Terminals::open(&fleet, &steps);
         let mut counted = [0; CLIENTS.len()];
         let mut unexpected = Vec::new();
-        dev_loop(&cluster, &fleet, &mut terminals, &mut counted);
         for step in &steps {
             step.commands.iter().try_for_each(|command| terminals.enter(command))?;
             let results = collect_results(&fleet, &mut counted);
@@ -92,40 +91,3 @@ fn check_comments(fleet: &Fleet) -> Result<()> {
     ensure!(duplicates.is_empty(), "comments were stored twice: {duplicates:?}");
     Ok(())
 }
-
-// DEV-BEGIN
-fn dev_loop(cluster: &Cluster, fleet: &Fleet, terminals: &mut Terminals, counted: &mut [usize; 3]) {
-    if std::env::var_os("TUTORIAL_DEV").is_none() {
-        return;
-    }
-    println!("HOME {}", fleet.router().home().display());
-    loop {
-        let Ok(text) = std::fs::read_to_string("/tmp/dev/in") else {
-            std::thread::sleep(std::time::Duration::from_millis(200));
-            continue;
-        };
-        std::fs::remove_file("/tmp/dev/in").ok();
-        let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            for step in page::parse_steps(&text) {
-                if let Err(e) = step.commands.iter().try_for_each(|command| terminals.enter(command)) {
-                    println!("STOP {e:#}");
-                    return;
-                }
-                if step.title == "-" {
-                    continue;
-                }
-                let results = collect_results(fleet, counted);
-                let failures: Vec<_> = results.iter().filter(|line| line.starts_with("failed")).collect();
-                cluster.say(format!(
-                    "=== {}: {} of {} requests failed {:#?}",
-                    step.title,
-                    failures.len(),
-                    results.len(),
-                    &failures[..failures.len().min(12)]
-                ));
-            }
-        }));
-        std::fs::write("/tmp/dev/done", "").ok();
-    }
-}
-// DEV-END

@@ -1,5 +1,6 @@
 //! The steps of the tutorial: its sections, and the commands of their `console` blocks.
 
+use fleet::CommandOutput;
 use sandbox::manual::code_blocks;
 
 /// Commands that only read. A reader repeats them until they show what the page says.
@@ -60,12 +61,12 @@ impl Command {
 
     /// Whether a run agrees with the page. A command must fail exactly if the page shows `Error:`. The page may leave out lines,
     /// and the parts of a line that `...` stands for.
-    pub(super) fn accepts(&self, has_succeeded: bool, printed: &str) -> bool {
+    pub(super) fn accepts(&self, result: &CommandOutput) -> bool {
         let join_words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
-        let printed = join_words(printed);
+        let printed = join_words(&result.text);
         let mut parts = self.output.lines().flat_map(|line| line.split("...")).map(join_words);
         let has_all_parts = parts.try_fold(printed.as_str(), |rest, part| Some(rest.split_once(&part)?.1)).is_some();
-        has_all_parts && has_succeeded != self.output.contains("Error:")
+        has_all_parts && (result.code != 0) == self.output.contains("Error:")
     }
 }
 
@@ -84,7 +85,9 @@ mod tests {
             (2, false, "Error: refused", true),
             (2, true, "Error: refused", false),
         ] {
-            assert_eq!(commands[index].accepts(has_succeeded, printed), expected, "{printed}");
+            let result =
+                CommandOutput { code: (!has_succeeded).into(), stdout: String::new(), text: printed.to_owned() };
+            assert_eq!(commands[index].accepts(&result), expected, "{printed}");
         }
     }
 }

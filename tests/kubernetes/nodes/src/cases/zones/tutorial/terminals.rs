@@ -1,18 +1,20 @@
 //! Types the commands of the tutorial on the machines and in the cluster.
 
-use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use fleet::joining::{join, share_programs};
-use fleet::{Fleet, FleetMachine, seconds};
+use fleet::{CommandOutput, Fleet, seconds};
+use test_support::poll_blocking;
 
 use super::page::{Command, Step};
-use crate::harness::program;
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../deploy/examples/company");
 /// The prompt of the commands that run on the first node, with `kubectl`.
 const CLUSTER: &str = "cluster";
+/// A finding ends about a minute after its cause.
+const QUERY_TIMEOUT: Duration = seconds(180);
 
 /// A terminal on each machine. All of them use one copy of the example, so no file has to be copied between them.
 pub(super) struct Terminals<'a> {
@@ -44,55 +46,48 @@ impl<'a> Terminals<'a> {
     pub(super) fn enter(&mut self, command: &Command) -> Result<()> {
         let line = command.line.replace(" TOKEN", &format!(" {}", self.token));
         let started = Instant::now();
-        let mut result = Ok((false, String::new()));
-        let is_accepted =
-            |result: &Result<(bool, String)>| result.as_ref().is_ok_and(|(ok, text)| command.accepts(*ok, text));
-        test_support::poll_blocking(
-            "the command prints what the page shows",
-            seconds(if command.is_query() { 180 } else { 0 }),
-            || {
+        let mut result = self.run(&command.machine, &line);
+        if command.is_query() && !command.accepts(&result) {
+            let repeat = || {
                 result = self.run(&command.machine, &line);
-                is_accepted(&result)
-            },
-            |is_done| *is_done || !command.is_query(),
-        )
-        .ok();
-        let (has_succeeded, printed) = result?;
-        println!("{}$ {}  # {:.0?}\n{}", command.machine, command.line, started.elapsed(), printed.trim_end());
-        ensure!(command.accepts(has_succeeded, &printed), "the page shows another result: {command:?}");
-        if let Some(token) = printed.split_whitespace().find(|word| word.starts_with("kumajoin1.")) {
+                command.accepts(&result)
+            };
+            // The last result is reported below.
+            poll_blocking(&command.line, QUERY_TIMEOUT, repeat, |is_accepted| *is_accepted).ok();
+        }
+        println!("{}$ {}  # {:.0?}\n{}", command.machine, command.line, started.elapsed(), result.text.trim_end());
+        ensure!(command.accepts(&result), "the page shows another result: {command:?}");
+        if let Some(token) = result.text.split_whitespace().find(|word| word.starts_with("kumajoin1.")) {
             token.clone_into(&mut self.token);
         }
         Ok(())
     }
 
-    /// Returns whether the command has succeeded, and its output. Control planes and proxies keep running.
-    fn run(&self, name: &str, line: &str) -> Result<(bool, String)> {
+    /// Control planes and proxies keep running.
+    fn run(&self, name: &str, line: &str) -> CommandOutput {
         if name == CLUSTER {
-            return run_in_cluster(&self.directory, line);
+            return self.run_in_cluster(line);
         }
         let machine = self.fleet.machine(name);
+        let mut text = String::new();
         if line.contains("kuma-cp ") {
-            self.start_control_plane(&machine, line);
-            return Ok((true, String::new()));
+            machine.start("cp", &format!("--chdir {} {line}", self.directory.display()));
+            machine.wait_for_control_plane();
+        } else if let Some(flags) = line.strip_prefix("kuma-dp join ") {
+            let output = join(&machine, "", &format!("{flags} --binary-path /run/envoy"));
+            let is_logged = |line: &&str| line.starts_with(|first: char| first.is_ascii_digit() || first == '[');
+            text = Vec::from_iter(output.lines().filter(|line| !is_logged(line))).join("\n");
+        } else {
+            return machine.run(&format!("set -o pipefail; cd {}; {line}", self.directory.display()));
         }
-        if let Some(flags) = line.strip_prefix("kuma-dp join ") {
-            return Ok((true, join(&machine, "", &format!("{flags} --binary-path /run/envoy"))));
-        }
-        let output = machine.run(&format!("set -o pipefail; cd {}; {line}", self.directory.display()));
-        Ok((output.code == 0, output.text))
+        CommandOutput { code: 0, stdout: text.clone(), text }
     }
 
-    fn start_control_plane(&self, machine: &FleetMachine, line: &str) {
-        machine.start("cp", &format!("--chdir {} {line}", self.directory.display()));
-        machine.wait_for_control_plane();
+    /// Runs a line in the namespaces of this process, which are those of the first node.
+    fn run_in_cluster(&self, line: &str) -> CommandOutput {
+        let enter = format!("nsenter --target {} --net --mount --wd={}", std::process::id(), self.directory.display());
+        self.fleet.router().write("line.sh", line);
+        let kubeconfig = std::env::var("KUBECONFIG").unwrap_or_default();
+        self.fleet.router().run(&format!("KUBECONFIG={kubeconfig} {enter} bash -o pipefail ../line.sh"))
     }
-}
-
-fn run_in_cluster(directory: &Path, line: &str) -> Result<(bool, String)> {
-    let programs = program("kumactl")?.with_file_name("");
-    let script = format!("exec 2>&1; set -o pipefail; PATH={}:$PATH:/usr/sbin; {line}", programs.display());
-    let mut bash = std::process::Command::new("bash");
-    let output = bash.args(["-c", &script]).current_dir(directory).output().context("could not run Bash")?;
-    Ok((output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned()))
 }
