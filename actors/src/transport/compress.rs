@@ -1,4 +1,4 @@
-//! Compresses large xDS responses. The resources of different services are nearly equal, so they shrink to less than a tenth.
+//! Compresses large xDS responses. The resources of different services are nearly equal, so they shrink to about a tenth.
 //!
 //! The format is that of gRPC: <https://github.com/grpc/grpc/blob/master/doc/compression.md>.
 

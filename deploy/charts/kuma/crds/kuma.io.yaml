@@ -8067,10 +8067,11 @@ spec:
                                 description: Matches the path, without the query. Not in Kuma.
                                 properties:
                                   type:
-                                    description: How the path is compared. A prefix matches whole segments.
+                                    description: How the path is compared. `PathPrefix` matches whole segments, as in a route. It is stored as `Prefix`, which means the same.
                                     enum:
                                     - Exact
                                     - Prefix
+                                    - PathPrefix
                                     type: string
                                   value:
                                     description: The path or prefix, such as `/orders`.
@@ -8165,10 +8166,11 @@ spec:
                                 description: Matches the path, without the query. Not in Kuma.
                                 properties:
                                   type:
-                                    description: How the path is compared. A prefix matches whole segments.
+                                    description: How the path is compared. `PathPrefix` matches whole segments, as in a route. It is stored as `Prefix`, which means the same.
                                     enum:
                                     - Exact
                                     - Prefix
+                                    - PathPrefix
                                     type: string
                                   value:
                                     description: The path or prefix, such as `/orders`.
@@ -8263,10 +8265,11 @@ spec:
                                 description: Matches the path, without the query. Not in Kuma.
                                 properties:
                                   type:
-                                    description: How the path is compared. A prefix matches whole segments.
+                                    description: How the path is compared. `PathPrefix` matches whole segments, as in a route. It is stored as `Prefix`, which means the same.
                                     enum:
                                     - Exact
                                     - Prefix
+                                    - PathPrefix
                                     type: string
                                   value:
                                     description: The path or prefix, such as `/orders`.

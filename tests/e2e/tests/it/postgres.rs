@@ -45,6 +45,7 @@ async fn a_crash_of_the_database_fails_the_check_but_no_call() -> Result<()> {
     client.call_until(SOON, |status, body| status == 200 && body.contains("spiffe://")).await?;
     expect(&kumactl, WAIT, &allow_all(), 0, "has reached").await?;
     expect(&kumactl, &["check"], &Value::Null, 0, "connected proxies: 2").await?;
+    expect(&kumactl, &["status"], &Value::Null, 0, "Can the control plane lose a machine?").await?;
 
     let mut calls = Calls::start(client.outbound_port(0).context("no outbound")?, Duration::from_millis(20))?;
     database.crash().await?;

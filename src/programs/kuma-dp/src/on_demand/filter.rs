@@ -18,7 +18,7 @@ use crate::cache::{DiscoveryResponse, ResourceId};
 /// Starts the nonces of the responses that the filter makes.
 const OWN_NONCE: &str = "on-demand-";
 
-/// What the owner of the filter must do, in this order.
+/// The actions that the owner of the filter must take, in this order.
 #[derive(Debug)]
 pub(crate) enum FilterAction {
     /// Send this `DeltaDiscoveryResponse`.

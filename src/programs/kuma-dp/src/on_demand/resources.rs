@@ -56,7 +56,7 @@ impl Kind {
     }
 }
 
-/// What the control plane allows. The default withholds nothing.
+/// The services that the control plane allows `kuma-dp` to withhold. The default withholds nothing.
 #[derive(Default)]
 pub(super) struct LoadRules {
     is_enabled: bool,
@@ -80,7 +80,7 @@ impl LoadRules {
 /// A listener that gets its connections from the outbound passthrough.
 pub(super) struct ServiceListener {
     pub(super) address: SocketAddr,
-    /// Its filters and routes.
+    /// The filters and routes of the listener.
     pub(super) parts: BTreeSet<ResourceKey>,
 }
 

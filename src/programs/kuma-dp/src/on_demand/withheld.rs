@@ -26,7 +26,7 @@ pub(super) enum PartState {
     Removed,
 }
 
-/// What the control plane has not been told yet.
+/// The changes of a subscription that the control plane has not been told yet.
 #[derive(Default)]
 pub(super) struct SubscriptionChanges {
     pub(super) added: BTreeSet<ResourceKey>,

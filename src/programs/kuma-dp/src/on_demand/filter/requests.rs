@@ -89,7 +89,8 @@ impl ServiceFilter {
             let select = |parts: &BTreeSet<ResourceKey>| -> Vec<_> {
                 parts.iter().filter(|(own, _)| *own == kind).map(|(_, name)| name.clone()).collect()
             };
-            let (subscribe, unsubscribe) = (select(&changes.added), select(&changes.removed));
+            let subscribe = select(&changes.added);
+            let unsubscribe = select(&changes.removed);
             let type_url = kind.type_url().to_owned();
             if !self.stream.opened.contains(&kind) {
                 if !subscribe.is_empty() {
