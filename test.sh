@@ -158,7 +158,7 @@ test_pods() {
         unpack_program prometheus-alertmanager /usr/bin/amtool &&
         go -C tests/kubernetes/conformance mod download &&
         gitea=$(tests/tools.sh gitea=1.25.5) &&
-        PATH=$PATH:$gitea tests/isolate.sh "$target/debug/kubernetes-nodes" "$@"
+        PATH=$PATH:$gitea tests/isolate.sh "$target/debug/kubernetes-nodes" "$@" 2>&1 | tee -a "$log"
 }
 
 # Debian would start containerd as a system service, so it is not installed here.
@@ -176,9 +176,9 @@ run_fleets() {
         tests/isolate.sh "$target/debug/load" envoys --envoys 10 >"$target/envoys.json"
 }
 
-# Adds up the summaries of nextest and Playwright.
+# Adds up the summaries of nextest, Playwright and the cases with real Pods.
 count() {
-    grep -E '^ +Summary |^  [0-9]+ (passed|failed)' "$log" | grep -oE "[0-9]+ ($1)" | awk '{ sum += $1 } END { print sum + 0 }'
+    grep -E '^ +Summary |^  [0-9]+ (passed|failed)|^[0-9]+ cases passed' "$log" | grep -oE "[0-9]+ (cases )?($1)" | awk '{ sum += $1 } END { print sum + 0 }'
 }
 
 finish() {
