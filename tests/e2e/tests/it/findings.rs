@@ -169,7 +169,7 @@ async fn alertmanager_gets_quiet_outages_and_their_end_across_a_change_of_leader
     };
     poll("one message for the start, and one for the end", SOON, list_states, |it| *it == ["firing", "resolved"])
         .await?;
-    prints("get findings", 0, "ended   error").await?;
+    prints("get findings", 0, "ended    error").await?;
 
     alertmanager.process.kill().await?;
     let is_reported = |report: &Value| report.to_string().contains("ReceiverUnreachable");
