@@ -132,7 +132,11 @@ async fn call_with_mtls(sandbox: &Sandbox, control_plane: &ControlPlaneProcess, 
 
 async fn record(archive: &Path) -> Result<()> {
     let sandbox = Sandbox::new().await?;
-    let variables = vec![("KUMA_STORE_RAFT_SNAPSHOT_AFTER_ENTRIES", "40".to_owned())];
+    let variables = vec![
+        ("KUMA_STORE_RAFT_SNAPSHOT_AFTER_ENTRIES", "40".to_owned()),
+        // The recorded token must stay valid for as long as the archive is used.
+        ("KUMA_API_SERVER_AUTHN_TOKENS_MAX_VALIDITY", "0s".to_owned()),
+    ];
     let mut control_plane = ControlPlaneProcess::start(&sandbox, WORK_DIR, ControlPlaneSettings { variables }).await?;
     let kumactl = Kumactl::for_control_plane(&sandbox, &control_plane).await?;
     let [examples, deleted] = ["examples", "deleted"].map(|name| json!({"type": "Mesh", "name": name}));
