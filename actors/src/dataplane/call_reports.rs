@@ -18,6 +18,7 @@ use model::{Key, Kri, Timestamp};
 use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Port, name_workload};
 
+use super::direct_calls::{CalledInstances, InstancePort};
 use crate::admission::Admitted;
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
@@ -61,6 +62,7 @@ pub(super) struct CallReports {
     /// where the Dataplane stays in the store and already shows that the proxy is offline.
     last_report: Option<UnixSeconds>,
     is_end_announced: bool,
+    called_instances: CalledInstances,
 }
 
 impl CallReports {
@@ -86,6 +88,7 @@ impl CallReports {
             requested: None,
             last_report: None,
             is_end_announced: false,
+            called_instances: CalledInstances::default(),
         }
     }
 
@@ -172,6 +175,7 @@ impl CallReports {
             self.last_report = (!view.is_pod(own)).then_some(now);
         }
         self.record_callers(now, view, own, &report);
+        self.called_instances.expire(now);
         self.is_end_announced |= report.is_stopping;
         if report.targets.iter().any(|calls| matches!(calls.side(), CallSide::Outbound | CallSide::Passthrough)) {
             self.table.add_sender(now, mesh, &self.id.name);
@@ -212,7 +216,18 @@ impl CallReports {
                     (Some(called), None) => record(called, CallRole::Caller(None)),
                     (None, None) => {}
                 },
-                CallSide::Passthrough => record(self.table.add_outside_host(mesh, &calls.port), CallRole::Caller(None)),
+                CallSide::Passthrough => {
+                    let host = self.table.add_outside_host(mesh, &calls.port);
+                    let (direct, outside) = calls
+                        .split_by_address(|address, tally| self.called_instances.find_port(now, view, address, tally));
+                    for (InstancePort { port, is_tcp }, calls) in direct {
+                        let role = CallRole::DirectCaller { host: Arc::clone(&host.port), is_tcp_port: is_tcp };
+                        self.table.record(now, &proxy, &self.table.add_port(port), role, &calls);
+                    }
+                    outside
+                        .iter()
+                        .for_each(|calls| self.table.record(now, &proxy, &host, CallRole::Caller(None), calls));
+                }
                 CallSide::Inbound => {
                     for (service, port, _) in served.iter().filter(|(.., inbound)| calls.port.parse() == Ok(*inbound)) {
                         record(add(service, port), CallRole::Server);
@@ -286,6 +301,7 @@ mod tests {
                 requested: None,
                 last_report: None,
                 is_end_announced: false,
+                called_instances: CalledInstances::default(),
             };
             let calls = [("10.0.0.2:80".parse().ok(), CallTally::default())];
             let targets = vec![TargetCalls::new(side, port.to_owned(), calls, &[])];

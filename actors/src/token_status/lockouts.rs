@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use identity::token::{JwtError, KeyRing, TokenError, expiry, secret_data, token_id};
 use model::kinds::dataplane::Dataplane;
-use model::registry::MESH;
+use model::registry::{DATAPLANE, MESH};
 use model::{Fault, FaultReason, Key, Spec, Timestamp};
 use server::limits::short_reason;
 use store::State;
@@ -17,9 +17,10 @@ use crate::proxy_id::ProxyId;
 /// A client that has not retried for this long is assumed to have stopped. Envoy and Kuma zones wait at most a minute
 /// between connection attempts.
 const FORGET_AFTER: Duration = Duration::from_secs(70);
-/// A proxy that uses the name of another connected proxy is reported only after it has been retrying for this long. The delay
-/// avoids false alarms: a proxy that reconnects from a new address looks like a duplicate until its old connection times out.
-const DUPLICATE_AFTER: Duration = Duration::from_secs(40);
+/// Two kinds of rejections are normal for a while, and are reported only if the client keeps retrying for this long. A proxy that
+/// reconnects from a new address looks like a duplicate until its old connection times out. A machine that leaves revokes its
+/// token before it drains its proxy.
+const PERSISTENT_AFTER: Duration = Duration::from_secs(40);
 /// Maximum number of entries for each rejection reason. The limit is needed because clients can claim any number of names.
 /// Further rejections are only logged.
 const ENTRIES_MAX: usize = 500;
@@ -80,6 +81,8 @@ struct Entry {
     since: Timestamp,
     first_attempt: Instant,
     last_attempt: Instant,
+    /// Whether it is reported only after [`PERSISTENT_AFTER`].
+    may_be_transient: bool,
     cause: String,
 }
 
@@ -104,10 +107,11 @@ impl Lockouts {
             let known = entries.get(&key).filter(|entry| entry.last_attempt.elapsed() < FORGET_AFTER);
             let (since, first_attempt) =
                 known.map_or((Timestamp::now(), Instant::now()), |it| (it.since, it.first_attempt));
-            entries.insert(
-                key,
-                Entry { since, first_attempt, last_attempt: Instant::now(), cause: short_reason(lockout) },
-            );
+            let has_left =
+                *lockout == Lockout::Revoked && key.kind == DATAPLANE && reason == FaultReason::ClientRefused;
+            let may_be_transient = has_left || reason == FaultReason::DuplicateProxy;
+            let cause = short_reason(lockout);
+            entries.insert(key, Entry { since, first_attempt, last_attempt: Instant::now(), may_be_transient, cause });
         }
     }
 
@@ -131,8 +135,9 @@ impl Lockouts {
             let is_duplicate = *reason == FaultReason::DuplicateProxy;
             entries
                 .retain(|key, entry| entry.last_attempt.elapsed() < FORGET_AFTER && (is_duplicate || !is_online(key)));
-            let certain =
-                entries.iter().filter(|(_, it)| !is_duplicate || it.last_attempt - it.first_attempt >= DUPLICATE_AFTER);
+            let certain = entries
+                .iter()
+                .filter(|(_, it)| !it.may_be_transient || it.last_attempt - it.first_attempt >= PERSISTENT_AFTER);
             items.extend(certain.map(|(key, Entry { since, cause, .. })| {
                 let who = if key.kind == MESH { "a proxy of this mesh is " } else { "" };
                 Fault::new(key, *reason, format!("{who}refused since {since:.0}: {cause}"))
@@ -164,26 +169,32 @@ mod tests {
             ("unknown", Lockout::Anonymous("no"), 0, 0),
             ("m", Lockout::Anonymous("no"), 0, 1),
             ("m", Lockout::Revoked, 0, ENTRIES_MAX),
-            ("m", Lockout::Authentic("no".to_owned()), ENTRIES_MAX, ENTRIES_MAX),
+            ("m", Lockout::Authentic("no".to_owned()), ENTRIES_MAX, ENTRIES_MAX - 1),
         ] {
-            (0..2000).for_each(|n| lockouts.record(&state, Key::new(DATAPLANE, mesh, &n.to_string()), &lockout));
+            for pause in [Duration::ZERO, PERSISTENT_AFTER] {
+                tokio::time::advance(pause).await;
+                (0..2000).for_each(|n| lockouts.record(&state, Key::new(DATAPLANE, mesh, &n.to_string()), &lockout));
+            }
             let items = lockouts.report(|_| false);
             let count = |is_warning| items.iter().filter(|item| item.reason.is_warning() == is_warning).count();
             assert_eq!((count(false), count(true)), (errors, warnings), "{lockout:?}");
         }
+        lockouts.record(&state, Key::new(DATAPLANE, "m", "web"), &Lockout::Anonymous("no"));
         assert_eq!(lockouts.report(|key| key.kind == DATAPLANE).len(), 1);
         tokio::time::advance(FORGET_AFTER).await;
         assert_eq!(lockouts.report(|_| false), []);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_duplicate_is_reported_only_if_it_keeps_trying() {
-        let lockouts = Lockouts::default();
+    async fn a_duplicate_or_a_machine_that_has_left_is_reported_only_if_it_keeps_trying() {
         let duplicate = Lockout::Duplicate { connected: "10.0.0.1".to_owned(), other: "10.0.0.2".to_owned() };
-        for (pause_s, reported) in [(0, 0), (30, 0), (3600, 0), (40, 1)] {
-            tokio::time::advance(Duration::from_secs(pause_s)).await;
-            lockouts.record(&State::new(), Key::new(DATAPLANE, "m", "web"), &duplicate);
-            assert_eq!(lockouts.report(|_| true).len(), reported, "{pause_s}");
+        for (lockout, is_online) in [(duplicate, true), (Lockout::Revoked, false)] {
+            let lockouts = Lockouts::default();
+            for (pause_s, reported) in [(0, 0), (30, 0), (3600, 0), (40, 1)] {
+                tokio::time::advance(Duration::from_secs(pause_s)).await;
+                lockouts.record(&State::new(), Key::new(DATAPLANE, "m", "web"), &lockout);
+                assert_eq!(lockouts.report(|_| is_online).len(), reported, "{lockout} {pause_s}");
+            }
         }
     }
 }

@@ -147,6 +147,29 @@ impl TargetCalls {
         CallTally::unpack(&self.total)
     }
 
+    /// Separates the calls to the addresses for which `find` returns something; it may edit them. The other calls lose their addresses, and are `None`
+    /// if there are none.
+    pub fn split_by_address<T>(
+        &self,
+        mut find: impl FnMut(SocketAddr, &mut CallTally) -> Option<T>,
+    ) -> (Vec<(T, Self)>, Option<Self>) {
+        let mut samples = Vec::from_iter(self.read_samples());
+        let mut rest = self.read_total();
+        let mut parts = Vec::new();
+        for (address, tally) in sum_endpoints(std::iter::once(&self.endpoints[..])) {
+            let mut edited = tally.clone();
+            let Some(found) = find(address, &mut edited) else { continue };
+            rest.subtract(&tally);
+            let own = Vec::from_iter(samples.extract_if(.., |sample| sample.address.parse() == Ok(address)));
+            parts.push((found, Self::new(self.side(), self.port.clone(), [(Some(address), edited)], &own)));
+        }
+        if parts.is_empty() {
+            return (parts, Some(Self { endpoints: Vec::new(), ..self.clone() }));
+        }
+        let has_calls = rest.counters().iter().any(|count| *count > 0) || rest.failed(|_| true) > 0.0;
+        (parts, has_calls.then(|| Self::new(self.side(), self.port.clone(), [(None, rest)], &samples)))
+    }
+
     /// Adds the requests of one route, such as `GET /orders/*`. They are a part of the total.
     pub fn add_route(&mut self, route: &str, tally: &CallTally) {
         push_item(&mut self.routes, route.as_bytes());
@@ -230,5 +253,31 @@ impl FailureSample {
             text.chars().take(TEXT_LEN_MAX).map(|letter| if is_printable(letter) { letter } else { '_' }).collect()
         });
         Self { cause: self.cause().into(), address, method, path, status: self.status, detail }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_split_gives_each_call_and_sample_to_one_part() {
+        let [instance, outside] = [1, 2].map(|host| SocketAddr::from(([10, 0, 0, host], 80)));
+        let tally = |connections| CallTally { connections, ..CallTally::default() };
+        let sample = FailureSample { address: instance.to_string(), ..FailureSample::default() };
+        let calls = [(Some(instance), tally(1)), (Some(outside), tally(2)), (None, tally(4))];
+        let describe =
+            |it: &TargetCalls| (it.read_total().connections, it.read_samples().count(), it.endpoints.is_empty());
+        for (count, expected_rest) in [(1, None), (3, Some((6, 0, true)))] {
+            let all = TargetCalls::new(
+                CallSide::Passthrough,
+                String::new(),
+                calls[..count].to_vec(),
+                std::slice::from_ref(&sample),
+            );
+            let (parts, rest) = all.split_by_address(|address, _| (address == instance).then_some(()));
+            assert_eq!(Vec::from_iter(parts.iter().map(|((), part)| describe(part))), [(1, 1, false)]);
+            assert_eq!(rest.as_ref().map(describe), expected_rest);
+        }
     }
 }

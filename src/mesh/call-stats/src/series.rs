@@ -40,7 +40,8 @@ pub enum SeriesSubject {
     Sent,
     /// All, as instances or zone egresses saw them.
     Received,
-    /// Those of one workload. If a route led them here, also the port that it called.
+    /// Those of one workload. If a route led them here, also the port that it called; for calls to the address of an instance, that
+    /// host of the passthrough.
     Caller(Arc<CallingWorkload>, Option<Arc<ReportedPort>>),
     /// Those of one Dataplane of a workload, from a report in which most of them failed, until they work again.
     FailingCaller(Arc<CallingWorkload>, Arc<str>),

@@ -3,6 +3,7 @@
 //!
 //! Flags take precedence over environment variables, environment variables over files, and files over the defaults.
 
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 use model::input::{self, Successors};
@@ -12,6 +13,11 @@ use serde_json::{Value, json};
 
 /// Prefix of environment variables.
 const ENV_PREFIX: &str = "KUMA_TRANSPARENT_PROXY_";
+
+/// The address from which a proxy connects to its own workload. The rules do not redirect such connections.
+pub const fn proxy_source(is_ipv6: bool) -> IpAddr {
+    if is_ipv6 { IpAddr::V6(Ipv6Addr::from_bits(6)) } else { IpAddr::V4(Ipv4Addr::new(127, 0, 0, 6)) }
+}
 
 /// Settings that cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -133,10 +133,8 @@ impl<'a> StageCalls<'a> {
                 idle.extend(&self.list_workloads(reach) - &active);
             }
         }
-        let more =
-            idle.len().checked_sub(IDLE_NAMED_MAX).filter(|more| *more > 0).map(|more| format!(" and {more} more"));
-        let named = Vec::from_iter(idle.into_iter().take(IDLE_NAMED_MAX)).join(", ");
-        let line = || format!("workloads without such calls in the last hour: {named}{}", more.unwrap_or_default());
+        let named = model::names::list_first(idle, IDLE_NAMED_MAX);
+        let line = || format!("workloads without such calls in the last hour: {named}");
         untested.names.extend((!named.is_empty()).then(line));
         untested
     }

@@ -333,7 +333,10 @@ impl Proxy {
             let dns = self.dns.as_ref().map(|(_, records)| records.clone());
             let publish_names =
                 Box::new(move |known: &KnownInstances| dns.iter().for_each(|dns| dns.replace_instances(&known.names)));
-            let requester = RedirectRequester { file, ports, table: addresses.subscribe(), failures, publish_names };
+            let calls = self.calls.clone();
+            let report_unreachable = Box::new(move |instance| calls.add_unreachable(instance));
+            let table = addresses.subscribe();
+            let requester = RedirectRequester { file, ports, table, failures, report_unreachable, publish_names };
             components.add_serving("redirect-requester", |stop| requester.run(stop));
         }
         let delay = ShutdownDelay::default();

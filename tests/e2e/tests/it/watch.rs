@@ -131,7 +131,9 @@ async fn replicas_on_kubernetes_do_not_share_revisions() -> Result<()> {
     cluster.request(Method::DELETE, "/apis/kuma.io/v1alpha1/meshes/shop", &Value::Null).await?;
     control_plane.start_again().await?;
     assert_eq!(open(&control_plane, &path).await?.status(), 410);
-    prints(&kumactl, "only their result is shown. Watching again. DELETED shop").await
+    // The control plane may have annotated the default mesh in the meantime, which the new list shows too.
+    prints(&kumactl, "only their result is shown. Watching again.").await?;
+    prints(&kumactl, "DELETED shop").await
 }
 
 #[tokio::test]

@@ -66,14 +66,20 @@ async fn a_zone_with_a_wrong_token_is_told_so_and_connects_with_the_right_one() 
 }
 
 #[tokio::test]
+async fn the_quickstart_shows_one_zone_to_its_end() -> Result<()> {
+    let steps = [
+        "without a permission: 403",
+        "with a permission: 200",
+        "through the gateway edge",
+        "kumactl check finds it",
+        "the typo was never stored",
+    ];
+    run_quickstart(&[], &steps).await
+}
+
+#[tokio::test]
 async fn the_quickstart_shows_two_zones_to_its_end() -> Result<()> {
-    let sandbox = Sandbox::new().await?;
-    let mut quickstart = Command::new(sandbox.bin("quickstart"));
-    quickstart.args(["--zones", "2", "--once"]).stdin(Stdio::null()).kill_on_drop(true);
-    let output = tokio::time::timeout(QUICKSTART_LIMIT, quickstart.output()).await.context("it does not end")??;
-    let shown = String::from_utf8_lossy(&output.stdout);
-    ensure!(output.status.success(), "{shown}{}", String::from_utf8_lossy(&output.stderr));
-    for step in [
+    let steps = [
         "holds in both",
         "orders in west saw",
         "No: zone west cannot be lost",
@@ -81,8 +87,19 @@ async fn the_quickstart_shows_two_zones_to_its_end() -> Result<()> {
         "starts from its replica",
         "none failed",
         "zone west: online",
-        "every trace is removed",
-    ] {
+    ];
+    run_quickstart(&["--zones", "2"], &steps).await
+}
+
+/// Fails unless the quickstart prints these steps, and cleans up.
+async fn run_quickstart(flags: &[&str], steps: &[&str]) -> Result<()> {
+    let sandbox = Sandbox::new().await?;
+    let mut quickstart = Command::new(sandbox.bin("quickstart"));
+    quickstart.args(flags).arg("--once").stdin(Stdio::null()).kill_on_drop(true);
+    let output = tokio::time::timeout(QUICKSTART_LIMIT, quickstart.output()).await.context("it does not end")??;
+    let shown = String::from_utf8_lossy(&output.stdout);
+    ensure!(output.status.success(), "{shown}{}", String::from_utf8_lossy(&output.stderr));
+    for step in steps.iter().chain(&["every trace is removed"]) {
         ensure!(shown.contains(step), "{step:?} is missing:\n{shown}");
     }
     Ok(())

@@ -9,7 +9,8 @@ use crate::sources::{SOURCE_DIRECTORIES, files_in, read, root, rust_files, shown
 const PAGE_LEN_MAX: usize = 15 << 10;
 
 /// Documents that name tests, and how many at least.
-const DOCUMENTS: [(&str, usize); 2] = [("docs/develop/xds.md", 30), ("docs/develop/security-rules.md", 30)];
+const DOCUMENTS: [(&str, usize); 3] =
+    [("docs/develop/xds.md", 30), ("docs/develop/security-rules.md", 30), ("docs/develop/release.md", 20)];
 
 #[test]
 fn tests_that_documents_name_exist() {

@@ -10,6 +10,8 @@ use crate::timeline::UptimeSeconds;
 
 /// A known caller is reported at most this often.
 const REFRESH_S: u32 = 60;
+/// The same for a caller without mTLS. An operator waits for these calls to end before turning on strict mTLS.
+const PLAINTEXT_REFRESH_S: u32 = 15;
 /// Each new stream gets the callers of this time again, because a replica can fail before it stores them.
 const REPEAT_S: u32 = 24 * 3600;
 /// Limits for each port.
@@ -30,6 +32,7 @@ pub struct CallerLog {
 struct Activity {
     last_call: UptimeSeconds,
     open_connections: u32,
+    has_identity: bool,
     /// When the current stream was last told.
     reported: Option<UptimeSeconds>,
 }
@@ -37,7 +40,8 @@ struct Activity {
 impl Activity {
     fn find_due_time(&self) -> Option<UptimeSeconds> {
         let Some(reported) = self.reported else { return Some(0) };
-        (self.open_connections > 0 || self.last_call > reported).then_some(reported + REFRESH_S)
+        let refresh_s = if self.has_identity { REFRESH_S } else { PLAINTEXT_REFRESH_S };
+        (self.open_connections > 0 || self.last_call > reported).then_some(reported + refresh_s)
     }
 }
 
@@ -54,7 +58,8 @@ impl CallerLog {
             self.has_dropped |= is_identity;
             return;
         }
-        let Activity { last_call, open_connections, .. } = callers.entry(caller.to_owned()).or_default();
+        let Activity { last_call, open_connections, .. } =
+            callers.entry(caller.to_owned()).or_insert(Activity { has_identity: is_identity, ..Activity::default() });
         *last_call = now;
         match line.event {
             Event::ConnectionOpened => *open_connections += 1,

@@ -224,15 +224,15 @@ impl CallCollector {
     }
 
     fn count_at(&mut self, target: &str, side: CallSide, host: &str, change: impl FnOnce(&mut CallTally)) {
-        // An outside host can have any number of addresses. Its samples name those that fail.
-        let host = if side == CallSide::Passthrough { "" } else { host };
         if let Some(tally) = self.targets.get_mut(target).and_then(|target| target.peers.get_mut(host)) {
             return change(tally);
         }
         self.peers = self.peers.saturating_add(1);
         let target = self.targets.entry(target.to_owned()).or_default();
         target.side = side;
-        change(target.peers.entry(if self.peers > PEERS_MAX { "" } else { host }.to_owned()).or_default());
+        // Outside hosts can have any number of addresses, which must leave room for the endpoints of services.
+        let peers_max = if side == CallSide::Passthrough { PEERS_MAX / 2 } else { PEERS_MAX };
+        change(target.peers.entry(if self.peers > peers_max { "" } else { host }.to_owned()).or_default());
     }
 
     /// Notes a DNS query of the application. `name` is in lower case, without a final dot.
@@ -255,6 +255,13 @@ impl CallCollector {
             detail: detail.to_owned(),
             ..FailureSample::default()
         });
+    }
+
+    /// Notes a failed attempt of `kuma-dp` itself to connect to an instance. It counts in [`CallTally::failed_connects`] of the passthrough.
+    pub fn add_unreachable(&mut self, now: UptimeSeconds, instance: SocketAddr) {
+        let address = instance.to_string();
+        let target = name_outside_target(&self.hosts.name_host(now, &address));
+        self.count_at(&target, CallSide::Passthrough, &address, |tally| tally.failed_connects += 1);
     }
 
     /// Whether [`Self::sample_connections`] has work.

@@ -36,6 +36,9 @@ pub struct ReportingProxy {
 pub enum CallRole {
     /// It made them; to this other port, if a route has led them here.
     Caller(Option<Arc<ReportedPort>>),
+    /// It made them to the address of an instance, which is this host of the passthrough. Such calls are TCP connections, so they are
+    /// no part of the total of a port whose callers count requests.
+    DirectCaller { host: Arc<ReportedPort>, is_tcp_port: bool },
     /// It received them.
     Server,
 }
@@ -81,19 +84,21 @@ impl TrafficTable {
         if role == CallRole::Server {
             self.add_routes(now, port, &mut stored, calls);
         }
+        let is_in_total = !matches!(role, CallRole::DirectCaller { is_tcp_port: false, .. });
+        let list_for_caller = |routed_from: Option<Arc<ReportedPort>>| {
+            let alone = SeriesSubject::FailingCaller(Arc::clone(&proxy.workload), Arc::clone(&proxy.name));
+            let is_failing = failed_share > 0.5 || stored.series.contains_key(&alone);
+            let staged =
+                proxy.is_staged.then(|| SeriesSubject::StagedCaller(Arc::clone(&proxy.workload), routed_from.clone()));
+            let workload = SeriesSubject::Caller(Arc::clone(&proxy.workload), routed_from);
+            [is_in_total.then_some(SeriesSubject::Sent), Some(workload), is_failing.then_some(alone), staged]
+        };
         let subjects = match role {
             CallRole::Server => {
                 [Some(SeriesSubject::Received), Some(SeriesSubject::Instance(Arc::clone(&proxy.name))), None, None]
             }
-            CallRole::Caller(routed_from) => {
-                let alone = SeriesSubject::FailingCaller(Arc::clone(&proxy.workload), Arc::clone(&proxy.name));
-                let is_failing = failed_share > 0.5 || stored.series.contains_key(&alone);
-                let staged = proxy
-                    .is_staged
-                    .then(|| SeriesSubject::StagedCaller(Arc::clone(&proxy.workload), routed_from.clone()));
-                let workload = SeriesSubject::Caller(Arc::clone(&proxy.workload), routed_from);
-                [Some(SeriesSubject::Sent), Some(workload), is_failing.then_some(alone), staged]
-            }
+            CallRole::Caller(routed_from) => list_for_caller(routed_from),
+            CallRole::DirectCaller { host, .. } => list_for_caller(Some(host)),
         };
         subjects.into_iter().flatten().for_each(|subject| self.add_tally(now, port, &mut stored, subject, &total));
         // An instance cannot speak for other endpoints.

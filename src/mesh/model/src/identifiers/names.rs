@@ -20,6 +20,16 @@ const RESOURCE_NAME: &str = "invalid characters. A lowercase RFC 1123 subdomain 
 const MESH_FIELD: &str =
     "invalid characters. Valid characters are numbers, lowercase latin letters and '-', '_', '.' symbols.";
 
+/// Lists the first `listed_max` names for a message, and counts the others: `a, b and 3 more`. Empty without names.
+pub fn list_first(names: impl IntoIterator<Item = impl ToString>, listed_max: usize) -> String {
+    let mut names = names.into_iter();
+    let listed = Vec::from_iter(names.by_ref().take(listed_max).map(|name| name.to_string())).join(", ");
+    match names.count() {
+        0 => listed,
+        more => format!("{listed} and {more} more"),
+    }
+}
+
 fn is_lower_alnum(byte: u8) -> bool {
     byte.is_ascii_lowercase() || byte.is_ascii_digit()
 }
@@ -236,6 +246,12 @@ mod tests {
             assert!(is_like_synced(expected) && !is_like_synced(name), "{expected}");
         }
         assert_eq!(synced_name("m", &"a".repeat(300), &[]).len(), DNS_NAME_LEN_MAX);
+    }
+
+    #[test]
+    fn a_list_counts_the_names_that_it_omits() {
+        let lists = [0, 2, 3].map(|count| list_first(["a", "b", "c"].iter().take(count), 2));
+        assert_eq!(lists, ["", "a, b", "a, b and 1 more"]);
     }
 
     #[test]

@@ -40,6 +40,11 @@ pub struct MeshExternalService {
 }
 
 impl MeshExternalService {
+    /// Whether the MeshGateway with this name calls the endpoints without a zone egress.
+    pub fn is_direct_for(&self, gateway: &str) -> bool {
+        self.direct_gateways.iter().any(|name| name == gateway)
+    }
+
     /// Where it runs; empty when an extension provides that.
     pub fn endpoints(&self) -> &[ExternalEndpoint] {
         self.endpoints.as_deref().unwrap_or(&[])

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 pub use self::acme::{AcmeIssuer, MeshGatewayStatus};
+pub use self::rules::SHUTDOWN_DELAY_MAX;
 use super::data_source::NamedSecret;
 use super::duration::GoDuration;
 use super::proto_json::is_default;

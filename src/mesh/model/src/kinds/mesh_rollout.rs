@@ -27,6 +27,7 @@ pub use self::strategy::{BadStageSize, RolloutStage, RolloutStrategy, StageSize,
 pub use self::versions::{
     PolicyBaseline, PolicyVersion, StagedPolicy, UnstagedPolicy, is_same_for_proxies, list_changes,
 };
+pub use self::weights::list_route_backends;
 use super::registered::{SpecType, with_status};
 use crate::codec::Codec;
 use crate::kri::display_name;
@@ -200,11 +201,7 @@ pub fn name_rollout(rollout: &MeshRollout, now: Timestamp) -> String {
 
 /// The first of some policies, and the number of the others.
 pub fn name_policies<'a>(policies: impl IntoIterator<Item = &'a RolloutPolicy>) -> String {
-    let mut names = policies.into_iter().map(|policy| format!("{} {}", policy.kind, policy.name));
-    match (names.next().unwrap_or_default(), names.count()) {
-        (first, 0) => first,
-        (first, more) => format!("{first} and {more} more"),
-    }
+    crate::names::list_first(policies.into_iter().map(|policy| format!("{} {}", policy.kind, policy.name)), 1)
 }
 
 /// Why resources of a kind cannot be staged, with the remedy; `None` if they can.

@@ -243,6 +243,10 @@ impl SpecType for MeshService {
     fn warnings(&self, document: &Document<'_>) -> Vec<String> {
         let mut warnings = destination_ports::warnings(registry::MESH_SERVICE, document);
         if self.selector.dataplane_ref.is_some() || self.selector.dataplane_labels.is_some() {
+            let unserved = self.ports.iter().enumerate().filter(|(_, port)| port.target_port.is_none());
+            warnings.extend(unserved.map(|(i, MeshServicePort { port, .. })| {
+                format!("spec.ports[{i}].targetPort is missing, so no instance gets the calls to port {port}: set it to the port of the inbound")
+            }));
             return warnings;
         }
         let display_name = document.labels.get(labels::DISPLAY_NAME).map_or(document.name, String::as_str);

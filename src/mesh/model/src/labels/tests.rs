@@ -136,7 +136,9 @@ proptest! {
         let kind = registry::MESH_TIMEOUT;
         let spec = spec(kind, json!({}));
         let subject = LabelSubject::new(kind, &spec, "m", "n");
-        let once = compute(&given.into_iter().collect(), &subject, &site).expect("no roles");
+        // The API refuses another origin before it computes the labels.
+        let given = given.into_iter().map(|(key, value)| if key == ORIGIN { (key, site.origin().to_owned()) } else { (key, value) });
+        let once = compute(&given.collect(), &subject, &site).expect("no roles");
         prop_assert_eq!(compute(&once, &subject, &site).expect("no roles"), once);
     }
 }

@@ -126,7 +126,7 @@ fn a_plaintext_caller_with_a_dataplane_is_named_only_while_it_bypasses_its_proxy
     ask(&permissive, |facts| {
         let caller = facts.view.dataplane("web-1").unwrap();
         let joined = u32::try_from(caller.resource.meta.creation_time.as_second()).unwrap();
-        for (last_call, now, is_named) in [(0, 10, false), (20, 30, true), (20, 300, false)] {
+        for (last_call, now, is_named) in [(0, 10, false), (15, 30, false), (25, 30, true), (25, 300, false)] {
             let mut history = CallerHistory::default();
             let port = facts.view.dataplane("api-2").unwrap().identify_port(inbound_port());
             history.add(port, caller.spec.address().to_owned(), joined + last_call);

@@ -93,8 +93,8 @@ impl TrafficFacts<'_> {
         cited
     }
 
-    /// The times of the changes of policies that can have stopped the calls of a workload that still runs. A route is no such
-    /// change: it moves calls to another backend on purpose.
+    /// The times of the changes of policies that can have stopped the calls of a workload that still runs. There are none if a
+    /// route changed at that time too, because a route moves calls to another backend on purpose.
     pub(super) fn list_stopping_changes(
         &self,
         port: &ReportedPort,
@@ -106,11 +106,15 @@ impl TrafficFacts<'_> {
         let can_stop = |change: &&RecentChange| {
             call_stats::can_stop_calls(self.clock.to_table_time(change.time), last_report)
                 && change.revert_time.is_none()
-                && change.versions.first().is_some_and(|policy| !ROUTES.contains(&policy.key.kind))
+                && !change.versions.is_empty()
                 && !path.callers.is_empty()
                 && path.is_reached_by(change)
         };
-        changes.iter().filter(can_stop).map(|change| self.clock.to_table_time(change.time)).collect()
+        let stopping = Vec::from_iter(changes.iter().filter(can_stop));
+        if stopping.iter().flat_map(|change| &change.versions).any(|policy| ROUTES.contains(&policy.key.kind)) {
+            return Vec::new();
+        }
+        stopping.iter().map(|change| self.clock.to_table_time(change.time)).collect()
     }
 
     /// If none of `series` has a caller, all callers of the port count.

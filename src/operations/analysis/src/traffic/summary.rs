@@ -95,7 +95,11 @@ impl TrafficFacts<'_> {
         let all = self.ports.iter().flat_map(|(port, facts)| facts.series.iter().map(move |series| (&**port, series)));
         all.filter_map(|(port, series)| {
             let SeriesSubject::Caller(workload, routed_from) = &series.subject else { return None };
-            Some((series, &**workload, [routed_from.as_deref().unwrap_or(port), port]))
+            Some((
+                series,
+                &**workload,
+                [routed_from.as_deref().filter(|it| it.service != PASSTHROUGH).unwrap_or(port), port],
+            ))
         })
     }
 

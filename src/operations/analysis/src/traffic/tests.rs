@@ -1,9 +1,10 @@
 //! Reported calls, and what is said about them.
 
+mod changes;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api_types::RecentChange;
 use call_stats::FailureCause::{self, *};
 use call_stats::*;
 use model::{Resource, Timestamp};
@@ -107,6 +108,8 @@ fn ask_about<T>(reported: Vec<(Arc<str>, PortSnapshot)>, question: impl Fn(&Traf
         resource(&json!({"type": "MeshGateway", "name": "edge", "labels": {"kuma.io/zone": "east"},
             "spec": {"conf": {"listeners": [{"port": 80, "protocol": "HTTP"}]}}})),
         instance("web-1", "10.0.0.3"),
+        instance("app-1", "10.0.0.4"),
+        instance("app-2", "10.0.0.5"),
         selecting("orders"),
     ];
     let directory = MeshDirectory::new(None, resources.iter());
@@ -182,6 +185,24 @@ fn problems_name_their_place() {
           RefusedByProxy | 100% of the calls from web@west to orders:80 fail (120 of the last 120): a proxy refuses the request itself
           TlsHandshakeFailed | 100% of the calls to stock:80 fail (120 of the last 120): the TLS handshake fails
     "#]].assert_eq(&found);
+}
+
+#[test]
+fn a_caller_is_named_only_if_its_own_link_is_broken() {
+    let stopped = ("orders-1", [good(), CallTally::default()]);
+    for (flows, is_named) in [
+        (vec![breaks("app-2>orders", NoConnection), stays("orders-1", good())], true),
+        (vec![breaks("app-2>orders", NoConnection), stopped], false),
+        (
+            vec![breaks("app-1>orders", NoConnection), breaks("app-2>orders", NoConnection), stays("orders-1", good())],
+            false,
+        ),
+        (vec![breaks("app-2>orders", ApplicationError), stays("orders-1", good())], false),
+    ] {
+        let found = ask(&flows, diagnose);
+        assert!(!found.is_empty() && found.contains("Caller:") == is_named, "{found}");
+        assert_eq!(found.contains("Caller: only app-2 (1 of 2)"), is_named, "{found}");
+    }
 }
 
 #[test]
@@ -297,43 +318,6 @@ fn retries_do_not_count_against_the_instance_that_got_the_last_attempt() {
     assert!(rows[0].traffic.calls() > 0.0 && rows[0].traffic.retries == 0.0, "{rows:?}");
 }
 
-fn change_at(age_s: u32, versions: Vec<Arc<Resource>>) -> RecentChange {
-    let time = Timestamp::from_second((NOW - age_s).into()).unwrap();
-    let change = RecentChange::new(time, String::new(), (&versions[0].key).into());
-    RecentChange { versions, revision: Some(1), ..change }
-}
-
-#[test]
-fn a_change_is_cited_only_if_it_reached_the_proxies() {
-    let timeout = |caller: &str, service: &str| {
-        let to = json!({"targetRef": {"kind": "MeshService", "labels": {"kuma.io/display-name": service}}, "default": {"idleTimeout": "1s"}});
-        let spec = json!({"targetRef": {"kind": "Dataplane", "labels": {"app": caller}}, "to": [to]});
-        resource(&json!({"type": "MeshTimeout", "name": "t", "spec": spec}))
-    };
-    for (cause, versions, is_cited) in [
-        (Denied, vec![deny_at("orders")], true),
-        (Denied, vec![deny_at("polls")], false),
-        (Denied, vec![deny_at("web")], false),
-        (Denied, vec![deny_at("orders"), deny_at("polls")], true),
-        (Timeout, vec![timeout("web", "orders")], true),
-        (Timeout, vec![timeout("web", "polls")], false),
-        (Timeout, vec![timeout("batch", "orders")], false),
-        (NoInstance, vec![selecting("orders")], true),
-        (NoInstance, vec![selecting("polls")], false),
-    ] {
-        let changes = [change_at(60, versions)];
-        let flows = [breaks("web-1>orders", cause), breaks("orders-1", cause)];
-        let problem = ask(&flows, |facts| facts.describe_problem(&facts.find_problems(&[])[0], &changes));
-        assert_eq!(problem.details.iter().any(|it| it.label == "Change"), is_cited, "{changes:?}");
-        let command = &problem.details.last().unwrap().text;
-        assert_eq!(
-            command.starts_with("kumactl rollback meshtrafficpermission "),
-            is_cited && cause == Denied,
-            "{command}"
-        );
-    }
-}
-
 #[test]
 fn quiet_failures_are_errors_only_if_a_working_application_cannot_cause_them() {
     let answered = |status, requests| {
@@ -378,29 +362,6 @@ fn quiet_failures_are_errors_only_if_a_working_application_cannot_cause_them() {
           ServerStalled | calls from web to orders:80 have had no byte from the server for over 10s
     "#]]
     .assert_eq(&found);
-}
-
-#[test]
-fn steady_calls_that_stop_are_a_warning_only_after_a_change_that_reached_their_caller() {
-    let scope = |app: &str| {
-        let spec = json!({"targetRef": {"kind": "Dataplane", "labels": {"app": app}}, "default": {}});
-        resource(&json!({"type": "MeshScope", "name": "scope", "spec": spec}))
-    };
-    for (changes, expected) in [
-        (vec![change_at(45, vec![scope("web")])], vec!["CallsStopped"]),
-        (vec![change_at(45, vec![scope("batch")])], vec![]),
-        (vec![change_at(200, vec![scope("web")])], vec![]),
-    ] {
-        let flows = [stays("web-1>orders", good())];
-        let mut reported = report(&flows, NOW - 100);
-        let later = report(&flows, NOW - 40);
-        for ((_, timeline), (_, rest)) in reported[0].1.series.iter_mut().zip(&later[0].1.series) {
-            *timeline = rest.with_past(timeline);
-        }
-        let codes =
-            ask_about(reported, |facts| Vec::from_iter(facts.find_problems(&changes).iter().map(|it| it.code.name)));
-        assert_eq!(codes, expected);
-    }
 }
 
 #[test]
@@ -468,29 +429,5 @@ fn a_failing_authorizer_is_reported_once_even_for_a_small_route() {
             found.contains("AuthorizationUnavailable") && found.contains(part) && found.lines().count() == 1,
             "{found}"
         );
-    }
-}
-
-#[test]
-fn denials_are_not_blamed_on_their_fix() {
-    for (delay_s, is_allowed, is_reverted, cited) in [
-        (4, false, false, "first"),
-        (-1, true, false, "first"),
-        (-1, false, false, "second"),
-        (-1, true, true, "second"),
-    ] {
-        let problem = ask(&[breaks("web-1>orders", Denied)], |facts| {
-            let mut problem = facts.find_problems(&[]).remove(0);
-            if is_allowed {
-                facts.add_explanation(&mut problem, &explain_call(&[]));
-            }
-            let changes = [("second", delay_s), ("first", -4)].map(|(name, delay_s)| {
-                let time = Timestamp::from_second(i64::from(problem.episode.since) + delay_s).unwrap();
-                let change = RecentChange::new(time, name.to_owned(), (&deny_at("orders").key).into());
-                RecentChange { revert_time: (is_reverted && name == "second").then_some(time), ..change }
-            });
-            facts.describe_problem(&problem, &changes)
-        });
-        assert!(problem.details.iter().any(|it| it.label == "Change" && it.text.starts_with(cited)), "{problem:?}");
     }
 }

@@ -5,8 +5,11 @@ use std::sync::Arc;
 
 use api_types::checks::codes;
 use api_types::{EndpointRole, ProblemDetail, ProblemScope, RecentChange, TrafficProblem, TrafficService};
-use call_stats::FailureCause::{AuthorizationSkipped, Blocked, ClientError, Denied};
-use call_stats::{FailureSample, PASSTHROUGH, PENDING_INTERVAL_S, SeriesSubject, StatusClass, Symptom, UnixSeconds};
+use call_stats::FailureCause::{AuthorizationSkipped, Blocked, ClientError, Denied, NoConnection, Tls};
+use call_stats::{
+    FailureSample, PASSTHROUGH, PENDING_INTERVAL_S, REPORT_INTERVAL_MAX_S, SeriesSubject, StatusClass, Symptom,
+    UnixSeconds,
+};
 use model::Kri;
 use model::registry::MESH_MULTI_ZONE_SERVICE;
 
@@ -44,6 +47,7 @@ impl TrafficFacts<'_> {
             && problem.series.iter().all(|it| it.subject.route().is_none());
         let facts = [
             ("Cause", root_cause.as_ref().map(|root| format!("it depends on {}", root.display_name))),
+            ("Caller", self.describe_isolated_callers(problem)),
             ("Where", self.describe_place(problem)),
             ("Host", join(hosts.into_iter()).filter(|_| problem.code == codes::NAME_NOT_RESOLVED)),
             ("Routes", join(list_failing_routes(problem).map(ToString::to_string)).filter(|_| shows_routes)),
@@ -142,6 +146,29 @@ impl TrafficFacts<'_> {
             EndpointRole::ZoneIngress => format!("the ingress {name} of zone {zone}"),
             EndpointRole::Address => name.clone(),
         }
+    }
+
+    /// Names the proxies that cannot reach a service which still gets other calls, unless they are all proxies of their workloads.
+    fn describe_isolated_callers(&self, CallProblem { port, episode, series, .. }: &CallProblem<'_>) -> Option<String> {
+        if !matches!(episode.symptom, Symptom::Failing(NoConnection | Tls)) {
+            return None;
+        }
+        // The first report after the start can still have calls from before it.
+        let start = episode.since + REPORT_INTERVAL_MAX_S;
+        let mut at_servers = self.list_serving(port).into_iter().flat_map(|(_, facts)| &facts.series);
+        let is_served = at_servers.any(|it| {
+            let received = it.timeline.sum_since(start);
+            it.subject == SeriesSubject::Received && received.activity() > received.failed(|_| true)
+        });
+        let workloads = BTreeSet::from_iter(series.iter().filter_map(|it| Some((&*it.zone, it.subject.workload()?))));
+        let failing = Vec::from_iter(self.ports[*port].series.iter().filter_map(|it| {
+            let SeriesSubject::FailingCaller(workload, proxy) = &it.subject else { return None };
+            workloads.contains(&(&*it.zone, &**workload)).then(|| self.directory.qualify(proxy, &it.zone))
+        }));
+        let count = failing.len();
+        let total: usize = workloads.iter().map(|(zone, it)| self.directory.list_workload(zone, &it.name).len()).sum();
+        let names = join(failing.into_iter()).filter(|_| is_served && count < total)?;
+        Some(format!("only {names} ({count} of {total}); the service still gets other calls"))
     }
 
     /// A zone ingress or egress is named only if no server behind it has the symptom.
@@ -244,8 +271,6 @@ fn describe_sample(
 
 /// The first few of some names; `None` without any.
 fn join(names: impl Iterator<Item = String>) -> Option<String> {
-    let names = Vec::from_iter(BTreeSet::from_iter(names));
-    let (first, more) = names.split_at(names.len().min(LISTED_MAX));
-    let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
-    (!first.is_empty()).then(|| first.join(", ") + &more)
+    let names = BTreeSet::from_iter(names);
+    (!names.is_empty()).then(|| model::names::list_first(names, LISTED_MAX))
 }

@@ -58,10 +58,7 @@ impl Inspector {
             }
         }
         for ((service, zone, why), callers) in refused {
-            let named = Vec::from_iter(callers.iter().take(CALLERS_MAX).map(String::as_str)).join(", ");
-            let more =
-                callers.len().checked_sub(CALLERS_MAX).filter(|more| *more > 0).map(|more| format!(" and {more} more"));
-            let callers = named + &more.unwrap_or_default();
+            let callers = model::names::list_first(callers, CALLERS_MAX);
             let message =
                 format!("in mesh {mesh}, the calls from {callers} to {service} would fail in zone {zone}: {why}");
             items.push((codes::STANDBY_DENIES, build_item("", message)));

@@ -83,6 +83,7 @@ fn calls_must_be_worse_than_before_and_than_elsewhere() {
         ("the only caller", [good(), bad(), none()]),
         ("nothing to compare with", [none(), bad(), none()]),
         ("slow", [good(), calls(100, 2, 900), good()]),
+        ("slow, but the others fail", [good(), calls(100, 2, 900), bad()]),
         ("hanging", [good(), CallTally { waiting: 20, ..none() }, good()]),
         ("404", [good(), CallTally { client_errors: 98, ..good() }, good()]),
         ("three of three", [good(), calls(3, 3, 5), good()]),
@@ -108,6 +109,7 @@ fn calls_must_be_worse_than_before_and_than_elsewhere() {
         the only caller: 100% of the calls from web to orders:80 fail (timeout): 100 of 100, against 2% before
         nothing to compare with: 100% of the calls from web to orders:80 fail (timeout): 100 of 100, against 5% tolerated
         slow: 100% of the calls from web to orders:80 are slow (over 106ms): 98 of 98, against 0% before and 0% at other proxies
+        slow, but the others fail: 98 calls speak for it
         hanging: 100% of the calls from web to orders:80 wait for a response: 20 of 20, against 0% before and 0% at other proxies
         404: 98% of the calls from web to orders:80 get a client error: 98 of 100, against 0% before and 0% at other proxies
         three of three: doubt

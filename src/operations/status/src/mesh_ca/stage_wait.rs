@@ -99,11 +99,8 @@ impl StageWait {
             TrustStage::Issuing => "the old CA stays trusted until all proxies have new certificates",
             TrustStage::Removing => "some proxies may still trust the old CA",
         };
-        let names: Vec<_> = obstacles.iter().take(NAMES_MAX).map(|obstacle| obstacle.text.as_str()).collect();
-        let mut message = format!("{what}; waiting for {}", names.join(", "));
-        if obstacles.len() > NAMES_MAX {
-            message += &format!(" and {} more", obstacles.len() - NAMES_MAX);
-        }
+        let names = model::names::list_first(obstacles.iter().map(|obstacle| &obstacle.text), NAMES_MAX);
+        let mut message = format!("{what}; waiting for {names}");
         if !skips && obstacles.iter().any(|obstacle| obstacle.can_skip) {
             let mesh = &trust.key.mesh;
             message += &format!(". To continue anyway: kumactl rotate mesh-ca -m {mesh} --resume --skip-unreachable");

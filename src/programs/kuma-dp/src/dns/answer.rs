@@ -1,7 +1,7 @@
 //! What is answered from the table.
 
 use hickory_proto::op::{Message, MessageType, ResponseCode};
-use hickory_proto::rr::{RData, Record, RecordType};
+use hickory_proto::rr::{Name, RData, Record, RecordType};
 
 use super::records::Records;
 
@@ -22,10 +22,15 @@ pub(crate) fn read_query(message: &[u8]) -> Option<Message> {
 
 /// The answer to `query` when its first question is about a name in the table. Such a name has addresses only:
 /// a question for anything else, or for the other family, is answered without records, which tells clients
-/// that the name exists.
+/// that the name exists. A reverse lookup of the proxy's own source address finds no name.
 pub(crate) fn from_table(query: &Message, records: &Records) -> Option<Message> {
     let question = query.queries.first()?;
     let name = question.name();
+    // Servers such as MariaDB look up the address of each client, and wait for a name server that does not answer.
+    let sources = [false, true].map(transparent_proxy::proxy_source);
+    if question.query_type() == RecordType::PTR && sources.into_iter().any(|source| Name::from(source) == *name) {
+        return Some(reply(query, ResponseCode::NXDomain));
+    }
     let addresses = records.lookup(&name.to_ascii())?;
     let data: Vec<RData> = match question.query_type() {
         RecordType::A => addresses.v4.iter().map(|ip| RData::A((*ip).into())).collect(),

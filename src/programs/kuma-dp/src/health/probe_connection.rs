@@ -1,7 +1,7 @@
 //! Connections for probes. Anonymous clients can repeat a probe, and must not use up the local ports of the Pod.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -39,7 +39,7 @@ impl Dialer {
 
     pub(crate) async fn connect(&self, port: u16) -> io::Result<Connection> {
         let workload = SocketAddr::new(self.address, port);
-        let source = if workload.is_ipv6() { Ipv6Addr::from(6).into() } else { Ipv4Addr::new(127, 0, 0, 6).into() };
+        let source = transparent_proxy::proxy_source(workload.is_ipv6());
         let socket = if workload.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
         match Arc::clone(&self.kept_ports).try_acquire_owned() {
             Ok(port) => drop(tokio::spawn(tokio::time::sleep(PORT_KEPT).map(|()| drop(port)))),
@@ -85,7 +85,7 @@ mod tests {
     #[tokio::test]
     async fn a_flood_of_probes_keeps_few_ports() {
         let workload = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (dialer, address) = (Dialer::new(Ipv4Addr::LOCALHOST.into()), workload.local_addr().unwrap());
+        let (dialer, address) = (Dialer::new(std::net::Ipv4Addr::LOCALHOST.into()), workload.local_addr().unwrap());
         for probe in 0..KEPT_PORTS_MAX + 2 {
             let mut connection = dialer.connect(address.port()).await.unwrap();
             let (mut accepted, _) = workload.accept().await.unwrap();

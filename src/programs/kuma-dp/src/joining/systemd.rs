@@ -28,6 +28,8 @@ const UNIT: &str = concat!(
 );
 /// Sorts before the `override.conf` of `systemctl edit`. `deploy/packages/services.sh` finds joined proxies by it.
 const DROP_IN: &str = "10-join.conf";
+/// The time that systemd gives a gateway to drain, after its `shutdownDelay`.
+const GATEWAY_DRAIN_ALLOWANCE: Duration = Duration::from_mins(2);
 
 /// The unit of a state directory. It may not exist.
 pub(super) struct SystemdUnit {
@@ -156,8 +158,8 @@ pub(super) fn drop_in(
         optional.push_str("AmbientCapabilities=CAP_NET_BIND_SERVICE\n");
     }
     if proxy.grant.gateway().is_some() {
-        // The longest `shutdownDelay`, and the drain that follows it.
-        optional.push_str("TimeoutStopSec=12min\n");
+        let timeout = model::kinds::mesh_gateway::SHUTDOWN_DELAY_MAX + GATEWAY_DRAIN_ALLOWANCE;
+        optional += &format!("TimeoutStopSec={}\n", timeout.as_secs());
     }
     if proxy.flags.preserve_source_address {
         optional.push_str("CapabilityBoundingSet=CAP_NET_RAW\nAmbientCapabilities=CAP_NET_RAW\n");

@@ -1,6 +1,5 @@
 //! Asks Envoy and the workloads for their metrics.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,9 +25,6 @@ pub(super) const WORKLOAD_MAX: Limits = Limits { bytes: 32 << 20, lines: 200_000
 const FORMATS: &str = "text/plain;version=0.0.4;q=0.9,application/openmetrics-text;version=1.0.0;q=0.8,*/*;q=0.1";
 /// Envoy reports these labels as empty where they do not apply, because it starts much faster then (`feature-drop-empty-tags`).
 const OPTIONAL_TAGS: [&str; 2] = ["listener", "worker"];
-/// The source that transparent proxying does not redirect.
-const UNREDIRECTED: (IpAddr, IpAddr) =
-    (IpAddr::V4(Ipv4Addr::new(127, 0, 0, 6)), IpAddr::V6(Ipv6Addr::new(0, 0, 0, 0, 0, 0, 0, 6)));
 
 /// Collects the metrics of the proxy and its workload.
 #[derive(Debug)]
@@ -60,7 +56,7 @@ impl Scraper {
             .redirect(crate::http::redirects_within_server())
             .timeout(TARGET_TIMEOUT);
         if is_redirected {
-            builder = builder.local_address(if is_ipv6(address) { UNREDIRECTED.1 } else { UNREDIRECTED.0 });
+            builder = builder.local_address(transparent_proxy::proxy_source(is_ipv6(address)));
         }
         let applications = builder.build().context("could not make an HTTP client for metrics")?;
         let (address, version) = (address.to_owned(), version.to_owned());

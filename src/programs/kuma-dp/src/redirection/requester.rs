@@ -2,7 +2,7 @@
 //!
 //! Envoy accepts a redirected connection before it connects to the instance. A client with several hosts, such as
 //! `psql -h db1,db2`, would therefore never try the second one. So once a call has failed, the kernel refuses further calls to
-//! that instance, until it accepts connections again.
+//! that instance, until it accepts connections again. Envoy does not see those calls, so the failed attempts are reported instead.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -35,6 +35,8 @@ pub(crate) struct RedirectRequester {
     pub(crate) table: watch::Receiver<Option<KnownInstances>>,
     /// The addresses to which Envoy's passthrough could not connect.
     pub(crate) failures: mpsc::Receiver<SocketAddr>,
+    /// Reports a failed attempt to connect to an instance.
+    pub(crate) report_unreachable: Box<dyn Fn(SocketAddr) + Send>,
     /// Gives the names of the instances to the DNS server.
     pub(crate) publish_names: Box<dyn Fn(&KnownInstances) + Send>,
 }
@@ -74,6 +76,7 @@ impl RedirectRequester {
                 Some((instance, is_reachable)) = attempts.next() => {
                     let is_down = !is_reachable && request.instances.contains(&instance);
                     if is_down {
+                        (self.report_unreachable)(instance);
                         attempts.push(try_connect(instance, RETRY_PAUSE));
                     } else {
                         suspects.remove(&instance);

@@ -63,6 +63,14 @@ impl CallRecorder {
         });
     }
 
+    /// Notes a failed attempt to connect to an instance, while the kernel refuses the calls to it.
+    pub(crate) fn add_unreachable(&self, instance: SocketAddr) {
+        self.unreported.send_if_modified(|unreported| {
+            unreported.calls.add_unreachable(self.read_clock(), instance);
+            unreported.note_first_call()
+        });
+    }
+
     /// Notes that Envoy refuses connections for lack of memory.
     pub(crate) fn add_overload(&self) {
         self.unreported.send_if_modified(|unreported| {

@@ -62,10 +62,7 @@ fn report(conversion: &Conversion) {
         warnings.entry((warning.field.clone(), warning.message.clone())).or_default().push(&warning.resource);
     }
     for ((field, message), resources) in warnings {
-        let resource = match resources.split_at_checked(NAMED_MAX) {
-            Some((named, others @ [_, ..])) => format!("{} and {} more", named.join(", "), others.len()),
-            _ => resources.join(", "),
-        };
+        let resource = model::names::list_first(resources, NAMED_MAX);
         eprintln!("Warning: {}", ConversionNotice { resource, field, message });
     }
     for (difference, places) in &conversion.accepted {

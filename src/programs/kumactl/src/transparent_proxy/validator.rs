@@ -22,11 +22,11 @@ const UNUSED_PORT: u16 = 20_599;
 pub(crate) fn validate(flags: &ValidatorFlags) -> Result<()> {
     let (families, port) = flags.settle(super::install::read)?;
     super::node_network::refuse(None)?;
-    check(Ipv4Addr::LOCALHOST.into(), Ipv4Addr::new(127, 0, 0, 6).into(), port)?;
+    check(Ipv4Addr::LOCALHOST.into(), transparent_proxy::proxy_source(false), port)?;
     match families {
         FamilyMode::Ipv4 => {}
         FamilyMode::Dualstack if iptables::has_ipv6() => {
-            check(Ipv6Addr::LOCALHOST.into(), Ipv6Addr::new(0, 0, 0, 0, 0, 0, 0, 6).into(), port)?;
+            check(Ipv6Addr::LOCALHOST.into(), transparent_proxy::proxy_source(true), port)?;
         }
         FamilyMode::Dualstack => println!("there is no IPv6 address, IPv6 is not checked"),
     }

@@ -167,6 +167,7 @@ fn a_running_fleet_joins_one_machine_at_a_time_and_ends_with_strict_mtls() {
     until("strangers are refused", || CALLS[1..].iter().all(|(_, call)| stranger.run(call).code != 0));
     wait_until_healthy(&fleet);
     assert_eq!(CALLS.map(|(name, _)| list_failures(&app, name)), [[""; 0]; 3]);
+    assert_prints(&cp, "kumactl top service db", &["app default db:5432"]);
 
     for host in &HOSTS {
         restart(&fleet, host);
@@ -187,6 +188,10 @@ fn a_running_fleet_joins_one_machine_at_a_time_and_ends_with_strict_mtls() {
         assert_eq!(app.run(&format!("curl -sfm5 {url}/version")).code, 0, "{url}");
         assert_ne!(stranger.run(&format!("curl -sfm5 {url}/version")).code, 0, "{url}");
     }
+
+    // After the first failure, the kernel refuses these calls, so Envoy does not see them.
+    fleet.cut("app", "web");
+    assert_prints(&cp, "kumactl check", &["error CannotConnect", "of the calls from app to web:80 fail"]);
 }
 
 /// Both the service of the role and the application's list of hosts lead to the new primary.

@@ -175,7 +175,6 @@ fn refused_calls(calls: &[OutsideCall<'_>], refused: &[(&ServicePortView, u16)])
             targets.insert(*target);
         }
     }
-    let named = objects.iter().take(NAMES_MAX).map(|(kind, name)| format!("{} {name}", kind.name()));
-    let more = (objects.len() > NAMES_MAX).then(|| format!("and {} more", objects.len() - NAMES_MAX));
-    (named.chain(more).collect::<Vec<_>>().join(", "), targets)
+    let names = objects.iter().map(|(kind, name)| format!("{} {name}", kind.name()));
+    (model::names::list_first(names, NAMES_MAX), targets)
 }

@@ -12,7 +12,8 @@ use crate::labels;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-const SHUTDOWN_DELAY_MAX: Duration = Duration::from_mins(10);
+/// The longest `shutdownDelay`.
+pub const SHUTDOWN_DELAY_MAX: Duration = Duration::from_mins(10);
 
 impl SpecType for MeshGateway {
     derive_schema!(MeshGateway);

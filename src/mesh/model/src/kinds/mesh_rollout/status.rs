@@ -147,11 +147,10 @@ impl StageMembers {
 impl std::fmt::Display for StageMembers {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         const NAMED_MAX: usize = 3;
-        let named = Vec::from_iter(self.proxies.iter().take(NAMED_MAX).map(String::as_str)).join(", ");
-        match self.proxies.len().saturating_sub(NAMED_MAX) {
-            _ if self.all => f.write_str("all proxies"),
-            0 => f.write_str(&named),
-            more => write!(f, "{named} and {more} more"),
+        if self.all {
+            f.write_str("all proxies")
+        } else {
+            f.write_str(&crate::names::list_first(&self.proxies, NAMED_MAX))
         }
     }
 }

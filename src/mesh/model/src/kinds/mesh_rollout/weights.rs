@@ -40,8 +40,7 @@ impl MeshRollout {
     /// Returns the number of rules that divide their calls between this backend and others.
     fn set_weight(&mut self, backend: &str, percent: u8) -> usize {
         let specs = self.policies.iter_mut().filter_map(|policy| policy.spec.as_mut());
-        let rules = specs.flat_map(|spec| list_items(spec, "/to")).flat_map(|item| list_items(item, "/rules"));
-        rules.map(|rule| usize::from(divide_calls(list_items(rule, "/default/backendRefs"), backend, percent))).sum()
+        specs.flat_map(list_route_backends).map(|backends| usize::from(divide_calls(backends, backend, percent))).sum()
     }
 
     pub(super) fn check_backend(&self) -> Violations {
@@ -87,8 +86,14 @@ impl RolloutPolicy {
     }
 }
 
-fn list_items<'a>(value: &'a mut Value, pointer: &str) -> &'a mut [Value] {
-    value.pointer_mut(pointer).and_then(Value::as_array_mut).map_or(&mut [], Vec::as_mut_slice)
+/// The `backendRefs` of each rule in the spec of a MeshHTTPRoute or MeshTCPRoute. They stay JSON, so that an edit keeps all other fields
+/// as they were written.
+pub fn list_route_backends(spec: &mut Value) -> impl Iterator<Item = &mut Vec<Value>> {
+    fn find_list<'a>(value: &'a mut Value, pointer: &str) -> Option<&'a mut Vec<Value>> {
+        value.pointer_mut(pointer)?.as_array_mut()
+    }
+    let rules = find_list(spec, "/to").into_iter().flatten().filter_map(|item| find_list(item, "/rules")).flatten();
+    rules.filter_map(|rule| find_list(rule, "/default/backendRefs"))
 }
 
 /// Gives `backend` its percentage. The other backends share the rest by their own weights, or equally if all of these are 0.

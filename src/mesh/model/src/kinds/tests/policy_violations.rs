@@ -424,6 +424,15 @@ fn permissions_have_no_empty_matches() {
 }
 
 #[test]
+fn a_port_of_a_service_without_a_target_port_gets_a_warning() {
+    let codec = &crate::registry::MESH_SERVICE.codec;
+    let ports = json!([{"port": 80, "targetPort": 8080}, {"port": 81}]);
+    let spec = codec.admit(json!({"selector": {"dataplaneRef": {"name": "a"}}, "ports": ports})).unwrap();
+    let warnings = (codec.warn)(&crate::Document { mesh: "m", name: "s", labels: &crate::Labels::new(), spec: &spec });
+    assert!(matches!(&warnings[..], [only] if only.starts_with("spec.ports[1].targetPort is missing")), "{warnings:?}");
+}
+
+#[test]
 fn hidden_expressions_and_ignored_ciphers_get_a_warning() {
     use crate::kinds::registered::SpecType;
     use crate::kinds::{mesh_http_route::MeshHttpRoute, mesh_tls::MeshTls};

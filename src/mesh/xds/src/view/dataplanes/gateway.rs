@@ -143,7 +143,7 @@ impl MeshView {
     pub fn find_direct_service(&self, port: &Kri, gateway: &str) -> Option<(&Resource, &MeshExternalService)> {
         let resource = self.resource(&self.destination(port)?.key)?;
         let spec = resource.spec::<MeshExternalService>()?;
-        spec.direct_gateways.iter().any(|name| name == gateway).then_some((resource, spec))
+        spec.is_direct_for(gateway).then_some((resource, spec))
     }
 
     /// Whether the route of a gateway names a service that selects this proxy.

@@ -97,10 +97,5 @@ fn report_machines(view: &MeshView, service: &Destination) -> Option<Fault> {
 /// Names the first few addresses; `None` if there are none.
 fn describe_addresses(addresses: &BTreeSet<&str>) -> Option<String> {
     const NAMED_MAX: usize = 5;
-    let named = Vec::from_iter(addresses.iter().copied().take(NAMED_MAX)).join(", ");
-    match addresses.len() {
-        0 => None,
-        1..=NAMED_MAX => Some(named),
-        count => Some(format!("{named} and {} more", count - NAMED_MAX)),
-    }
+    (!addresses.is_empty()).then(|| model::names::list_first(addresses, NAMED_MAX))
 }

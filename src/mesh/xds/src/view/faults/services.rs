@@ -49,10 +49,9 @@ pub(super) fn check(view: &MeshView, services: &[&Arc<Destination>], found: &mut
                     report(MissingSecret, &format!("spec.tls: the Secret {name:?} does not exist or cannot be used"));
                 }
                 let has_egress = view.zone_egresses.iter().any(|egress| egress.spiffe_id.is_some());
-                let is_direct = |gateway: &str| spec.direct_gateways.iter().any(|name| name == gateway);
                 let routes = view.policies.routes_to(&service.labels).filter(|route| route.spec.is_gateway_route);
                 let indirect =
-                    routes.filter_map(|route| route.spec.target_ref.label(GATEWAY)).find(|it| !is_direct(it));
+                    routes.filter_map(|route| route.spec.target_ref.label(GATEWAY)).find(|it| !spec.is_direct_for(it));
                 match indirect {
                     _ if has_egress || view.dataplanes().next().is_none() => {}
                     Some(gateway) => report(

@@ -10,6 +10,7 @@ use policy::backend::list_in_policy;
 use policy::target_ref::service_kind;
 
 use super::Fold;
+use crate::policies::destinations::Destinations;
 use crate::view::{Destination, Details, GatewayEntry, MeshView};
 
 impl Fold<'_> {
@@ -60,6 +61,6 @@ impl Fold<'_> {
 }
 
 fn with_members<'a>(view: &'a MeshView, destination: &'a Destination) -> impl Iterator<Item = &'a Destination> {
-    let members = if let Details::MultiZone(members) = &destination.details { &members[..] } else { &[] };
+    let members = view.list_members(&destination.kri);
     members.iter().filter_map(|kri| view.destinations.by_kri(kri)).map(|member| &**member).chain([destination])
 }

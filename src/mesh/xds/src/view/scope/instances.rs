@@ -1,7 +1,8 @@
 //! The instances that a proxy can call by their addresses: all, or those of the services in its scope.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
@@ -13,7 +14,7 @@ use super::groups::Group;
 use crate::policies::instance_addresses::table::{MeshedInstance, MeshedPorts, SHARDS, collect_ids, shard_of};
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::view::identities::has_provider;
-use crate::view::{DataplaneEntry, Destination, Details, MeshView, Touched};
+use crate::view::{DataplaneEntry, Destination, Details, MeshView, Port, Touched};
 
 /// All instances that accept mTLS.
 #[derive(Clone, Debug, Default)]
@@ -103,6 +104,23 @@ impl MeshView {
         let table = has_table.then(|| self.reachable_instances(caller, policy::Shadow::Excluded))?;
         let mut groups = table.shards[shard_of(address)].0.chunk_by(|a, b| a.address == b.address);
         collect_ids(groups.find(|group| group[0].address == address)?, port)
+    }
+
+    /// The port of the service whose instance has an inbound with mTLS at this address, and whether that inbound is ready. Of several
+    /// services, it is the one with the name of the workload.
+    pub fn find_service_at(&self, address: SocketAddr) -> Option<(&Destination, &Port, bool)> {
+        let in_shard = self.instances.by_shard[shard_of(address.ip())].by_dataplane.iter();
+        let mut owners = Vec::from_iter(in_shard.filter(|(_, entry)| entry.instance.address == address.ip()));
+        // Of two Pods with one address, the older one has released it.
+        owners.sort_by_key(|(_, entry)| Reverse(entry.creation_time));
+        owners.into_iter().find_map(|(name, _)| {
+            let entry = self.dataplane(name)?;
+            let workload = entry.labels.get(model::labels::WORKLOAD).map(String::as_str);
+            let inbound = entry.spec.inbounds().iter().find(|it| it.port == u32::from(address.port()))?;
+            let served = self.list_served_ports(entry).into_iter().filter(|(.., port)| *port == inbound.port);
+            let (service, port, _) = served.min_by_key(|(service, ..)| workload != Some(&*service.kri.name))?;
+            Some((service, port, inbound.is_ready()))
+        })
     }
 
     pub(super) fn table_of_all_instances(&self) -> Arc<AddressTable> {
@@ -199,8 +217,20 @@ pub(super) fn update(dataplanes: &BTreeSet<Arc<str>>, before: &MeshView, view: &
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test_mesh::{World, dataplane, identity, trust};
+    use crate::test_mesh::{World, dataplane, identity, service, trust};
     use crate::view::ViewSettings;
+
+    #[test]
+    fn an_address_belongs_to_the_service_with_the_name_of_its_workload() {
+        let services = [service("all", "db", "241.0.0.1"), service("db", "db", "241.0.0.2")];
+        let all = [&services[..], &[dataplane("db", "10.0.0.1"), identity(), trust("ca")]].concat();
+        let world = World::with_settings(&all, ViewSettings::default());
+        for (address, expected) in [("10.0.0.1:8080", Some(("db", 80))), ("10.0.0.1:80", None), ("10.0.0.2:8080", None)]
+        {
+            let found = world.view.find_service_at(address.parse().unwrap());
+            assert_eq!(found.map(|(service, port, _)| (&*service.kri.name, port.number)), expected, "{address}");
+        }
+    }
 
     #[test]
     fn a_pod_that_moves_rebuilds_two_shards() {

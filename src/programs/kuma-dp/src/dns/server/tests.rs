@@ -60,6 +60,19 @@ async fn names_of_the_mesh_are_answered_and_others_forwarded() {
 }
 
 #[tokio::test]
+async fn the_address_of_the_proxy_is_not_looked_up_at_the_name_server() {
+    let server = start(nobody()).await;
+    let of_ipv6 = format!("6.{}ip6.arpa.", "0.".repeat(31));
+    for (name, code) in [
+        ("6.0.0.127.in-addr.arpa.", ResponseCode::NXDomain),
+        (&of_ipv6, ResponseCode::NXDomain),
+        ("6.0.0.10.in-addr.arpa.", ResponseCode::ServFail),
+    ] {
+        assert_eq!(ask(server, name, RecordType::PTR).await.metadata.response_code, code, "{name}");
+    }
+}
+
+#[tokio::test]
 async fn a_taken_port_is_named() {
     let taken = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = taken.local_addr().unwrap();

@@ -70,7 +70,9 @@ async fn wait_until_ready(instance: &InstanceFlags, client: &Client) -> Result<(
             return Ok(());
         }
         if Instant::now() >= deadline {
-            let problem = format!("{name} is not drained, but after {:?} it still gets no calls", instance.timeout);
+            let is_faulty = matches!(proxy.status, ProxyHealth::Faulty | ProxyHealth::Rejecting);
+            let state = if is_faulty { "its proxy still has a fault" } else { "it still gets no calls" };
+            let problem = format!("{name} is not drained, but after {:?} {state}", instance.timeout);
             return Err(NotEverywhere::Late(format!("{problem}: {}", proxy.message)).into());
         }
         if proxy.message != shown {

@@ -1,9 +1,11 @@
 //! `kumactl rollout canary`: a rollout of the routes that move the calls of a service to another one.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context, Result, bail, ensure};
 use api_types::WriteRequest;
 use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy};
-use model::labels::{DISPLAY_NAME, NAMESPACE};
+use model::labels::{DISPLAY_NAME, NAMESPACE, ZONE};
 use model::registry::{MESH_HTTP_ROUTE, MESH_SERVICE, MESH_TCP_ROUTE};
 use model::{Kind, Labels};
 use serde::Deserialize;
@@ -11,13 +13,15 @@ use serde_json::{Value, json};
 
 use super::gateway_routes::GatewayRoutes;
 use super::manifest::{Form, print_rollout};
-use super::neighbors::Neighbors;
+use super::neighbors::{Neighbors, StoredRoutes};
 use crate::cli::CanaryFlags;
 use crate::client::{Client, ServerSettings};
 use crate::commands::write::send;
 use crate::output::clean;
 use crate::pages::{self, List};
-use crate::resources::{item_path, list_path};
+use crate::resources::list_path;
+
+const FOR_ONE_ZONE: &str = "To release in one zone, run this command on the control plane of that zone (docs/tasks/canary.md#release-in-one-zone)";
 
 #[derive(Deserialize)]
 struct Service {
@@ -51,10 +55,13 @@ impl ServicePort {
 pub(super) struct Backend {
     pub(super) name: String,
     pub(super) ports: Vec<ServicePort>,
+    /// The zones that have a service with this name.
+    pub(super) zones: BTreeSet<String>,
 }
 
 impl Backend {
     async fn fetch(name: &str, mesh: &str, client: &Client) -> Result<Self> {
+        ensure!(!name.contains('@'), "name the service {name:?} without its zone. {FOR_ONE_ZONE}");
         let path = format!("{}?filter[labels.{DISPLAY_NAME}]={name}", list_path(MESH_SERVICE, mesh));
         let services = pages::all(client, &path).await?.decode::<List<Service>>()?.items;
         let Some(first) = services.first() else {
@@ -65,7 +72,20 @@ impl Backend {
             is_unique,
             "several namespaces have a service {name:?}: write its route, and apply it with --stages and --backend"
         );
-        Ok(Self { name: name.to_owned(), ports: first.spec.ports.clone() })
+        let zones = services.iter().filter_map(|it| it.labels.get(ZONE).cloned()).collect();
+        Ok(Self { name: name.to_owned(), ports: first.spec.ports.clone(), zones })
+    }
+
+    /// A route from the global control plane moves the calls in each zone to the backend of that zone.
+    fn require_in_zones_of(&self, service: &Self) -> Result<()> {
+        let missing = Vec::from_iter(service.zones.difference(&self.zones).map(String::as_str)).join(", ");
+        ensure!(
+            missing.is_empty(),
+            "{} does not run in each zone of {}: start it in {missing}. {FOR_ONE_ZONE}",
+            self.name,
+            service.name
+        );
+        Ok(())
     }
 
     /// The port of this service for the calls to `called`: the one with the same number or name, or else its only one.
@@ -90,11 +110,16 @@ pub(super) async fn run(flags: &CanaryFlags, client: &Client) -> Result<()> {
     let name = format!("{}-canary", flags.service);
     let strategy = flags.to_strategy()?;
     let service = Backend::fetch(&flags.service, mesh, client).await?;
-    let current = find_current_backend(mesh, &name, client).await?.unwrap_or_else(|| flags.service.clone());
+    let stored = StoredRoutes::fetch(mesh, client).await?;
+    let settings = ServerSettings::fetch(client).await?;
+    let current = stored.find_current_backend(&name).unwrap_or(&flags.service).to_owned();
     ensure!(current != flags.to, "{} already gets the calls to {}", flags.to, flags.service);
     let backends = [Backend::fetch(&current, mesh, client).await?, Backend::fetch(&flags.to, mesh, client).await?];
-    let Neighbors { matches, warnings } = Neighbors::fetch(flags, &name, &current, client).await?;
-    let gateways = GatewayRoutes::fetch(flags, &backends, client).await?;
+    if settings.is_global() {
+        backends[1].require_in_zones_of(&service)?;
+    }
+    let Neighbors { matches, warnings } = Neighbors::fetch(flags, &name, &current, &stored, client).await?;
+    let gateways = GatewayRoutes::plan(flags, &backends, stored, &settings)?;
     warnings.iter().chain(&gateways.warnings).for_each(|warning| eprintln!("Warning: {}", clean(warning)));
     let routes = build_routes(&service, &backends, matches)?;
     if flags.manifest {
@@ -106,7 +131,7 @@ pub(super) async fn run(flags: &CanaryFlags, client: &Client) -> Result<()> {
         };
         let rollout =
             MeshRollout { policies: routes.into_iter().map(to_policy).collect(), strategy, ..MeshRollout::default() };
-        let is_kubernetes = ServerSettings::fetch(client).await?.system_namespace().is_some();
+        let is_kubernetes = settings.system_namespace().is_some();
         print_rollout(&rollout, mesh, if is_kubernetes { Form::Kubernetes(None) } else { Form::Universal });
         return Ok(());
     }
@@ -118,20 +143,6 @@ pub(super) async fn run(flags: &CanaryFlags, client: &Client) -> Result<()> {
         ..WriteRequest::default()
     };
     send::follow_rollout(&send::write(&request, "", &[], client).await?, flags.detach, None, client).await
-}
-
-/// The backend that an earlier canary has given the calls.
-async fn find_current_backend(mesh: &str, route: &str, client: &Client) -> Result<Option<String>> {
-    for kind in [MESH_HTTP_ROUTE, MESH_TCP_ROUTE] {
-        let answer = client.send(reqwest::Method::GET, &item_path(kind, mesh, route), None).await?;
-        if answer.status != 404 {
-            let stored: Value = answer.json()?.decode()?;
-            let backends = stored.pointer("/spec/to/0/rules/0/default/backendRefs").and_then(Value::as_array);
-            let heaviest = backends.into_iter().flatten().max_by_key(|it| it["weight"].as_u64().unwrap_or(1));
-            return Ok(heaviest.and_then(|it| it["labels"][DISPLAY_NAME].as_str()).map(str::to_owned));
-        }
-    }
-    Ok(None)
 }
 
 /// The specs of the routes that give the second backend all calls. The first one stays in them for the stages.
@@ -165,4 +176,22 @@ fn build_routes(
         routes.extend((!items.is_empty()).then(|| (kind, json!({"to": items}))));
     }
     Ok(routes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_new_version_must_run_in_each_zone_of_the_service() {
+        let backend = |name: &str, zones: &[&str]| Backend {
+            name: name.to_owned(),
+            ports: Vec::new(),
+            zones: zones.iter().map(ToString::to_string).collect(),
+        };
+        let [in_both, in_east] = [backend("v1", &["east", "west"]), backend("v2", &["east"])];
+        assert!(in_both.require_in_zones_of(&in_east).is_ok());
+        let refusal = in_east.require_in_zones_of(&in_both).unwrap_err().to_string();
+        assert!(refusal.starts_with("v2 does not run in each zone of v1: start it in west."), "{refusal}");
+    }
 }

@@ -1,14 +1,15 @@
 //! Moves the routes of gateways with a canary. A gateway calls the backends of its own routes, so the route of the service does not apply to it.
 
 use anyhow::Result;
+use model::kinds::mesh_rollout::list_route_backends;
 use model::labels::{APPLY_SET, COMPUTED, DISPLAY_NAME, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE};
 use model::registry::{MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_SERVICE, MESH_TCP_ROUTE};
 use serde_json::{Value, json};
 
 use super::canary::Backend;
-use super::neighbors::{StoredPolicy, fetch_policies, is_named};
+use super::neighbors::{StoredPolicy, StoredRoutes, is_named};
 use crate::cli::CanaryFlags;
-use crate::client::{Client, ServerSettings};
+use crate::client::ServerSettings;
 
 /// The routes of gateways that call the current backend of a canary.
 #[derive(Default)]
@@ -20,14 +21,18 @@ pub(super) struct GatewayRoutes {
 }
 
 impl GatewayRoutes {
-    pub(super) async fn fetch(flags: &CanaryFlags, backends: &[Backend; 2], client: &Client) -> Result<Self> {
+    pub(super) fn plan(
+        flags: &CanaryFlags,
+        backends: &[Backend; 2],
+        routes: StoredRoutes,
+        settings: &ServerSettings,
+    ) -> Result<Self> {
         let [current, new] = backends.each_ref().map(|backend| &backend.name);
-        let other_origin = if ServerSettings::fetch(client).await?.is_global() { ORIGIN_ZONE } else { ORIGIN_GLOBAL };
+        let other_origin = if settings.is_global() { ORIGIN_ZONE } else { ORIGIN_GLOBAL };
         let mut found = Self::default();
-        for kind in [MESH_HTTP_ROUTE, MESH_TCP_ROUTE] {
-            let routes = fetch_policies(kind, &flags.mesh, client).await?.into_iter();
+        for (kind, routes) in [(MESH_HTTP_ROUTE, routes.http), (MESH_TCP_ROUTE, routes.tcp)] {
             for StoredPolicy { name, mut labels, mut spec } in
-                routes.filter(|route| route.spec["targetRef"]["kind"] == MESH_GATEWAY.name)
+                routes.into_iter().filter(|route| route.spec["targetRef"]["kind"] == MESH_GATEWAY.name)
             {
                 let is_managed_elsewhere = flags.manifest
                     || labels.contains_key(APPLY_SET)
@@ -38,7 +43,9 @@ impl GatewayRoutes {
                         json!({"type": kind.name, "mesh": flags.mesh, "name": name, "labels": labels, "spec": spec});
                     found.documents.push(document);
                 }
-                if list_backends(&mut spec).flatten().any(|backend| gets_calls(backend) && is_service(backend, current))
+                if list_route_backends(&mut spec)
+                    .flatten()
+                    .any(|backend| gets_calls(backend) && is_service(backend, current))
                 {
                     found.warnings.push(format!(
                         "the gateway's {kind} {name} still sends calls to {current}. Before you stop {current}, add {new} to that \
@@ -54,7 +61,7 @@ impl GatewayRoutes {
 /// Gives the second backend all calls of the rules that call only the first one. Returns whether there is such a rule.
 fn move_calls(spec: &mut Value, [current, new]: &[Backend; 2]) -> Result<bool> {
     let mut has_moved = false;
-    for backends in list_backends(spec) {
+    for backends in list_route_backends(spec) {
         let called = Vec::from_iter(backends.iter().filter(|backend| gets_calls(backend)));
         let [previous] = called[..] else { continue };
         if !is_service(previous, &current.name) {
@@ -72,15 +79,6 @@ fn move_calls(spec: &mut Value, [current, new]: &[Backend; 2]) -> Result<bool> {
         has_moved = true;
     }
     Ok(has_moved)
-}
-
-/// The `backendRefs` of each rule.
-fn list_backends(spec: &mut Value) -> impl Iterator<Item = &mut Vec<Value>> {
-    fn list<'a>(value: &'a mut Value, pointer: &str) -> Option<&'a mut Vec<Value>> {
-        value.pointer_mut(pointer)?.as_array_mut()
-    }
-    let rules = list(spec, "/to").into_iter().flatten().filter_map(|item| list(item, "/rules")).flatten();
-    rules.filter_map(|rule| list(rule, "/default/backendRefs"))
 }
 
 fn gets_calls(backend: &Value) -> bool {
@@ -102,6 +100,7 @@ mod tests {
         let versions = [("v1", 80), ("v2", 81)].map(|(name, port)| Backend {
             name: name.to_owned(),
             ports: serde_json::from_value(json!([{"port": port}])).unwrap(),
+            zones: [].into(),
         });
         for (backends, moves) in [
             (vec![backend("v1", 80, 1)], true),

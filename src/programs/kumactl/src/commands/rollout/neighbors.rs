@@ -2,7 +2,9 @@
 
 use anyhow::Result;
 use model::labels::DISPLAY_NAME;
-use model::registry::{MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE, MESH_LOAD_BALANCING_STRATEGY};
+use model::registry::{
+    MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE, MESH_LOAD_BALANCING_STRATEGY, MESH_TCP_ROUTE,
+};
 use model::{Kind, Labels};
 use serde::Deserialize;
 use serde_json::Value;
@@ -20,7 +22,28 @@ pub(super) struct StoredPolicy {
     pub(super) spec: Value,
 }
 
-pub(super) async fn fetch_policies(kind: Kind, mesh: &str, client: &Client) -> Result<Vec<StoredPolicy>> {
+/// The routes of a mesh.
+pub(super) struct StoredRoutes {
+    pub(super) http: Vec<StoredPolicy>,
+    pub(super) tcp: Vec<StoredPolicy>,
+}
+
+impl StoredRoutes {
+    pub(super) async fn fetch(mesh: &str, client: &Client) -> Result<Self> {
+        let http = fetch_policies(MESH_HTTP_ROUTE, mesh, client).await?;
+        let tcp = fetch_policies(MESH_TCP_ROUTE, mesh, client).await?;
+        Ok(Self { http, tcp })
+    }
+
+    /// The backend that an earlier canary has given the calls, with its route of this name.
+    pub(super) fn find_current_backend(&self, name: &str) -> Option<&str> {
+        let route = self.http.iter().chain(&self.tcp).find(|route| route.name == name)?;
+        let backends = list(route.spec.pointer("/to/0/rules/0/default/backendRefs")?);
+        backends.max_by_key(|it| it["weight"].as_u64().unwrap_or(1))?["labels"][DISPLAY_NAME].as_str()
+    }
+}
+
+async fn fetch_policies(kind: Kind, mesh: &str, client: &Client) -> Result<Vec<StoredPolicy>> {
     Ok(pages::all(client, &list_path(kind, mesh)).await?.decode::<List<StoredPolicy>>()?.items)
 }
 
@@ -39,10 +62,15 @@ pub(super) struct Neighbors {
 
 impl Neighbors {
     /// `own` is the name of the route of the canary, and `current` is the backend that gets the calls now.
-    pub(super) async fn fetch(flags: &CanaryFlags, own: &str, current: &str, client: &Client) -> Result<Self> {
-        let read = |kind| fetch_policies(kind, &flags.mesh, client);
+    pub(super) async fn fetch(
+        flags: &CanaryFlags,
+        own: &str,
+        current: &str,
+        routes: &StoredRoutes,
+        client: &Client,
+    ) -> Result<Self> {
         let mut found = Self::default();
-        for route in read(MESH_HTTP_ROUTE).await?.iter().filter(|route| route.name != own) {
+        for route in routes.http.iter().filter(|route| route.name != own) {
             let rules = Vec::from_iter(route.list_items_for(&flags.service).flat_map(|item| list(&item["rules"])));
             let list_backends = |rule: &Value| Vec::from_iter(list(&rule["default"]["backendRefs"]).cloned());
             let is_redirect =
@@ -57,7 +85,7 @@ impl Neighbors {
             }
         }
         for kind in [MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_LOAD_BALANCING_STRATEGY] {
-            let policies = read(kind).await?;
+            let policies = fetch_policies(kind, &flags.mesh, client).await?;
             let find = |service| policies.iter().find(|policy| policy.list_items_for(service).next().is_some());
             if let Some(StoredPolicy { name, .. }) = find(current).filter(|_| find(&flags.to).is_none()) {
                 found
