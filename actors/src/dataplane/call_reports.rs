@@ -18,7 +18,6 @@ use model::{Key, Kri, Timestamp};
 use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Port, name_workload};
 
-use super::direct_calls::{CalledInstances, InstancePort};
 use crate::admission::Admitted;
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
@@ -62,7 +61,6 @@ pub(super) struct CallReports {
     /// where the Dataplane stays in the store and already shows that the proxy is offline.
     last_report: Option<UnixSeconds>,
     is_end_announced: bool,
-    called_instances: CalledInstances,
 }
 
 impl CallReports {
@@ -88,7 +86,6 @@ impl CallReports {
             requested: None,
             last_report: None,
             is_end_announced: false,
-            called_instances: CalledInstances::default(),
         }
     }
 
@@ -175,7 +172,6 @@ impl CallReports {
             self.last_report = (!view.is_pod(own)).then_some(now);
         }
         self.record_callers(now, view, own, &report);
-        self.called_instances.expire(now);
         self.is_end_announced |= report.is_stopping;
         if report.targets.iter().any(|calls| matches!(calls.side(), CallSide::Outbound | CallSide::Passthrough)) {
             self.table.add_sender(now, mesh, &self.id.name);
@@ -218,15 +214,17 @@ impl CallReports {
                 },
                 CallSide::Passthrough => {
                     let host = self.table.add_outside_host(mesh, &calls.port);
-                    let (direct, outside) = calls
-                        .split_by_address(|address, tally| self.called_instances.find_port(now, view, address, tally));
-                    for (InstancePort { port, is_tcp }, calls) in direct {
-                        let role = CallRole::DirectCaller { host: Arc::clone(&host.port), is_tcp_port: is_tcp };
-                        self.table.record(now, &proxy, &self.table.add_port(port), role, &calls);
+                    let (direct, outside) = calls.split_passthrough(|address| view.find_ready_service(address));
+                    for ((service, port), calls) in direct {
+                        let role = CallRole::DirectCaller {
+                            host: Arc::clone(&host.port),
+                            is_tcp_port: !port.protocol.is_http(),
+                        };
+                        self.table.record(now, &proxy, &add(service, port), role, &calls);
                     }
-                    outside
-                        .iter()
-                        .for_each(|calls| self.table.record(now, &proxy, &host, CallRole::Caller(None), calls));
+                    if let Some(calls) = outside {
+                        self.table.record(now, &proxy, &host, CallRole::Caller(None), &calls);
+                    }
                 }
                 CallSide::Inbound => {
                     for (service, port, _) in served.iter().filter(|(.., inbound)| calls.port.parse() == Ok(*inbound)) {
@@ -301,7 +299,6 @@ mod tests {
                 requested: None,
                 last_report: None,
                 is_end_announced: false,
-                called_instances: CalledInstances::default(),
             };
             let calls = [("10.0.0.2:80".parse().ok(), CallTally::default())];
             let targets = vec![TargetCalls::new(side, port.to_owned(), calls, &[])];

@@ -2,7 +2,6 @@
 
 mod actor;
 mod call_reports;
-mod direct_calls;
 mod nack_diagnosis;
 mod nacks;
 mod propagation_timer;

@@ -147,24 +147,26 @@ impl TargetCalls {
         CallTally::unpack(&self.total)
     }
 
-    /// Separates the calls to the addresses for which `find` returns something; it may edit them. The other calls lose their addresses, and are `None`
-    /// if there are none.
-    pub fn split_by_address<T>(
+    /// Separates the calls of the passthrough to the addresses for which `find_instance` returns something. The other calls lose their
+    /// addresses, and are `None` if there are none.
+    ///
+    /// The attempts of [`crate::CallCollector::add_unreachable`] become failed calls at these instances. At other addresses they are
+    /// dropped, because no application may be calling any more.
+    pub fn split_passthrough<T>(
         &self,
-        mut find: impl FnMut(SocketAddr, &mut CallTally) -> Option<T>,
+        find_instance: impl Fn(SocketAddr) -> Option<T>,
     ) -> (Vec<(T, Self)>, Option<Self>) {
         let mut samples = Vec::from_iter(self.read_samples());
-        let mut rest = self.read_total();
+        let mut rest = CallTally { failed_connects: 0, ..self.read_total() };
         let mut parts = Vec::new();
-        for (address, tally) in sum_endpoints(std::iter::once(&self.endpoints[..])) {
-            let mut edited = tally.clone();
-            let Some(found) = find(address, &mut edited) else { continue };
+        for (address, mut tally) in sum_endpoints(std::iter::once(&self.endpoints[..])) {
+            let Some(instance) = find_instance(address) else { continue };
             rest.subtract(&tally);
+            let attempts = std::mem::take(&mut tally.failed_connects);
+            tally.connections = tally.connections.saturating_add(attempts);
+            tally.add_failures(FailureCause::NoConnection, attempts);
             let own = Vec::from_iter(samples.extract_if(.., |sample| sample.address.parse() == Ok(address)));
-            parts.push((found, Self::new(self.side(), self.port.clone(), [(Some(address), edited)], &own)));
-        }
-        if parts.is_empty() {
-            return (parts, Some(Self { endpoints: Vec::new(), ..self.clone() }));
+            parts.push((instance, Self::new(self.side(), self.port.clone(), [(Some(address), tally)], &own)));
         }
         let has_calls = rest.counters().iter().any(|count| *count > 0) || rest.failed(|_| true) > 0.0;
         (parts, has_calls.then(|| Self::new(self.side(), self.port.clone(), [(None, rest)], &samples)))
@@ -275,9 +277,19 @@ mod tests {
                 calls[..count].to_vec(),
                 std::slice::from_ref(&sample),
             );
-            let (parts, rest) = all.split_by_address(|address, _| (address == instance).then_some(()));
+            let (parts, rest) = all.split_passthrough(|address| (address == instance).then_some(()));
             assert_eq!(Vec::from_iter(parts.iter().map(|((), part)| describe(part))), [(1, 1, false)]);
             assert_eq!(rest.as_ref().map(describe), expected_rest);
         }
+    }
+
+    #[test]
+    fn an_attempt_of_the_proxy_is_a_failed_call_only_at_an_instance() {
+        let attempt = [("10.0.0.1:80".parse().ok(), CallTally { failed_connects: 1, ..CallTally::default() })];
+        let all = TargetCalls::new(CallSide::Passthrough, String::new(), attempt, &[]);
+        let (parts, rest) = all.split_passthrough(|_| Some(()));
+        let total = parts[0].1.read_total();
+        assert_eq!((total.connections, total.main_cause(|_| true), rest), (1, Some(FailureCause::NoConnection), None));
+        assert_eq!(all.split_passthrough(|_| None::<()>), (Vec::new(), None));
     }
 }

@@ -1,7 +1,6 @@
 //! The callers without mTLS at permissive ports, which strict mTLS would refuse.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use call_stats::{ANONYMOUS_CALLERS_MAX, CallerHistory, UnixSeconds, has_identity};
 use model::Resource;
@@ -9,14 +8,14 @@ use model::kinds::dataplane::Dataplane;
 use model::registry::DATAPLANE;
 use xds::{MeshView, Touched};
 
-use super::ports::{PortInstances, Reach, accept_claims, index_ports, name_port, to_timestamp};
+use super::ports::{PortInstances, Reach, accept_claims, index_ports, name_port};
 
 /// A caller without a proxy is reported for this long after its last call, which covers an hourly job.
 const RECENT_S: u32 = 3900;
 /// The same for a caller with a Dataplane. Servers of earlier releases report a known caller once a minute.
 const RECENT_WITH_PROXY_S: u32 = 150;
 /// For this long after a Dataplane was created, its machine still installs its rules and its callers still learn of it.
-const JOIN_DURATION: Duration = Duration::from_secs(20);
+const JOIN_S: i64 = 20;
 
 /// The Dataplanes of a mesh, by their addresses.
 pub(super) struct JoinedAddresses<'a> {
@@ -30,15 +29,15 @@ impl<'a> JoinedAddresses<'a> {
         Self { view, dataplanes: dataplanes.collect() }
     }
 
-    /// Whether the caller at this address has a proxy, and has made no call without mTLS since it and these servers joined.
+    /// Whether the caller at this address has a proxy, and made its last call without mTLS before it had joined, or while a server joined.
     pub(super) fn has_moved_to_mtls(&self, address: &str, servers: &PortInstances<'_>, last_call: UnixSeconds) -> bool {
-        let Some(caller) = self.dataplanes.get(address) else { return false };
-        let servers = servers.dataplanes.iter().filter_map(|name| self.view.dataplane(name));
-        let joins = servers.map(|server| server.resource.meta.creation_time).chain([caller.meta.creation_time]);
-        joins
-            .max()
-            .and_then(|time| time.checked_add(JOIN_DURATION).ok())
-            .is_some_and(|end| to_timestamp(last_call) <= end)
+        let measure_since_join_s =
+            |dataplane: &Resource| i64::from(last_call) - dataplane.meta.creation_time.as_second();
+        let mut servers = servers.dataplanes.iter().filter_map(|name| self.view.dataplane(name));
+        self.dataplanes.get(address).is_some_and(|caller| {
+            measure_since_join_s(caller) <= JOIN_S
+                || servers.any(|server| (0..=JOIN_S).contains(&measure_since_join_s(&server.resource)))
+        })
     }
 }
 

@@ -95,11 +95,9 @@ impl TrafficFacts<'_> {
         let all = self.ports.iter().flat_map(|(port, facts)| facts.series.iter().map(move |series| (&**port, series)));
         all.filter_map(|(port, series)| {
             let SeriesSubject::Caller(workload, routed_from) = &series.subject else { return None };
-            Some((
-                series,
-                &**workload,
-                [routed_from.as_deref().filter(|it| it.service != PASSTHROUGH).unwrap_or(port), port],
-            ))
+            // A call to the address of an instance is shown as one to its service.
+            let called = routed_from.as_deref().filter(|it| it.service != PASSTHROUGH);
+            Some((series, &**workload, [called.unwrap_or(port), port]))
         })
     }
 

@@ -106,9 +106,9 @@ impl MeshView {
         collect_ids(groups.find(|group| group[0].address == address)?, port)
     }
 
-    /// The port of the service whose instance has an inbound with mTLS at this address, and whether that inbound is ready. Of several
-    /// services, it is the one with the name of the workload.
-    pub fn find_service_at(&self, address: SocketAddr) -> Option<(&Destination, &Port, bool)> {
+    /// The port of the service whose instance has a ready inbound with mTLS at this address. Of several services, it is the one with
+    /// the name of the workload.
+    pub fn find_ready_service(&self, address: SocketAddr) -> Option<(&Destination, &Port)> {
         let in_shard = self.instances.by_shard[shard_of(address.ip())].by_dataplane.iter();
         let mut owners = Vec::from_iter(in_shard.filter(|(_, entry)| entry.instance.address == address.ip()));
         // Of two Pods with one address, the older one has released it.
@@ -116,10 +116,11 @@ impl MeshView {
         owners.into_iter().find_map(|(name, _)| {
             let entry = self.dataplane(name)?;
             let workload = entry.labels.get(model::labels::WORKLOAD).map(String::as_str);
-            let inbound = entry.spec.inbounds().iter().find(|it| it.port == u32::from(address.port()))?;
+            let inbound =
+                entry.spec.inbounds().iter().find(|it| it.port == u32::from(address.port()) && it.is_ready())?;
             let served = self.list_served_ports(entry).into_iter().filter(|(.., port)| *port == inbound.port);
             let (service, port, _) = served.min_by_key(|(service, ..)| workload != Some(&*service.kri.name))?;
-            Some((service, port, inbound.is_ready()))
+            Some((service, port))
         })
     }
 
@@ -223,12 +224,15 @@ mod tests {
     #[test]
     fn an_address_belongs_to_the_service_with_the_name_of_its_workload() {
         let services = [service("all", "db", "241.0.0.1"), service("db", "db", "241.0.0.2")];
-        let all = [&services[..], &[dataplane("db", "10.0.0.1"), identity(), trust("ca")]].concat();
+        let mut starting = dataplane("db-2", "10.0.0.2");
+        starting["labels"]["app"] = "db".into();
+        starting["spec"]["networking"]["inbound"][0]["state"] = "NotReady".into();
+        let all = [&services[..], &[dataplane("db", "10.0.0.1"), starting, identity(), trust("ca")]].concat();
         let world = World::with_settings(&all, ViewSettings::default());
         for (address, expected) in [("10.0.0.1:8080", Some(("db", 80))), ("10.0.0.1:80", None), ("10.0.0.2:8080", None)]
         {
-            let found = world.view.find_service_at(address.parse().unwrap());
-            assert_eq!(found.map(|(service, port, _)| (&*service.kri.name, port.number)), expected, "{address}");
+            let found = world.view.find_ready_service(address.parse().unwrap());
+            assert_eq!(found.map(|(service, port)| (&*service.kri.name, port.number)), expected, "{address}");
         }
     }
 
