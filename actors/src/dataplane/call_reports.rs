@@ -1,7 +1,8 @@
 //! Records the traffic statistics (call reports) that a proxy sends. The calls are attributed to a workload or service based on
 //! the proxy's Dataplane, not on what the report claims.
 
-use std::net::IpAddr;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
@@ -61,6 +62,8 @@ pub(super) struct CallReports {
     /// where the Dataplane stays in the store and already shows that the proxy is offline.
     last_report: Option<UnixSeconds>,
     is_end_announced: bool,
+    /// The addresses in the previous report that had no ready instance. If one has by now, its next failures can be from before that.
+    unready_addresses: BTreeSet<SocketAddr>,
 }
 
 impl CallReports {
@@ -86,6 +89,7 @@ impl CallReports {
             requested: None,
             last_report: None,
             is_end_announced: false,
+            unready_addresses: BTreeSet::new(),
         }
     }
 
@@ -203,6 +207,12 @@ impl CallReports {
             "" => None,
             id => self.table.find_port(mesh, id).or_else(|| find_in_view(Kri::parse(id)?)),
         };
+        let mut unready = BTreeSet::new();
+        let mut find_instance = |address| {
+            let found = view.find_ready_service(address);
+            unready.extend(found.is_none().then_some(address));
+            found.filter(|_| !self.unready_addresses.contains(&address))
+        };
         for calls in &report.targets {
             self.record_gateway_requests(now, own, &proxy, calls);
             let record = |port: Arc<_>, role| self.table.record(now, &proxy, &port, role, calls);
@@ -214,7 +224,7 @@ impl CallReports {
                 },
                 CallSide::Passthrough => {
                     let host = self.table.add_outside_host(mesh, &calls.port);
-                    let (direct, outside) = calls.split_passthrough(|address| view.find_ready_service(address));
+                    let (direct, outside) = calls.split_passthrough(&mut find_instance);
                     for ((service, port), calls) in direct {
                         let role = CallRole::DirectCaller {
                             host: Arc::clone(&host.port),
@@ -237,6 +247,7 @@ impl CallReports {
                 }
             }
         }
+        self.unready_addresses = unready;
     }
 }
 
@@ -299,6 +310,7 @@ mod tests {
                 requested: None,
                 last_report: None,
                 is_end_announced: false,
+                unready_addresses: BTreeSet::new(),
             };
             let calls = [("10.0.0.2:80".parse().ok(), CallTally::default())];
             let targets = vec![TargetCalls::new(side, port.to_owned(), calls, &[])];

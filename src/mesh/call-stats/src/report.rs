@@ -154,7 +154,7 @@ impl TargetCalls {
     /// dropped, because no application may be calling any more.
     pub fn split_passthrough<T>(
         &self,
-        find_instance: impl Fn(SocketAddr) -> Option<T>,
+        mut find_instance: impl FnMut(SocketAddr) -> Option<T>,
     ) -> (Vec<(T, Self)>, Option<Self>) {
         let mut samples = Vec::from_iter(self.read_samples());
         let mut rest = CallTally { failed_connects: 0, ..self.read_total() };

@@ -65,6 +65,11 @@ impl SeriesSubject {
         if let Self::Route(route) = self { Some(route) } else { None }
     }
 
+    /// Whether it is the series of a workload's calls to the addresses of instances, which no route or drain moves.
+    pub fn is_direct(&self) -> bool {
+        matches!(self, Self::Caller(_, Some(called)) if called.service == PASSTHROUGH)
+    }
+
     /// The caller, if the series has one.
     pub fn workload(&self) -> Option<&CallingWorkload> {
         if let Self::Caller(workload, _) | Self::FailingCaller(workload, _) = self { Some(workload) } else { None }

@@ -39,7 +39,11 @@ impl<'a> CallRow<'a> {
             let backend =
                 CallRow { port, calls: &calls, control: ControlGroup::Backends(self.port), others: &others, ..*self };
             let measures = [Measure::Failed, Measure::ClientError, Measure::Waiting];
-            for measure in measures.into_iter().chain(backend.find_slow_measure(thresholds)) {
+            // A slow backend is better than the outage to which a revert would return.
+            let is_only_option =
+                others.calls() >= REFERENCE_CALLS_MIN && 2.0 * others.failed(|_| true) > others.calls();
+            let slow = backend.find_slow_measure(thresholds).filter(|_| !is_only_option);
+            for measure in measures.into_iter().chain(slow) {
                 let regression = backend.compare(measure, RISE_FACTOR * choose_rise_min(measure), thresholds, rows);
                 found.extend(regression.and_then(|it| self.confirm_in_sum(it, measure, own)));
             }

@@ -202,12 +202,8 @@ impl CallRow<'_> {
             .map(Measure::FailedWith)
     }
 
-    /// The measure for responses that are much slower than usual; `None` without enough responses to compare with. Also
-    /// `None` if most of the other calls fail, because a slow response is better than the outage to which a revert would return.
+    /// The measure for responses that are much slower than usual; `None` without enough responses to compare with.
     pub(crate) fn find_slow_measure(&self, thresholds: &TrafficThresholds) -> Option<Measure> {
-        if 2.0 * self.others.failed(|_| true) > self.others.calls() {
-            return None;
-        }
         let usual = [&self.calls.before, self.others].into_iter().filter(|it| it.responses() >= REFERENCE_CALLS_MIN);
         let usual_ms = usual.filter_map(|it| it.latency_ms(0.9)).reduce(f64::max)?;
         Some(Measure::Slow(thresholds.slow_limit_ms(usual_ms)))

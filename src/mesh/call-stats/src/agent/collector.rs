@@ -71,6 +71,9 @@ impl CallCollector {
     pub fn add_line(&mut self, now: UptimeSeconds, line: &CallLine<'_>) {
         self.now = now;
         if line.side == CallSide::Passthrough {
+            if line.event == Event::ConnectionOpened {
+                self.hosts.add_connection(now, line.hosts);
+            }
             let target = name_outside_target(&self.hosts.name_host(now, line.hosts));
             self.add_event(&CallLine { target: &target, ..*line });
         } else {
@@ -257,8 +260,12 @@ impl CallCollector {
         });
     }
 
-    /// Notes a failed attempt of `kuma-dp` itself to connect to an instance. It counts in [`CallTally::failed_connects`] of the passthrough.
+    /// Notes a failed attempt of `kuma-dp` itself to connect to an instance. It counts in [`CallTally::failed_connects`] of the passthrough,
+    /// unless no call has ever reached the instance: a single call to a port behind a firewall must not become a lasting outage.
     pub fn add_unreachable(&mut self, now: UptimeSeconds, instance: SocketAddr) {
+        if !self.hosts.has_connected(instance) {
+            return;
+        }
         let address = instance.to_string();
         let target = name_outside_target(&self.hosts.name_host(now, &address));
         self.count_at(&target, CallSide::Passthrough, &address, |tally| tally.failed_connects += 1);

@@ -36,6 +36,8 @@ pub(super) struct OutsideHosts {
     failed: HashMap<String, UptimeSeconds>,
     /// When each host that is reported by name was last called.
     reported: HashMap<String, UptimeSeconds>,
+    /// When a connection to each address was last opened.
+    connected: HashMap<SocketAddr, UptimeSeconds>,
 }
 
 impl OutsideHosts {
@@ -68,6 +70,16 @@ impl OutsideHosts {
     pub(super) fn name_host(&mut self, now: UptimeSeconds, address: &str) -> String {
         let Ok(ip) = address.parse().map(|it: SocketAddr| it.ip()) else { return String::new() };
         self.admit(now, self.names.get(&ip).map_or_else(|| ip.to_string(), |(_, name)| name.clone()))
+    }
+
+    /// Notes that a connection to `IP:port` was opened.
+    pub(super) fn add_connection(&mut self, now: UptimeSeconds, address: &str) {
+        self.connected.extend(address.parse().ok().map(|address| (address, now)));
+        forget_oldest(&mut self.connected, |time| *time);
+    }
+
+    pub(super) fn has_connected(&self, address: SocketAddr) -> bool {
+        self.connected.contains_key(&address)
     }
 
     /// Returns an empty name if there is no room.

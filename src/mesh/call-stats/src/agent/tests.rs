@@ -235,6 +235,17 @@ fn many_names_below_one_path_leave_room_for_other_routes() {
 }
 
 #[test]
+fn only_an_instance_that_was_reached_before_is_reported_as_unreachable() {
+    let mut collector = CallCollector::default();
+    add_line(&mut collector, 0, "3  ;192.0.2.1:443;TcpUpstreamConnected;7");
+    take_total(&mut collector);
+    for (address, attempts) in [("192.0.2.1:443", 1), ("192.0.2.1:22", 0)] {
+        collector.add_unreachable(10, address.parse().unwrap());
+        assert_eq!(take_total(&mut collector).0.failed_connects, attempts, "{address}");
+    }
+}
+
+#[test]
 fn outside_calls_count_by_host_and_so_does_a_name_that_is_gone() {
     let mut collector = CallCollector::default();
     collector.add_lookup(0, "bank.example.search.domain", &LookupResult::NotFound);

@@ -34,7 +34,7 @@ impl SeenCalls {
             else {
                 continue;
             };
-            for (subject, timeline) in &snapshot.series {
+            for (subject, timeline) in snapshot.series.iter().filter(|(subject, _)| !subject.is_direct()) {
                 let SeriesSubject::Caller(caller, _) = subject else { continue };
                 let tally = timeline.sum_since(0);
                 if tally.calls() + tally.open_connections as f64 > tally.failed(|cause| cause.is_denial()) {

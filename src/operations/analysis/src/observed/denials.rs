@@ -10,7 +10,7 @@ use model::Resource;
 use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
 use xds::{MeshView, Touched};
 
-use super::plaintext::JoinedAddresses;
+use super::plaintext::JoinedMachines;
 use super::ports::{accept_claims, add_other_instances, describe_call, index_ports};
 use crate::callers::workload;
 use crate::permissions::identity_of;
@@ -61,10 +61,9 @@ pub fn list_newly_denied(
         }
         by_id
     });
-    let joined = LazyCell::new(|| JoinedAddresses::index(views[0]));
+    let joined = LazyCell::new(|| JoinedMachines::index(views[0]));
     select_calls(history, |port, caller, time| {
-        let instances =
-            before.get(port).filter(|it| has_identity(caller) || !joined.has_moved_to_mtls(caller, it, time))?;
+        let instances = before.get(port).filter(|_| has_identity(caller) || !joined.has_joined_since(caller, time))?;
         let [old, new] = [instances, after.get(port)?].map(|it| it.list_reach(caller, |_| true));
         let is_denied = !new.is_empty() && (new.iter().min() < old.iter().min() || new.iter().max() < old.iter().max());
         let edges = is_denied.then(|| workloads.get(caller))?.into_iter().flatten().flat_map(|name| {

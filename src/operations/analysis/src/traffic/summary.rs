@@ -96,7 +96,7 @@ impl TrafficFacts<'_> {
         all.filter_map(|(port, series)| {
             let SeriesSubject::Caller(workload, routed_from) = &series.subject else { return None };
             // A call to the address of an instance is shown as one to its service.
-            let called = routed_from.as_deref().filter(|it| it.service != PASSTHROUGH);
+            let called = routed_from.as_deref().filter(|_| !series.subject.is_direct());
             Some((series, &**workload, [called.unwrap_or(port), port]))
         })
     }

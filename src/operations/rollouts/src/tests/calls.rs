@@ -83,7 +83,6 @@ fn calls_must_be_worse_than_before_and_than_elsewhere() {
         ("the only caller", [good(), bad(), none()]),
         ("nothing to compare with", [none(), bad(), none()]),
         ("slow", [good(), calls(100, 2, 900), good()]),
-        ("slow, but the others fail", [good(), calls(100, 2, 900), bad()]),
         ("hanging", [good(), CallTally { waiting: 20, ..none() }, good()]),
         ("404", [good(), CallTally { client_errors: 98, ..good() }, good()]),
         ("three of three", [good(), calls(3, 3, 5), good()]),
@@ -109,7 +108,6 @@ fn calls_must_be_worse_than_before_and_than_elsewhere() {
         the only caller: 100% of the calls from web to orders:80 fail (timeout): 100 of 100, against 2% before
         nothing to compare with: 100% of the calls from web to orders:80 fail (timeout): 100 of 100, against 5% tolerated
         slow: 100% of the calls from web to orders:80 are slow (over 106ms): 98 of 98, against 0% before and 0% at other proxies
-        slow, but the others fail: 98 calls speak for it
         hanging: 100% of the calls from web to orders:80 wait for a response: 20 of 20, against 0% before and 0% at other proxies
         404: 98% of the calls from web to orders:80 get a client error: 98 of 100, against 0% before and 0% at other proxies
         three of three: doubt
@@ -120,6 +118,27 @@ fn calls_must_be_worse_than_before_and_than_elsewhere() {
         its first second: doubt
         no calls: 0 calls speak for it
     "#]].assert_eq(&lines.concat());
+}
+
+#[test]
+fn a_slow_canary_is_not_reverted_into_an_outage() {
+    for (previous, is_slow) in [(calls(100, 0, 5), true), (calls(100, 100, 5), false)] {
+        let table = TrafficTable::new(0, 99);
+        record(&table, "orders", [calls(200, 0, 5), previous, CallTally::default()]);
+        let [orders, canary] = ["orders", "canary"].map(|name| {
+            table.add_port(ReportedPort {
+                service: format!("kri_msvc_m___{name}_"),
+                section: "80".into(),
+                mesh: "m".into(),
+            })
+        });
+        let workload = Arc::new(CallingWorkload { name: "web".to_owned(), services: Vec::new() });
+        let proxy = ReportingProxy { name: "web-1".into(), workload, is_staged: true };
+        let slow = TargetCalls::new(CallSide::Outbound, String::new(), [(None, calls(20, 0, 900))], &[]);
+        table.record(START + 10, &proxy, &canary, CallRole::Caller(Some(Arc::clone(&orders.port))), &slow);
+        let problems = observe(&table, true).problems.concat();
+        assert_eq!(problems.contains("backend canary:80 are slow"), is_slow, "{problems}");
+    }
 }
 
 #[test]
