@@ -110,7 +110,7 @@ fn a_note_names_the_objects_and_the_port_of_the_pods() {
     let calls = ["a", "a", "b", "c", "d"].map(|name| OutsideCall { kind: CallerKind::ApiService, name, port: &port });
     assert_eq!(
         service_refusals(&service(&json!({})), &calls, &strict(&pod))[0].note,
-        "APIService a, APIService b, APIService c, and 1 more: the API server does not use mTLS, so the sidecars refuse its \
+        "APIService a, APIService b, APIService c and 1 more: the API server does not use mTLS, so the sidecars refuse its \
          calls. Apply a MeshTLS with mode Permissive to the Pods, or add 8080 to the annotation \
          traffic.kuma.io/exclude-inbound-ports of the Pods"
     );
