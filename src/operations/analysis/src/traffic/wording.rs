@@ -155,10 +155,10 @@ impl TrafficFacts<'_> {
         }
         // The first report after the start can still have calls from before it.
         let start = episode.since + REPORT_INTERVAL_MAX_S;
-        let mut at_servers = self.list_serving(port).into_iter().flat_map(|(_, facts)| &facts.series);
-        let is_served = at_servers.any(|it| {
+        let all = self.list_serving(port).into_iter().flat_map(|(_, facts)| &facts.series);
+        let is_served = all.filter(|it| it.subject == SeriesSubject::Received).any(|it| {
             let received = it.timeline.sum_since(start);
-            it.subject == SeriesSubject::Received && received.activity() > received.failed(|_| true)
+            received.activity() > received.failed(|_| true)
         });
         let workloads = BTreeSet::from_iter(series.iter().filter_map(|it| Some((&*it.zone, it.subject.workload()?))));
         let failing = Vec::from_iter(self.ports[*port].series.iter().filter_map(|it| {
