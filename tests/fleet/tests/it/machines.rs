@@ -22,7 +22,7 @@ use std::time::Instant;
 
 pub(crate) use fleet::joining::{join, share_programs, standalone, token};
 use fleet::resources::resource;
-use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
+use fleet::{CallKind, CommandOutput, Fleet, FleetMachine, seconds, until};
 use serde_json::{Value, json};
 
 pub(crate) const SERVER: &str = "--service-port 8081 --protocol http";
@@ -47,19 +47,33 @@ serve(2223)
 const SSH_CLIENT: &str = "exec 3<>/dev/tcp/vm.example/2222 4<>/dev/tcp/vm.example/2223; echo connected
     read -u 4 first; echo again >&3; read -u 3 second; echo $first $second";
 
+/// Repeats a command until its output is as wanted. Prints each new output, which explains a timeout.
+#[track_caller]
+fn wait_for_output(machine: &FleetMachine, command: &str, what: &str, is_wanted: impl Fn(&CommandOutput) -> bool) {
+    let mut previous = String::new();
+    until(&format!("`{command}` {what}"), || {
+        let output = machine.run(command);
+        if output.text != previous {
+            println!("$ {command}\n{}", output.text);
+            previous.clone_from(&output.text);
+        }
+        is_wanted(&output)
+    });
+}
+
 /// Waits until the output of a command has all these parts. Line breaks and indentation count as one space.
 #[track_caller]
 fn assert_prints(machine: &FleetMachine, command: &str, expected: &[&str]) {
-    let mut text = String::new();
-    until(&format!("`{command}` prints {expected:?}"), || {
-        let printed = machine.run(command).text;
-        if printed != text {
-            println!("$ {command}\n{printed}");
-        }
-        text = printed;
-        let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    wait_for_output(machine, command, &format!("prints {expected:?}"), |output| {
+        let words = output.text.split_whitespace().collect::<Vec<_>>().join(" ");
         expected.iter().all(|part| words.contains(part))
     });
+}
+
+/// The watcher of the iptables rules outlives its proxy for a moment. A simulated reboot must wait for it, or it restores the rules.
+#[track_caller]
+fn wait_for_watcher_exit(machine: &FleetMachine) {
+    until("the watcher has exited", || machine.run("pgrep --ns $$ --nslist net -f '^kuma-dp redirect'").code == 1);
 }
 
 fn build_mesh_tls(mode: &str) -> Value {

@@ -6,7 +6,7 @@ use fleet::resources::{allow_all, inbound, orders_in};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use serde_json::json;
 
-use super::{SERVER, join, share_programs, standalone, token};
+use super::{SERVER, join, share_programs, standalone, token, wait_for_watcher_exit};
 
 fn is_cached(machine: &FleetMachine) -> bool {
     machine.get(9902, "/ready").is_some_and(|text| text.contains("running from the cached configuration"))
@@ -30,6 +30,7 @@ fn joined_machines_reboot_while_the_control_plane_is_silent() {
     fleet.isolate("cp");
     for machine in [&orders, &web] {
         machine.kill("dp");
+        wait_for_watcher_exit(machine);
         machine.sh("iptables -t nat -F; : >dp.log");
         machine.start_again("dp");
     }

@@ -7,7 +7,10 @@ use serde_json::json;
 
 use super::firewalls::Firewall::{self, Iptables, Nftables, Ufw};
 use super::firewalls::create_fleet;
-use super::{TRANSPARENT, assert_prints, build_mesh_tls, join, share_programs, standalone, token};
+use super::{
+    TRANSPARENT, assert_prints, build_mesh_tls, join, share_programs, standalone, token, wait_for_output,
+    wait_for_watcher_exit,
+};
 
 const ETCD: &str = "name=$(hostname -s)
     exec etcd --name $name --data-dir /run/etcd --unsafe-no-fsync --election-timeout 3000 \
@@ -139,6 +142,7 @@ fn restart(fleet: &Fleet, host: &Host) {
     let machine = fleet.machine(host.name);
     stop_server(&machine);
     machine.stop("dp");
+    wait_for_watcher_exit(&machine);
     machine.sh("nft flush ruleset");
     host.firewall.reload(&machine);
     machine.start("dp", "kuma-dp run --state-dir /var/lib/kuma-dp");
@@ -177,8 +181,7 @@ fn a_running_fleet_joins_one_machine_at_a_time_and_ends_with_strict_mtls() {
     // a connection has hung.
     let failures = list_failures(&app, "etcd");
     assert!(failures.len() <= 3 && !failures.concat().contains("code = DeadlineExceeded"), "{failures:#?}");
-    until("check has nothing to report", || {
-        let check = cp.run("kumactl check");
+    wait_for_output(&cp, "kumactl check", "has nothing to report", |check| {
         check.code == 0 && !check.text.contains("Redirection") && !check.text.contains("Plaintext")
     });
 
