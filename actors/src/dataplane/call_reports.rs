@@ -62,7 +62,8 @@ pub(super) struct CallReports {
     /// where the Dataplane stays in the store and already shows that the proxy is offline.
     last_report: Option<UnixSeconds>,
     is_end_announced: bool,
-    /// The addresses in the previous report that had no ready instance. If one has by now, its next failures can be from before that.
+    /// The addresses in the previous report that had no ready instance. The next report can still contain failures from before an
+    /// instance became ready there, which must not count for its service.
     unready_addresses: BTreeSet<SocketAddr>,
 }
 
@@ -272,26 +273,66 @@ impl Drop for CallReports {
 #[cfg(test)]
 mod tests {
     use call_stats::{CallTally, SeriesFilter, TargetCalls, TrafficQuery, TrafficSnapshot};
-    use model::registry::MESH_SERVICE;
+    use model::registry::{MESH_IDENTITY, MESH_SERVICE};
     use model::{Kind, Meta, Resource};
     use serde_json::{Value, json};
 
     use super::*;
 
+    fn stored(kind: Kind, name: &str, spec: Value) -> Arc<Resource> {
+        let labels = [(WORKLOAD.to_owned(), name.to_owned())].into();
+        let (meta, spec) = (Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) }, kind.codec.admit(spec).unwrap());
+        Arc::new(Resource { key: Key::new(kind, "m", name), meta, spec, status: None })
+    }
+
+    fn service(name: &str) -> Arc<Resource> {
+        let spec = json!({"selector": {"dataplaneRef": {"name": name}}, "ports": [{"port": 80, "targetPort": 80}]});
+        stored(MESH_SERVICE, name, spec)
+    }
+
+    fn open_reports() -> CallReports {
+        CallReports {
+            table: Arc::new(TrafficTable::new(0, 9)),
+            id: ProxyId::parse("m.web").unwrap(),
+            is_standby: false,
+            is_supported: true,
+            is_unbound: true,
+            requested: None,
+            last_report: None,
+            is_end_announced: false,
+            unready_addresses: BTreeSet::new(),
+        }
+    }
+
+    fn read_table(reports: &CallReports) -> TrafficSnapshot {
+        let (now, series) = (read_traffic_clock(), SeriesFilter::Details { with_outgoing: false });
+        TrafficSnapshot::merge(vec![reports.table.query(now, &TrafficQuery::new(series, now))])
+    }
+
+    #[test]
+    fn failures_from_before_an_instance_was_ready_do_not_count_for_its_service() {
+        let identity =
+            json!({"selector": {"dataplane": {"matchLabels": {}}}, "provider": {"type": "Bundled", "bundled": {}}});
+        let mut reports = open_reports();
+        for (state, is_counted) in [("NotReady", false), ("Ready", false), ("Ready", true)] {
+            let db = json!({"networking": {"address": "10.0.0.2", "inbound": [{"port": 80, "state": state}]}});
+            let resources = [
+                stored(DATAPLANE, "web", json!({"networking": {"address": "10.0.0.1", "inbound": [{"port": 80}]}})),
+                stored(DATAPLANE, "db", db),
+                stored(MESH_IDENTITY, "identity", identity.clone()),
+                service("db"),
+            ];
+            let view = MeshView::build("m", &resources, &Arc::default());
+            let calls = [("10.0.0.2:80".parse().ok(), CallTally { failed_connects: 1, ..CallTally::default() })];
+            let targets = vec![TargetCalls::new(CallSide::Passthrough, "10.0.0.2:80".to_owned(), calls, &[])];
+            reports.record(&view, view.dataplane("web").unwrap(), CallReport { targets, ..CallReport::default() });
+            let has_service = read_table(&reports).ports.iter().any(|it| it.port.service == "kri_msvc_m___db_");
+            assert_eq!(has_service, is_counted, "{state}");
+        }
+    }
+
     #[test]
     fn a_proxy_reports_only_its_own_calls() {
-        let stored = |kind: Kind, name: &str, spec: Value| {
-            let labels = [(WORKLOAD.to_owned(), name.to_owned())].into();
-            let (meta, spec) = (Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) }, kind.codec.admit(spec).unwrap());
-            Arc::new(Resource { key: Key::new(kind, "m", name), meta, spec, status: None })
-        };
-        let service = |name| {
-            stored(
-                MESH_SERVICE,
-                name,
-                json!({"selector": {"dataplaneRef": {"name": name}}, "ports": [{"port": 80, "targetPort": 80}]}),
-            )
-        };
         let bank = json!({"match": {"type": "HostnameGenerator", "port": 80, "protocol": "tcp"}, "endpoints": [{"address": "192.0.2.1", "port": 80}]});
         let web = stored(DATAPLANE, "web", json!({"networking": {"address": "10.0.0.1", "inbound": [{"port": 80}]}}));
         let view = MeshView::build(
@@ -300,26 +341,14 @@ mod tests {
             &Arc::default(),
         );
         let record = |side: CallSide, port: &str| {
-            let (table, id) = (Arc::new(TrafficTable::new(0, 9)), ProxyId::parse("m.web").unwrap());
-            let mut reports = CallReports {
-                table,
-                id,
-                is_standby: false,
-                is_supported: true,
-                is_unbound: true,
-                requested: None,
-                last_report: None,
-                is_end_announced: false,
-                unready_addresses: BTreeSet::new(),
-            };
+            let mut reports = open_reports();
             let calls = [("10.0.0.2:80".parse().ok(), CallTally::default())];
             let targets = vec![TargetCalls::new(side, port.to_owned(), calls, &[])];
             let callers = vec![ReportedCaller { port: "80".into(), caller: "spiffe://a/b".into(), age_s: 0 }];
             let report = CallReport { targets, callers, ..CallReport::default() };
             reports.record(&view, view.dataplane("web").unwrap(), report);
             assert!(reports.table.lock_callers().ports.keys().next().unwrap().claimed_by.is_some());
-            let (now, series) = (read_traffic_clock(), SeriesFilter::Details { with_outgoing: false });
-            let all = TrafficSnapshot::merge(vec![reports.table.query(now, &TrafficQuery::new(series, now))]);
+            let all = read_table(&reports);
             Value::from_iter(
                 all.ports.iter().map(|it| json!([it.port.service, Vec::from_iter(it.series.iter().map(|it| &it.0))])),
             )

@@ -36,20 +36,20 @@ pub struct CallingWorkload {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum SeriesSubject {
-    /// All, as callers saw them.
+    /// All calls, as the callers saw them.
     Sent,
-    /// All, as instances or zone egresses saw them.
+    /// All calls, as the instances or zone egresses saw them.
     Received,
-    /// Those of one workload. If a route led them here, also the port that it called; for calls to the address of an instance, that
-    /// host of the passthrough.
+    /// The calls of one workload. The second field is the port that the workload called, if a route has sent the calls here. For
+    /// calls to the address of an instance, it is the passthrough entry for that address.
     Caller(Arc<CallingWorkload>, Option<Arc<ReportedPort>>),
-    /// Those of one Dataplane of a workload, from a report in which most of them failed, until they work again.
+    /// The calls of one Dataplane of a workload. The series starts when most of them fail, and ends when they succeed again.
     FailingCaller(Arc<CallingWorkload>, Arc<str>),
     /// The part of [`Self::Caller`] whose proxies run the policies of a rollout.
     StagedCaller(Arc<CallingWorkload>, Option<Arc<ReportedPort>>),
-    /// Those that callers or zone egresses sent to one address.
+    /// The calls that callers or zone egresses sent to one address.
     Endpoint(SocketAddr),
-    /// Those that one Dataplane received.
+    /// The calls that one Dataplane received.
     Instance(Arc<str>),
     /// The requests with one method and path pattern, as their servers saw them; or [`OTHER_ROUTES`].
     Route(Arc<str>),

@@ -32,16 +32,16 @@ pub struct CallerLog {
 struct Activity {
     last_call: UptimeSeconds,
     open_connections: u32,
-    has_identity: bool,
-    /// When the current stream was last told.
+    /// The shortest time between two reports of this caller.
+    refresh_s: u32,
+    /// When the caller was last reported on the current stream.
     reported: Option<UptimeSeconds>,
 }
 
 impl Activity {
     fn find_due_time(&self) -> Option<UptimeSeconds> {
         let Some(reported) = self.reported else { return Some(0) };
-        let refresh_s = if self.has_identity { REFRESH_S } else { PLAINTEXT_REFRESH_S };
-        (self.open_connections > 0 || self.last_call > reported).then_some(reported + refresh_s)
+        (self.open_connections > 0 || self.last_call > reported).then_some(reported + self.refresh_s)
     }
 }
 
@@ -58,8 +58,9 @@ impl CallerLog {
             self.has_dropped |= is_identity;
             return;
         }
+        let refresh_s = if is_identity { REFRESH_S } else { PLAINTEXT_REFRESH_S };
         let Activity { last_call, open_connections, .. } =
-            callers.entry(caller.to_owned()).or_insert(Activity { has_identity: is_identity, ..Activity::default() });
+            callers.entry(caller.to_owned()).or_insert(Activity { refresh_s, ..Activity::default() });
         *last_call = now;
         match line.event {
             Event::ConnectionOpened => *open_connections += 1,

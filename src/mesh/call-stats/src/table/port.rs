@@ -31,15 +31,15 @@ pub struct ReportingProxy {
     pub is_staged: bool,
 }
 
-/// What that proxy is in the calls to a port.
+/// The role of a [`ReportingProxy`] in the calls to a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallRole {
-    /// It made them; to this other port, if a route has led them here.
+    /// The proxy made the calls. If a route has sent them here, the field has the port that the application called.
     Caller(Option<Arc<ReportedPort>>),
-    /// It made them to the address of an instance, which is this host of the passthrough. Such calls are TCP connections, so they are
-    /// no part of the total of a port whose callers count requests.
+    /// The proxy called an instance by its address. `host` is the passthrough entry for that address. Direct calls are counted as
+    /// TCP connections, so they add to the total of the port only if `is_tcp_port` is set.
     DirectCaller { host: Arc<ReportedPort>, is_tcp_port: bool },
-    /// It received them.
+    /// The proxy received the calls.
     Server,
 }
 

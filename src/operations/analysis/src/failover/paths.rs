@@ -188,3 +188,28 @@ fn count_instances(view: &MeshView, drain: &DrainConf) -> BTreeMap<String, [u32;
     });
     counts.collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use call_stats::{CallTally, CallingWorkload, PASSTHROUGH, ReportedPort, TimeBucket, Timeline};
+
+    use super::*;
+
+    #[test]
+    fn calls_to_the_address_of_an_instance_are_not_counted_because_no_drain_moves_them() {
+        let port = |service: &str, section: &str| {
+            Arc::new(ReportedPort { service: service.to_owned(), section: section.into(), mesh: "m".into() })
+        };
+        for (called, expected) in [(None, vec!["web"]), (Some(port(PASSTHROUGH, "10.0.0.2:80")), vec![])] {
+            let caller = Arc::new(CallingWorkload { name: "web".to_owned(), services: Vec::new() });
+            let tally = CallTally { connections: 1, ..CallTally::default() };
+            let timeline = Timeline(vec![TimeBucket { tally, ..TimeBucket::default() }]);
+            let series = vec![(SeriesSubject::Caller(caller, called), timeline)];
+            let mut seen = SeenCalls::default();
+            seen.add(&[PortSnapshot { series, ..PortSnapshot::new(port("kri_msvc_m___db_", "80")) }], None);
+            assert_eq!(Vec::from_iter(seen.0.keys()), expected);
+        }
+    }
+}

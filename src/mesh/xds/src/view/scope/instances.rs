@@ -28,7 +28,8 @@ pub(in crate::view) struct MeshedInstances {
 
 #[derive(Clone, Debug, Default)]
 struct ShardEntries {
-    by_dataplane: OrdMap<Arc<str>, InstanceEntry>,
+    /// The key is the address and the name of the Dataplane.
+    by_address: OrdMap<(IpAddr, Arc<str>), InstanceEntry>,
     /// Computed on first use.
     shard: OnceLock<Shard>,
 }
@@ -80,11 +81,11 @@ impl MeshedInstances {
         let shards = Arc::make_mut(&mut self.by_shard);
         if let Some(old) = self.by_dataplane.remove(dataplane) {
             shards[old.shard].shard.take();
-            shards[old.shard].by_dataplane.remove(dataplane);
+            shards[old.shard].by_address.remove(&(old.instance.address, Arc::clone(dataplane)));
         }
         if let Some(new) = entry {
             shards[new.shard].shard.take();
-            shards[new.shard].by_dataplane.insert(Arc::clone(dataplane), new.clone());
+            shards[new.shard].by_address.insert((new.instance.address, Arc::clone(dataplane)), new.clone());
             self.by_dataplane.insert(Arc::clone(dataplane), new);
         }
         self.table = Arc::default();
@@ -109,11 +110,12 @@ impl MeshView {
     /// The port of the service whose instance has a ready inbound with mTLS at this address. Of several services, it is the one with
     /// the name of the workload.
     pub fn find_ready_service(&self, address: SocketAddr) -> Option<(&Destination, &Port)> {
-        let in_shard = self.instances.by_shard[shard_of(address.ip())].by_dataplane.iter();
-        let mut owners = Vec::from_iter(in_shard.filter(|(_, entry)| entry.instance.address == address.ip()));
+        let shard = &self.instances.by_shard[shard_of(address.ip())];
+        let from_address = shard.by_address.range((address.ip(), Arc::<str>::default())..);
+        let mut owners = Vec::from_iter(from_address.take_while(|((ip, _), _)| *ip == address.ip()));
         // Of two Pods with one address, the older one has released it.
         owners.sort_by_key(|(_, entry)| Reverse(entry.creation_time));
-        owners.into_iter().find_map(|(name, _)| {
+        owners.into_iter().find_map(|((_, name), _)| {
             let entry = self.dataplane(name)?;
             let workload = entry.labels.get(model::labels::WORKLOAD).map(String::as_str);
             let inbound =
@@ -125,7 +127,7 @@ impl MeshView {
     }
 
     pub(super) fn table_of_all_instances(&self) -> Arc<AddressTable> {
-        let shard = |it: &ShardEntries| it.shard.get_or_init(|| build_shard(it.by_dataplane.values())).clone();
+        let shard = |it: &ShardEntries| it.shard.get_or_init(|| build_shard(it.by_address.values())).clone();
         Arc::clone(
             self.instances.table.get_or_init(|| AddressTable::new(self.instances.by_shard.each_ref().map(shard))),
         )
