@@ -24,7 +24,7 @@ const LOG_MODE: Mode = Mode::from_raw_mode(0o644);
 /// The capacity of a pipe.
 const CHUNK_LEN: usize = 64 << 10;
 /// How long the last lines are waited for. A process that Envoy has started may keep a pipe open.
-const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(1);
+const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The logs of one Envoy. Clones share them. The default replaces no path.
 #[derive(Clone, Default)]
@@ -89,7 +89,9 @@ impl LogFiles {
                 drop(writer);
                 copied
             });
-        drop(tokio::time::timeout(LAST_LINES_TIMEOUT, futures::future::join_all(copies)).await);
+        if tokio::time::timeout(LAST_LINES_TIMEOUT, futures::future::join_all(copies)).await.is_err() {
+            tracing::warn!("timed out while writing the log files of Envoy, so their last lines may be missing");
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<LogPipes>> {
