@@ -31,7 +31,8 @@ async def websocket(address):
 
 
 async def grpc_stream(address):
-    async with grpc.aio.insecure_channel(address) as channel:
+    # By default, gRPC channels with the same address share one connection.
+    async with grpc.aio.insecure_channel(address, [("grpc.use_local_subchannel_pool", 1)]) as channel:
         stream = channel.stream_stream("/test.Test/Echo")()
         while True:
             await stream.write(b"open")
