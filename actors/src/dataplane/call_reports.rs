@@ -281,7 +281,8 @@ mod tests {
 
     fn stored(kind: Kind, name: &str, spec: Value) -> Arc<Resource> {
         let labels = [(WORKLOAD.to_owned(), name.to_owned())].into();
-        let (meta, spec) = (Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) }, kind.codec.admit(spec).unwrap());
+        let meta = Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) };
+        let spec = kind.codec.admit(spec).unwrap();
         Arc::new(Resource { key: Key::new(kind, "m", name), meta, spec, status: None })
     }
 
@@ -305,7 +306,8 @@ mod tests {
     }
 
     fn read_table(reports: &CallReports) -> TrafficSnapshot {
-        let (now, series) = (read_traffic_clock(), SeriesFilter::Details { with_outgoing: false });
+        let now = read_traffic_clock();
+        let series = SeriesFilter::Details { with_outgoing: false };
         TrafficSnapshot::merge(vec![reports.table.query(now, &TrafficQuery::new(series, now))])
     }
 
