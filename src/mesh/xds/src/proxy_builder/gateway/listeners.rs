@@ -64,7 +64,8 @@ impl<'a> GatewayListeners<'a> {
         let mut set = ResourceSet::new();
         for sections in ports.values() {
             let chains = self.build_chains(sections, &mut set);
-            set.add_listener(build_listener(self.proxy.choose_bind_address(), sections[0].listener, chains));
+            let bind_address = self.proxy.choose_bind_address();
+            set.add_listener(build_listener(bind_address, sections[0].listener, chains, &self.proxy.inputs.metadata));
         }
         if let Some(it) = conf.backend_certificate.as_ref().and_then(|secret| self.gateway.certificate(secret)) {
             set.add_secret(

@@ -7,11 +7,13 @@ use model::kinds::mesh_gateway::{GatewayListener, SHARED_ROUTE_LABEL};
 use model::labels::GATEWAY;
 use serde_json::{Value, json};
 
+use crate::bootstrap::{Feature, ProxyMetadata};
 use crate::generators::gateway::build_misdirected_host;
 use crate::proxy_builder::tests::{BACKEND, mesh};
 use crate::proxy_config::ResourceType::{Endpoint, Listener};
 use crate::test_mesh::{World, dataplane, in_namespace};
 use crate::view::Touched;
+use crate::{ProxyCache, ProxyInputs, generate};
 
 const INSTANCES: [&str; 2] = ["edge-1", "edge-2"];
 
@@ -71,6 +73,20 @@ fn instances_follow_all_that_they_read() {
         let before = world.config("edge-1");
         assert!(world.put(&change).contains("edge-1"), "{change}");
         assert!(world.config("edge-1") != before && world.config("edge-1") == world.config_anew("edge-1"), "{change}");
+    }
+}
+
+#[test]
+fn an_instance_of_release_0_2_keeps_its_listening_socket() {
+    let world = start();
+    let [calls, handshakes] = [Feature::CallReports, Feature::HandshakeReports].map(Feature::flag);
+    for (features, has_option) in [(vec![calls], false), (vec![calls, handshakes], true), (vec![], true)] {
+        let metadata = ProxyMetadata::parse(&json!({"features": features})).unwrap().into();
+        let inputs = ProxyInputs { metadata, ..world.inputs("edge-1").clone() };
+        let config = generate(&world.view, &inputs, &mut ProxyCache::default()).unwrap();
+        let mut listeners = config.resources(Listener).iter();
+        let found = listeners.any(|listener| String::from_utf8_lossy(&listener.bytes()).contains("TCP_NOTSENT_LOWAT"));
+        assert_eq!(found, has_option, "{features:?}");
     }
 }
 
