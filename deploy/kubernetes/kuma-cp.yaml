@@ -76,7 +76,7 @@ spec:
       containers:
         - name: kuma-cp
           # No image is published: build one that holds the binary.
-          image: kuma-cp:0.3.0
+          image: kuma-cp:0.4.0-dev
           command: ["kuma-cp", "run"]
           env:
             - name: POD_IP

@@ -36,6 +36,8 @@ pub enum Since {
     Release0_2,
     /// Release 0.3.0 of this project.
     Release0_3,
+    /// Release 0.4.0 of this project.
+    Release0_4,
 }
 
 /// Whether the `rules` of a policy apply to the listeners of a gateway.
