@@ -7,7 +7,7 @@ use controllers::identities::zone_trust::authorities;
 use identity::CertificatePair;
 use identity::x509::{KeyAlgorithm, authority_key, validity};
 use jiff::SignedDuration;
-use model::kinds::mesh_identity::{self, Provider, ProviderType};
+use model::kinds::mesh_identity::{self, IdentityRequirement, Provider, ProviderType};
 use model::kinds::mesh_tls::MeshTls;
 use model::kinds::mesh_trust::MeshTrust;
 use model::labels::{EFFECT, NAMESPACE, POLICY_ROLE, ZONE};
@@ -23,6 +23,8 @@ use crate::settings::ActorSettings;
 
 /// The timeout for a proxy's connection to its SPIRE agent, unless the MeshIdentity sets another timeout.
 const SPIRE_TIMEOUT: Duration = Duration::from_secs(1);
+
+const NO_IDENTITY: &str = "no MeshIdentity selects it. Create one, or give the Mesh `mode: Plaintext` to turn off mTLS";
 
 /// The inputs of a workload certificate.
 #[derive(Clone, Debug)]
@@ -45,8 +47,8 @@ pub(crate) struct CertificateRequest {
 /// The identity that a proxy needs.
 #[derive(Clone, Debug)]
 pub(crate) enum IdentityNeed {
-    /// The proxy needs no identity, because no MeshIdentity with a provider selects it. An older view may still assign the
-    /// proxy an identity: see [`has_identity`].
+    /// The proxy needs no identity, because no MeshIdentity with a provider selects it, and its mesh allows that. An older view
+    /// may still assign the proxy an identity: see [`has_identity`].
     Nothing,
     /// An identity from the proxy's SPIRE agent.
     Spire(WorkloadIdentity),
@@ -72,12 +74,13 @@ impl IdentityNeed {
         let zone = &*settings.zone;
         let Some(dataplane) = state.get(&id.dataplane()) else { return Self::Nothing };
         let identities = state.in_mesh(MESH_IDENTITY, &id.mesh);
-        let Some(identity) = mesh_identity::best_match(identities, &dataplane.meta.labels) else {
-            return Self::Nothing;
+        let identity = mesh_identity::best_match(identities, &dataplane.meta.labels);
+        let Some(identity) = identity.filter(|identity| has_provider(identity)) else {
+            let is_required = IdentityRequirement::read(&id.mesh, |key| state.get(key)).applies_to(dataplane);
+            return if is_required { Self::Unavailable(NO_IDENTITY.to_owned()) } else { Self::Nothing };
         };
         if !mesh_identity::has_condition(identity, "Ready") {
-            let why = || format!("{} is not ready", identity.key);
-            return if has_provider(identity) { Self::Unavailable(why()) } else { Self::Nothing };
+            return Self::Unavailable(format!("{} is not ready", identity.key));
         }
         // Check again that the proxy may have this identity: SPIFFE ID templates and selectors may have changed since the proxy
         // was admitted.
@@ -98,13 +101,16 @@ impl IdentityNeed {
     }
 }
 
-/// Whether the view assigns an identity to the proxy.
+/// Whether the view assigns an identity to the proxy, or requires one.
 ///
 /// [`IdentityNeed`] alone is not enough, because it is computed from the newest state of the store, and the view can lag
 /// behind. For example, a deleted Dataplane needs no identity, but may still be in the view. A configuration that is generated
 /// from that view without an identity would open the proxy's inbounds to everybody.
 pub(crate) fn has_identity(view: &MeshView, proxy: &str) -> bool {
-    view.dataplane(proxy).and_then(|entry| view.identity_of(entry)).is_some_and(|identity| has_provider(identity))
+    view.dataplane(proxy).is_some_and(|entry| {
+        view.identity_of(entry).is_some_and(|identity| has_provider(identity))
+            || view.read_identity_requirement().applies_to(&entry.resource)
+    })
 }
 
 /// The identity of a proxy that uses SPIRE; `None` for other providers.
@@ -175,7 +181,7 @@ fn leaf_key(state: &State, dataplane: &Resource) -> KeyAlgorithm {
 #[cfg(test)]
 mod tests {
     use model::registry::DATAPLANE;
-    use model::registry::MESH_TRUST;
+    use model::registry::{MESH, MESH_TRUST};
     use model::{Key, Kind, Labels, Timestamp};
     use serde_json::{Value, json};
     use store::Txn;
@@ -191,9 +197,15 @@ mod tests {
         state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
     }
 
+    fn put_mesh(state: &mut State, spec: Value) {
+        let txn = Txn::new().put(Key::global(MESH, "default"), Labels::new(), MESH.codec.admit(spec).unwrap());
+        state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
+    }
+
     /// A state with one Dataplane, whose MeshIdentity is not ready.
     fn state() -> State {
         let mut state = State::new();
+        put_mesh(&mut state, json!({}));
         put(&mut state, DATAPLANE, "web", json!({"networking": {"address": "10.0.0.1"}}), None);
         let bundled = json!({"insecureAllowSelfSigned": true, "autogenerate": {"enabled": true}});
         let spec = json!({"selector": {"dataplane": {"matchLabels": {}}},
@@ -211,6 +223,23 @@ mod tests {
     #[test]
     fn proxies_wait_for_an_identity_that_is_not_ready() {
         assert!(matches!(need(&state()), IdentityNeed::Unavailable(_)));
+    }
+
+    #[test]
+    fn a_deleted_identity_means_plain_text_only_if_the_mesh_allows_it() {
+        for (mode, expected) in [(Some("Encrypted"), true), (Some("Plaintext"), false), (None, true)] {
+            let mut state = state();
+            let mut txn = Txn::new().delete(Key::new(MESH_IDENTITY, "default", "all"));
+            match mode {
+                Some(mode) => put_mesh(&mut state, json!({"mode": mode})),
+                None => txn = txn.delete(Key::global(MESH, "default")),
+            }
+            state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
+            let view =
+                MeshView::build("default", state.iter(), &crate::mesh::view::settings(&ActorSettings::default()));
+            assert_eq!(matches!(need(&state), IdentityNeed::Unavailable(_)), expected, "{mode:?}");
+            assert_eq!(has_identity(&view, "web"), expected, "{mode:?}");
+        }
     }
 
     #[test]
@@ -295,7 +324,8 @@ mod tests {
             let mut state = state();
             put(&mut state, kind, name, spec, status);
             let settings = ActorSettings::default();
-            let resources = [DATAPLANE, MESH_IDENTITY, MESH_TRUST].into_iter().flat_map(|kind| state.list_kind(kind));
+            let resources =
+                [MESH, DATAPLANE, MESH_IDENTITY, MESH_TRUST].into_iter().flat_map(|kind| state.list_kind(kind));
             let view = MeshView::build("default", resources, &crate::mesh::view::settings(&settings));
             let has_need = !matches!(need(&state), IdentityNeed::Nothing);
             assert_eq!(has_identity(&view, "web"), has_need, "{kind} {name}");

@@ -3,7 +3,6 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
-use sandbox::resources::identity;
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, RunningWorkload, Sandbox, Upstream};
 use serde_json::{Value, json};
 
@@ -29,13 +28,13 @@ pub(crate) struct OneZone {
 impl Demo for OneZone {
     async fn start(sandbox: &Sandbox, steps: &Steps) -> Result<Self> {
         steps.say("starting kuma-cp with its embedded store");
-        let control_plane = ControlPlaneProcess::start(sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
-        control_plane.apply(&identity("24h")).await?;
+        let settings = ControlPlaneSettings::with_encrypted_meshes();
+        let control_plane = ControlPlaneProcess::start(sandbox, "kuma-cp", settings).await?;
         control_plane
-            .until(&format!("/meshes/{MESH}/meshidentities/identity"), CHANGE_LIMIT, is_ready)
+            .until(&format!("/meshes/{MESH}/meshidentities/mesh-identity-all-{MESH}"), CHANGE_LIMIT, is_ready)
             .await
             .context("the identity did not become ready")?;
-        steps.say("MeshIdentity is ready: the mesh has a certificate authority and issues SPIFFE identities");
+        steps.say("a new mesh is encrypted: it has a certificate authority and issues SPIFFE identities");
         join(sandbox, control_plane, steps).await
     }
 
@@ -50,6 +49,10 @@ impl Demo for OneZone {
         self.control_plane.until(&service, CHANGE_LIMIT, tls).await.context("mTLS did not come up")?;
         steps.say("mTLS is on between all of them");
 
+        let answered = self.client.call_until(CHANGE_LIMIT, |status, _| status == 200).await;
+        let (status, _) = answered.context("a workload of the mesh was not let in")?;
+        steps.say(format!("client -> backend with the default permission: {status}. Deleting that permission"));
+        self.control_plane.delete(&format!("/meshes/{MESH}/meshtrafficpermissions/mesh-own-workloads-{MESH}")).await?;
         let denied = self.client.call_until(CHANGE_LIMIT, |status, _| status == 403).await;
         let (status, _) = denied.context("a request without permission was not denied")?;
         steps.say(format!("client -> backend without a permission: {status}, denied"));

@@ -23,11 +23,21 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// would fail a request that is sent at that moment.
 const POOL_TIMEOUT: Duration = Duration::from_millis(300);
 
+/// The variable with which new meshes start without mTLS. The sandbox sets it, so that a test chooses its identities itself.
+pub const PLAINTEXT_MESHES: &str = "KUMA_DEFAULTS_PLAINTEXT_MESHES";
+
 /// What a control plane is started with.
 #[derive(Clone, Debug, Default)]
 pub struct ControlPlaneSettings {
     /// Further variables, over those of the sandbox.
     pub variables: Vec<(&'static str, String)>,
+}
+
+impl ControlPlaneSettings {
+    /// The settings with which new meshes are encrypted, as they are outside the sandbox.
+    pub fn with_encrypted_meshes() -> Self {
+        Self { variables: vec![(PLAINTEXT_MESHES, "false".to_owned())] }
+    }
 }
 
 /// A running control plane.
@@ -128,6 +138,7 @@ impl ControlPlaneProcess {
             ("KUMA_MONITORING_ASSIGNMENT_SERVER_PORT", mads_port.to_string()),
             ("KUMA_INTER_CP_SERVER_PORT", inter_cp_port.to_string()),
             ("KUMA_MULTIZONE_GLOBAL_KDS_GRPC_PORT", zone_port.to_string()),
+            (PLAINTEXT_MESHES, "true".to_owned()),
         ];
         variables.extend(settings.variables);
         let log = sandbox.dir().join(format!("{name}.log"));

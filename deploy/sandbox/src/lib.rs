@@ -35,7 +35,7 @@ use tempfile::TempDir;
 use test_support::poll_blocking;
 
 pub use calls::{Call, Calls, http_client};
-pub use control_plane::{ControlPlaneProcess, ControlPlaneSettings};
+pub use control_plane::{ControlPlaneProcess, ControlPlaneSettings, PLAINTEXT_MESHES};
 pub use load_balancer::TcpLoadBalancer;
 pub use ports::{free_port, free_ports};
 pub use postgres::Postgres;

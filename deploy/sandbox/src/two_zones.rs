@@ -60,6 +60,14 @@ impl TwoZones {
         step("a MeshIdentity and a label on the Mesh: each zone will have its own CA, and trust those of the others");
         global.apply(&identity(expiry)).await?;
         global.apply(&mesh_with_trust()).await?;
+        Self::join(sandbox, global, port, step).await
+    }
+
+    /// The same with the identities and the permissions that the mesh already has.
+    ///
+    /// # Errors
+    /// When something does not come up.
+    pub async fn join(sandbox: &Sandbox, global: &ControlPlaneProcess, port: u16, step: impl Fn(&str)) -> Result<Self> {
         step("joining the zones east and west, each with a zone ingress and a zone egress");
         step("  kumactl generate join-token --zone east       prints: kuma-cp join TOKEN");
         step("  kumactl generate join-token --zone-ingress    prints: kuma-dp join TOKEN");

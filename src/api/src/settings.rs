@@ -7,6 +7,7 @@ use std::time::Duration;
 use api_types::StoreType;
 use identity::User;
 use identity::token::PublicKeyEntry;
+use model::kinds::mesh::MeshMode;
 use model::labels::Site;
 use rbac::{Permissions, StaticAccess};
 use serde_json::Value;
@@ -84,6 +85,8 @@ pub struct Settings {
     pub zone_token_validity: ValidityLimit,
     /// `store.unsafeDelete`: meshes with dataplanes and connected zones can be deleted.
     pub unsafe_delete: bool,
+    /// The mode of a Mesh that is created without one: `defaults.plaintextMeshes`.
+    pub new_mesh_mode: MeshMode,
     /// `store.type`, shown by `/gui`.
     pub store_type: StoreType,
     /// `store.kubernetes.systemNamespace`: namespace of Kubernetes objects in responses.
@@ -144,6 +147,7 @@ impl Settings {
             dataplane_token_validity: read_limit(keys::DP_TOKEN_MAX_VALIDITY),
             zone_token_validity: read_limit(keys::ZONE_TOKEN_MAX_VALIDITY),
             unsafe_delete: tree.get(keys::STORE_UNSAFE_DELETE),
+            new_mesh_mode: MeshMode::for_new_mesh(tree.get(keys::DEFAULTS_PLAINTEXT_MESHES)),
             store_type: StoreType::from_name(tree.store_type()),
             system_namespace: tree.get(keys::SYSTEM_NAMESPACE).to_owned(),
             quotas: QuotaTracker::default(),

@@ -44,7 +44,7 @@ export async function freePort() {
 export async function startControlPlane(settings, flags = ["--log-level=off"]) {
   const home = await mkdtemp(join(tmpdir(), "kuma-web-"));
   /** @type {Record<string, string>} */
-  const env = { ...settings, HOME: home };
+  const env = { KUMA_DEFAULTS_PLAINTEXT_MESHES: "true", ...settings, HOME: home };
   for (const server of SERVERS) env[`KUMA_${server}_PORT`] ??= String(await freePort());
   const child = spawn(program("kuma-cp"), ["run", ...flags], { env, stdio: "inherit", timeout: LIFETIME_MS });
   const removed = once(child, "exit").finally(() => rm(home, { recursive: true }));

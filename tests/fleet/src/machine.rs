@@ -69,6 +69,7 @@ impl FleetMachine {
             daemons: RefCell::default(),
             variables: RefCell::default(),
         };
+        machine.export(sandbox::PLAINTEXT_MESHES, "true");
         machine.sh(&format!(
             "{PRIVATE_DIRECTORIES}
             rm -f /etc/resolv.conf /etc/hosts

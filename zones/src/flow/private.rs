@@ -1,6 +1,7 @@
 //! The Secrets and Configs that never leave their control plane.
 
 use model::kinds::config::CA_UPDATE_FOR_ZONES;
+use model::kinds::mesh_identity::SelectedProxies;
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, is_internal};
 use model::{Key, registry};
 
@@ -15,7 +16,7 @@ const SHARED_CONFIGS: [&str; 2] = ["kuma-cluster-id", CA_UPDATE_FOR_ZONES];
 /// Whether this particular resource must stay on its control plane, even though its kind is normally synced.
 pub fn is_private(key: &Key) -> bool {
     if key.kind == registry::CONFIG {
-        return !SHARED_CONFIGS.contains(&&*key.name);
+        return !SHARED_CONFIGS.contains(&&*key.name) && !SelectedProxies::is_global_record(key);
     }
     is_internal(key)
         || key.kind == registry::GLOBAL_SECRET

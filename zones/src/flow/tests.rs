@@ -41,6 +41,17 @@ fn credentials_of_one_control_plane_stay() {
 }
 
 #[test]
+fn only_zones_that_let_them_stand_back_get_the_default_identity_and_permission() {
+    let defaults = model::defaults::security::list("default", &[]).into_iter();
+    let defaults = defaults.map(|(kind, name, spec)| Resource { spec, ..resource(kind, &name, &[], json!({})) });
+    let record = resource(registry::CONFIG, "kuma-global-identity-selectors-default", &[], json!({}));
+    for resource in defaults.chain([record]) {
+        let earlier = ZonePeer { features: FeatureSet::for_release(model::Since::Release0_3), ..ZonePeer::new("east") };
+        assert!(sent(&resource, "east") && to_zone(&resource, &earlier).is_none(), "{}", resource.key);
+    }
+}
+
+#[test]
 fn zones_get_the_public_half_of_signing_keys() {
     let key = identity::RsaPrivateKey::generate().unwrap();
     let secret = |kind, name| {

@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use identity::RsaPublicKey;
 use imbl::OrdSet;
+use model::defaults::security;
 use model::kinds::hostname_generator::HostnameGenerator;
 use model::kinds::mesh_gateway::MeshGatewayStatus;
+use model::kinds::mesh_identity::SelectedProxies;
 use model::kinds::mesh_rollout::{RolloutPhase, RolloutStatus, RolloutStrategy, StagedPolicy, find_active};
 use model::kinds::secret::Secret;
 use model::labels::{DISPLAY_NAME, GENERATED_AUTHORITY_ONLY, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, ZONE};
@@ -109,6 +111,12 @@ impl ZonePeer {
         let kind = resource.key.kind;
         let is_for_zone_tokens = kind == registry::GLOBAL_SECRET && resource.key.name.starts_with(ZONE_TOKENS);
         if is_sync_disabled(resource) || is_private(&resource.key) || is_for_zone_tokens {
+            return false;
+        }
+        // Such a zone would keep applying the default permission to the proxies that an identity of a user selects.
+        if (security::includes(resource) || SelectedProxies::is_global_record(&resource.key))
+            && !self.features.knows_encrypted_meshes()
+        {
             return false;
         }
         if is_of_global(resource) {

@@ -14,6 +14,7 @@ use rbac::AccessVerb;
 
 use super::manifest::editable_kind;
 use super::policy_state::SelectionCheck;
+use crate::inspect::proxies::read_in_effect;
 use crate::request::call::Call;
 use crate::request::paging;
 use crate::request::routes::Answer;
@@ -63,7 +64,8 @@ pub(super) async fn list(call: Call) -> Answer {
         .flat_map(|kind| state.list_kind(*kind))
         .filter(|resource| matches(&resource.key) && is_shown(resource))
     {
-        let own = policy_of(resource).map(|policy| selection.state_of(&resource.key.mesh, &policy));
+        let policy = resource.key.kind.is_policy.then(|| read_in_effect(&state, resource).ok()).flatten();
+        let own = policy.map(|policy| selection.state_of(&resource.key.mesh, &policy));
         let of_faults = faults_of(&resource.key).iter().map(|fault| PolicyState::from_fault(fault.reason));
         let is_known = unapplied.is_complete() && !in_doubt.contains(&*resource.key.mesh);
         let best = if is_known { PolicyState::InEffect } else { PolicyState::Unknown };

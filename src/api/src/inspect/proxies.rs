@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::defaults::security::is_default_permission;
+use model::kinds::mesh_identity::SelectedProxies;
 use model::{Key, Kind, Kri, Labels, Resource, registry};
+use policy::policy_spec::PolicySpecError;
 use policy::selection::{Selection, select};
 use policy::{Policy, ProxySubject};
 use schemars::JsonSchema;
@@ -65,7 +68,7 @@ pub(crate) async fn list_for_policy(call: Call, kind: Kind) -> Answer {
     let state = call.state().await?;
     call.mesh(&state)?;
     let policy = find(&call, &state, kind)?;
-    let policy = Policy::read(&policy).map_err(|e| Problem::internal("failed inspect", e))?;
+    let policy = read_in_effect(&state, &policy).map_err(|e| Problem::internal("failed inspect", e))?;
     page(&call, &state, |dataplane| selects(&policy, dataplane, call.api.inspector.view_settings.trusts_producers))
 }
 
@@ -80,6 +83,15 @@ pub(crate) async fn list_for_service(call: Call) -> Answer {
 fn find(call: &Call, state: &State, kind: Kind) -> Result<Arc<Resource>, Problem> {
     let key = Key::new(kind, call.param("mesh"), call.param("name"));
     state.get(&key).cloned().ok_or_else(|| Problem::not_found(TITLE))
+}
+
+/// Decodes a policy. The default permission then does not select the proxies that the identities of users select.
+pub(crate) fn read_in_effect(state: &State, policy: &Arc<Resource>) -> Result<Policy, PolicySpecError> {
+    if !is_default_permission(policy) {
+        return Policy::read(policy);
+    }
+    let mesh = &policy.key.mesh;
+    Policy::read(&SelectedProxies::read(mesh, |key| state.get(key)).exclude_from(policy))
 }
 
 /// Whether a policy applies to a proxy, or to one of its inbounds.

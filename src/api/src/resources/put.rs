@@ -2,8 +2,10 @@
 
 use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
+use model::defaults::security::is_default_identity;
 use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, Presence, Registration};
+use model::kinds::mesh::MeshMode;
 use model::kinds::mesh_rollout::{CREATED_BY_WRITE, MeshRollout, RolloutStatus, STAGES, is_automatic};
 use model::kinds::mesh_service::MeshService;
 use model::kinds::mesh_suspension::{MeshSuspension, SuspendedPolicy};
@@ -55,7 +57,7 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     let stored = state.get(key).map(|stored| &**stored);
     let site = &call.settings().site;
     let mut labels = compute_labels(key, body, site)?;
-    check(call, key, body, &labels, stored)?;
+    check(call, key, body, &labels, &state)?;
     let mut warnings = keep_rollout_labels(&mut labels, stored.map(|stored| &stored.meta.labels));
     labels::keep_apply_set(&mut labels, stored.map(|stored| &stored.meta.labels));
     if key.kind == registry::MESH && stored.is_some_and(|it| it.label(STAGES).is_some()) && !labels.contains_key(STAGES)
@@ -68,7 +70,8 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     let title = if stored.is_some() { UPDATE } else { CREATE };
     let named = rules::check_kind_name(key, stored.is_none());
     named.into_result().map_err(|violations| Problem::invalid(title, violations))?;
-    let (spec, readiness_warnings) = prepare(key, &body.spec, stored, title)?;
+    let given = mesh_defaults::fill_mode(call, key, body, &state).map_err(|e| Problem::internal(title, e))?;
+    let (spec, readiness_warnings) = prepare(key, &given, stored, title)?;
     warnings.extend(readiness_warnings);
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
     warnings.extend((key.kind.codec.warn)(&document));
@@ -96,7 +99,7 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     if key.kind != registry::MESH {
         return Ok(checked);
     }
-    mesh_defaults::add(call, key, body, &state, checked).await
+    mesh_defaults::add(call, key, (body, &given), &state, checked).await
 }
 
 /// Refuses the writes with which an operator may try to act without the global control plane, and that would change nothing.
@@ -167,13 +170,8 @@ pub(crate) fn with_revision(mut response: Response, revision: Revision) -> Respo
 }
 
 /// Checks the body against the stored resource.
-fn check(
-    call: &Call,
-    key: &Key,
-    body: &Submission,
-    computed: &Labels,
-    stored: Option<&Resource>,
-) -> Result<(), Problem> {
+fn check(call: &Call, key: &Key, body: &Submission, computed: &Labels, state: &State) -> Result<(), Problem> {
+    let stored = state.get(key).map(|stored| &**stored);
     let Submission { type_name, mesh, name, labels, .. } = body;
     let mut violations = rules::check(&rules::Claims { type_name, mesh, name, labels }, key, call.settings());
     violations.append(labels::check_owned(labels, computed, stored.map(|stored| &stored.meta.labels)));
@@ -189,7 +187,7 @@ fn check(
     if let Some(stored) = stored {
         violations.append((key.kind.codec.validate_update)(&stored.spec, &body.spec));
         // An older file of the Mesh would otherwise cut all calls between zones.
-        if key.kind == registry::MESH && trusts_zones(stored) && !labels.contains_key(TRUST_ZONES) {
+        if key.kind == registry::MESH && ends_trust(call, stored, body, state) {
             let remedy = "must be kept: set it to enabled, or to disabled to end all calls between zones";
             violations.add(format!("labels[{TRUST_ZONES:?}]"), remedy);
         }
@@ -199,6 +197,19 @@ fn check(
         Some(reason) => Err(Problem::bad_request(reason)),
         None => Ok(()),
     }
+}
+
+/// Whether the write of a Mesh ends the trust between its zones without saying so.
+fn ends_trust(call: &Call, stored: &Resource, body: &Submission, state: &State) -> bool {
+    // Without the label, the trust ends with the mode `Encrypted`. The identities of users outlast that mode.
+    let leaves_identities = || {
+        call.settings().site == Site::Global
+            && MeshMode::from_spec(&body.spec) == Some(&MeshMode::Plaintext)
+            && state.in_mesh(registry::MESH_IDENTITY, &stored.key.name).any(|it| !is_default_identity(it))
+    };
+    trusts_zones(stored)
+        && !body.labels.contains_key(TRUST_ZONES)
+        && (stored.label(TRUST_ZONES).is_some() || leaves_identities())
 }
 
 fn compute_labels(key: &Key, body: &Submission, site: &Site) -> Result<Labels, Problem> {

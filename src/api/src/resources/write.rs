@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use controllers::identities::coverage;
 use model::registry::grants_access;
 use model::{Key, Resource, Timestamp, registry};
 use policy::selection::protection::{self, KINDS_WITH_PORTS};
@@ -41,7 +42,7 @@ where
     let mut attempts = 1..ATTEMPTS_MAX;
     loop {
         let mut checked = check(state.clone()).await?;
-        if grants_access(key.kind) || KINDS_WITH_PORTS.contains(&key.kind) {
+        if grants_access(key.kind) || KINDS_WITH_PORTS.contains(&key.kind) || coverage::KINDS.contains(&key.kind) {
             let mut draft = DraftState::new(state.clone(), Timestamp::now());
             draft.apply(&checked.txn).map_err(|error| Problem::refused(checked.title, error))?;
             call.check_roles_after(draft.state(), key, checked.title)?;
@@ -72,8 +73,11 @@ where
     }
 }
 
-/// Refuses a change that takes a protecting policy from a port, unless the draft also changes or deletes that policy.
+/// Refuses a change that takes the identity from a proxy, unless the mesh has the mode `Plaintext`. Also refuses one that takes a
+/// protecting policy from a port, unless the draft also changes or deletes that policy.
 pub(crate) fn check_protection(draft: &DraftState, key: &Key, title: &str) -> Result<(), Problem> {
+    let losses = coverage::check_write([draft.base(), draft.state()], key);
+    losses.into_result().map_err(|violations| Problem::invalid(title, violations))?;
     let versions = draft.base().get(key).zip(draft.state().get(key)).filter(|_| KINDS_WITH_PORTS.contains(&key.kind));
     let Some((before, after)) = versions else { return Ok(()) };
     let is_unchanged = |resource: &&Arc<Resource>| {

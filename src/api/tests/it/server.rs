@@ -127,9 +127,9 @@ impl Server {
         }
     }
 
-    /// Creates a mesh without default policies.
+    /// Creates a mesh without default policies, and without an identity.
     pub(crate) async fn mesh(&self, name: &str) {
-        let mesh = json!({ "type": "Mesh", "name": name, "skipCreatingInitialPolicies": ["*"] });
+        let mesh = json!({ "type": "Mesh", "name": name, "mode": "Plaintext", "skipCreatingInitialPolicies": ["*"] });
         assert_eq!(self.local(&format!("PUT /meshes/{name}"), Some(mesh)).await.status, 201);
     }
 

@@ -37,11 +37,13 @@ async fn a_mesh_comes_with_its_policies_and_key_at_one_revision() {
         [
             "Mesh/shop",
             "MeshCircuitBreaker/shop/mesh-circuit-breaker-all-shop",
+            "MeshIdentity/shop/mesh-identity-all-shop",
             "MeshPassthrough/shop/mesh-passthrough-all-shop",
             "MeshRetry/shop/mesh-retry-all-shop",
             "MeshScope/shop/mesh-scope-all-shop",
             "MeshTimeout/shop/mesh-timeout-all-shop",
             "MeshTimeout/shop/mesh-timeout-to-all-shop",
+            "MeshTrafficPermission/shop/mesh-own-workloads-shop",
             "Secret/shop/dataplane-token-signing-key-shop-1",
         ]
     );

@@ -2,6 +2,7 @@
 //! conditions.
 
 pub mod ca_expiry;
+pub mod coverage;
 pub mod intermediate_age;
 pub mod local_sources;
 pub mod mesh_ca;

@@ -40,6 +40,7 @@ pub fn reconcile_all(
     reconcile_state: &mut ReconcileState,
 ) {
     reconnects::reconcile(pass, timed, settings, &mut reconcile_state.reconnects);
+    identities::coverage::record_selectors(pass, settings.global);
     if settings.global {
         identities::zone_trust::reconcile(pass);
         return;

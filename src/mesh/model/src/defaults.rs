@@ -2,11 +2,13 @@
 //! default hostname generators.
 
 mod previous;
+pub mod security;
 
 use std::sync::LazyLock;
 
 use self::previous::Previous;
 use crate::descriptor::Kind;
+use crate::kinds::default_names::has_default_name;
 use crate::kinds::hostname_generator::{GeneratorSelector, HostnameGenerator};
 use crate::kinds::selector::LabelSelector;
 use crate::labels::{self, Site};
@@ -52,10 +54,11 @@ pub fn mesh_policies(mesh_name: &str, skip: &[String]) -> Vec<(Kind, String, Spe
     wanted.map(|(kind, prefix, spec)| (*kind, format!("{prefix}{mesh_name}"), spec.clone())).collect()
 }
 
-/// Whether a resource is a default policy that nobody has edited. All other policies take precedence over it.
+/// Whether a resource is a default policy or identity that nobody has edited. All other policies take precedence over it.
 pub fn is_default_policy(resource: &Resource) -> bool {
     find_default(resource)
         .is_some_and(|(prefix, spec)| resource.spec == *spec || previous::classify(prefix, &resource.spec).is_some())
+        || security::is_unedited(resource)
 }
 
 /// The current spec for an unedited default policy of an earlier release; `None` for all other resources.
@@ -66,11 +69,8 @@ pub fn find_upgraded_spec(resource: &Resource) -> Option<&'static Spec> {
 
 /// The name without the mesh, and the spec, of the default policy whose name the resource has.
 fn find_default(resource: &Resource) -> Option<(&'static str, &'static Spec)> {
-    let (_, prefix, spec) = POLICIES.iter().find(|(kind, prefix, _)| {
-        resource.key.kind == *kind
-            && crate::kri::display_name(resource).strip_prefix(prefix) == Some(&*resource.key.mesh)
-    })?;
-    matches!(resource.label(labels::POLICY_ROLE), None | Some("system")).then_some((prefix, spec))
+    let (_, prefix, spec) = POLICIES.iter().find(|(kind, prefix, _)| has_default_name(resource, *kind, prefix))?;
+    Some((prefix, spec))
 }
 
 fn to_mesh(conf: serde_json::Value) -> serde_json::Value {

@@ -3,6 +3,7 @@
 use std::cmp::{Ordering, Reverse};
 use std::sync::Arc;
 
+use model::kinds::mesh_identity::SelectedProxies;
 use model::kinds::mesh_request_authentication::MeshRequestAuthentication;
 use model::kinds::target_ref::RefKind;
 use model::labels::{DISPLAY_NAME, NAMESPACE, ROUTE_CREATION_TIME, gateway_route, namespace_of_http_route};
@@ -134,6 +135,11 @@ impl Policy {
             is_default: model::defaults::is_default_policy(resource),
             resource: Arc::clone(resource),
         }
+    }
+
+    /// For the default permission, the proxies that it does not select: see [`SelectedProxies::exclude_from`].
+    pub fn list_excluded(&self) -> Option<&SelectedProxies> {
+        self.resource.status()
     }
 
     /// Zone and namespace of its author; `None` for the operator.

@@ -171,6 +171,9 @@ pub fn matches_labels(policy: &Policy, subject: &ProxySubject) -> bool {
     if !zone_allows(policy, subject) || !namespace_allows(policy, subject) {
         return false;
     }
+    if policy.list_excluded().is_some_and(|excluded| excluded.contains(&subject.labels)) {
+        return false;
+    }
     let target = &policy.spec.target_ref;
     match target.kind {
         RefKind::Mesh => true,

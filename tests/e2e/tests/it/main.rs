@@ -25,6 +25,7 @@ mod machines;
 mod mesh_wide_policies;
 mod monitoring;
 mod nack;
+mod new_mesh;
 mod observe;
 mod open_connections;
 mod openapi;

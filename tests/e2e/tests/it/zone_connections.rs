@@ -68,6 +68,7 @@ async fn a_zone_with_a_wrong_token_is_told_so_and_connects_with_the_right_one() 
 #[tokio::test]
 async fn the_quickstart_shows_one_zone_to_its_end() -> Result<()> {
     let steps = [
+        "with the default permission: 200",
         "without a permission: 403",
         "with a permission: 200",
         "through the gateway edge",

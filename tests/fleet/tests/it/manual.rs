@@ -17,6 +17,7 @@ const AS_NOBODY: &str = "mkdir -p /run/tmp/bin && chmod 1777 /run/tmp && cp page
 fn a_user_without_root_gets_mtls_and_a_canary_and_cleans_up() {
     let Some(fleet) = Fleet::new() else { return };
     let laptop = fleet.machine("laptop");
+    laptop.export(sandbox::PLAINTEXT_MESHES, "false");
     laptop.write("page.sh", &manual::script(ONE_MACHINE));
     let output = laptop.sh(AS_NOBODY);
     assert_eq!(manual::missing_output(ONE_MACHINE, &output), None, "{output}");
@@ -52,6 +53,7 @@ fn the_manual_leads_from_nothing_to_a_call_between_two_zones_and_check_notices_i
     let Some(fleet) = Fleet::new() else { return };
     let scripts = manual::code_blocks(ZONES, "sh");
     let global = fleet.machine("global");
+    global.export(sandbox::PLAINTEXT_MESHES, "false");
     global.start("cp", &scripts[0]);
     global.wait_for_control_plane();
     global.sh(&scripts[1]);

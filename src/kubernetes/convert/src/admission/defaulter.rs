@@ -2,8 +2,8 @@
 
 use model::kinds::mesh_trust::rollout::keep_rollout_labels;
 use model::labels::{self, LabelSubject, Namespace};
-use model::registry::MESH_SERVICE;
-use serde_json::Value;
+use model::registry::{MESH, MESH_SERVICE};
+use serde_json::{Value, json};
 
 use super::patch::difference;
 use super::resource_object::{ResourceObject, old_metadata};
@@ -21,7 +21,19 @@ fn keep(field: &str, object: &mut Value, old: &Value) {
     }
 }
 
-/// Adds the labels by which resources are found. Nothing else of the object is touched.
+/// Gives a Mesh without a mode the stored one.
+fn keep_mode(mesh: &mut Value, old: &Value) {
+    let stored = &old["spec"]["mode"];
+    if stored.is_null() || !mesh["spec"]["mode"].is_null() {
+        return;
+    }
+    match &mut mesh["spec"] {
+        Value::Object(spec) => drop(spec.insert("mode".to_owned(), stored.clone())),
+        absent => *absent = json!({"mode": stored}),
+    }
+}
+
+/// Adds the labels by which resources are found, and keeps what a write must not drop.
 ///
 /// # Errors
 /// Why the object is refused.
@@ -66,6 +78,9 @@ pub fn with_defaults(
         keep("status", &mut object, &request.old_object);
         if let Some(spec) = object.get_mut("spec").filter(|_| resource.kind == MESH_SERVICE && !is_system) {
             keep("identities", spec, &request.old_object["spec"]);
+        }
+        if resource.kind == MESH {
+            keep_mode(&mut object, &request.old_object);
         }
     }
     Ok((object, warnings))

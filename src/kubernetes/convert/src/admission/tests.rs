@@ -130,6 +130,19 @@ fn unknown_fields_are_refused_unless_they_are_already_stored() {
 }
 
 #[test]
+fn a_mesh_without_a_mode_keeps_the_stored_one() {
+    let mesh = |spec: Value| json!({"kind": "Mesh", "metadata": {"name": "default"}, "spec": spec});
+    for (spec, expected) in
+        [(Value::Null, "Encrypted"), (json!({}), "Encrypted"), (json!({"mode": "Plaintext"}), "Plaintext")]
+    {
+        let old_object = mesh(json!({"mode": "Encrypted"}));
+        let request = AdmissionRequest { old_object, ..request_of("UPDATE", "", mesh(spec)) };
+        let allowance = add_defaults(&request, &settings(false)).unwrap();
+        assert_eq!(patched(&request.object, &allowance)["spec"]["mode"], expected);
+    }
+}
+
+#[test]
 fn a_generated_name_becomes_the_display_name() {
     let mut object = timeout(json!({}));
     object["metadata"] = json!({"generateName": "t-"});

@@ -240,6 +240,10 @@ codes! {
         "proxies have no identity, so their traffic is plaintext",
         "run `kumactl install mtls`, or let your MeshIdentity select them",
         "tasks/mtls.md";
+    IDENTITY_MISSING = Error "IdentityMissing":
+        "proxies lack the identity that their mesh requires, so they get no certificate, or use plaintext in a zone that runs Kuma",
+        "run `kumactl install mtls`, or let your MeshIdentity select them. To turn off mTLS, give the Mesh `mode: Plaintext`",
+        "tasks/mtls.md";
     AUDIT_MODE = Warning "AuditMode":
         "a permission is in audit mode, so it still allows its callers",
         "when `kumactl top services` lists no caller that would be denied, remove `allowWithShadowDeny`",

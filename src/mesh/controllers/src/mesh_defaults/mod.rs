@@ -1,4 +1,4 @@
-//! The resources with which a mesh starts: the default policies, and a key that signs dataplane tokens.
+//! The resources with which a mesh starts: the default policies and identity, and a key that signs dataplane tokens.
 //!
 //! The functions are pure. The REST API calls them for a new Mesh, and `kuma-cp` for the mesh `default` and for Meshes on
 //! Kubernetes. These callers differ only in the fields of [`DefaultPolicies`], and in how they recognize an imported mesh.

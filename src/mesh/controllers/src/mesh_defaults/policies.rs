@@ -1,9 +1,10 @@
-//! Creates the default policies of a mesh, and finds those that an import replaces.
+//! Creates the default policies and the default identity of a mesh, and finds those that an import or another mode replaces.
 
-use model::defaults::{is_default_policy, mesh_policies};
+use model::defaults::{is_default_policy, mesh_policies, security};
 use model::kinds::mesh::Mesh;
+use model::kinds::mesh_identity::SelectedProxies;
 use model::labels::{self, LabelSubject, MixedRoles, Namespace, Site};
-use model::registry::{DATAPLANE, MESH};
+use model::registry::{DATAPLANE, MESH, MESH_IDENTITY};
 use model::{Key, Kind, Labels, Spec};
 use store::{Put, State, StatusChange};
 
@@ -33,7 +34,36 @@ impl DefaultPolicies<'_> {
     /// # Errors
     /// If the labels of a policy cannot be computed.
     pub fn build(&self, site: &Site) -> Result<Vec<Put>, MixedRoles> {
-        let puts = self.list().into_iter().map(|(kind, name, spec)| {
+        self.build_puts(mesh_policies(self.mesh, self.list_skipped()), site)
+    }
+
+    /// The writes for a mesh that becomes `Encrypted`: the default permission and identity, unless it has them, or has an
+    /// identity for all proxies.
+    ///
+    /// # Errors
+    /// If the labels of the permission cannot be computed.
+    pub fn build_security(&self, state: &State, site: &Site) -> Result<Vec<Put>, MixedRoles> {
+        let identities = state.in_mesh(MESH_IDENTITY, self.mesh).filter(|it| site.is_origin_of(&it.meta.labels));
+        if SelectedProxies::default().with(identities).contains_all() {
+            return Ok(Vec::new());
+        }
+        let mut puts = self.build_puts(security::list(self.mesh, self.list_skipped()), site)?;
+        puts.retain(|put| state.get(&put.key).is_none());
+        Ok(puts)
+    }
+
+    /// The resources to delete from a mesh that stops being `Encrypted`: the unedited default identity and permission. If the
+    /// identity was edited, both stay, because its proxies would deny all calls without the permission.
+    pub fn list_unused_security(&self, state: &State) -> Vec<Key> {
+        let keys = security::list(self.mesh, &[]).into_iter().map(|(kind, name, _)| self.key(kind, &name));
+        let (unedited, edited): (Vec<_>, Vec<_>) =
+            keys.filter_map(|key| state.get(&key)).partition(|it| is_default_policy(it));
+        let keeps_identity = edited.iter().any(|it| it.key.kind == MESH_IDENTITY);
+        unedited.into_iter().filter(|_| !keeps_identity).map(|it| it.key.clone()).collect()
+    }
+
+    fn build_puts(&self, defaults: Vec<(Kind, String, Spec)>, site: &Site) -> Result<Vec<Put>, MixedRoles> {
+        let puts = defaults.into_iter().map(|(kind, name, spec)| {
             let subject =
                 LabelSubject { namespace: self.namespace, ..LabelSubject::new(kind, &spec, self.mesh, &name) };
             let labels = labels::compute(&Labels::new(), &subject, site)?;
@@ -45,7 +75,9 @@ impl DefaultPolicies<'_> {
 
     /// What becomes of them when an import replaces the mesh; `None` if all were edited or deleted.
     pub fn find_replaced(&self, state: &State) -> Option<ReplacedPolicies> {
-        let mut keys: Vec<_> = self.list().iter().map(|(kind, name, _)| self.key(*kind, name)).collect();
+        let permission = security::list(self.mesh, self.list_skipped()).into_iter().filter(|it| it.0.is_policy);
+        let policies = mesh_policies(self.mesh, self.list_skipped()).into_iter().chain(permission);
+        let mut keys: Vec<_> = policies.map(|(kind, name, _)| self.key(kind, &name)).collect();
         keys.retain(|key| state.get(key).is_some_and(|policy| is_default_policy(policy)));
         if keys.is_empty() {
             return None;
@@ -54,9 +86,8 @@ impl DefaultPolicies<'_> {
         Some(if has_proxies { ReplacedPolicies::InUse(keys) } else { ReplacedPolicies::Unused(keys) })
     }
 
-    fn list(&self) -> Vec<(Kind, String, Spec)> {
-        let mesh = self.spec.and_then(|spec| spec.get::<Mesh>());
-        mesh_policies(self.mesh, mesh.map_or(&[][..], |mesh| mesh.skip_creating_initial_policies.as_slice()))
+    fn list_skipped(&self) -> &[String] {
+        self.spec.and_then(|spec| spec.get::<Mesh>()).map_or(&[], |mesh| &mesh.skip_creating_initial_policies)
     }
 
     fn key(&self, kind: Kind, name: &str) -> Key {

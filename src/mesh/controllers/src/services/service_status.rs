@@ -6,7 +6,9 @@ use std::sync::Arc;
 use imbl::OrdSet;
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::dataplane::{Dataplane, Presence};
-use model::kinds::mesh_identity::{self, MeshIdentity, MeshIdentityStatus, ProviderType, best_match};
+use model::kinds::mesh_identity::{
+    self, IdentityRequirement, MeshIdentity, MeshIdentityStatus, ProviderType, best_match,
+};
 use model::kinds::mesh_service::{
     DataplaneProxies, EndpointState, MeshService, MeshServiceStatus, MeshServiceTls, ServiceEndpoints, ServiceIdentity,
     ServiceIdentityType, ServiceState, TlsStatus,
@@ -47,7 +49,7 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, pacer: &mut Cou
             proxies.healthy += u32::from(is_ready && Presence::from_dataplane(dataplane) == Presence::Serving);
         }
         let state = if proxies.healthy > 0 { ServiceState::Available } else { ServiceState::Unavailable };
-        let identities = mesh_identities.identities_of(&selected);
+        let identities = mesh_identities.identities_of(&selected, &spec.identities);
         let has_new_spec = state != spec.state || identities != spec.identities;
         if has_new_spec {
             let spec = MeshService { state, identities, ..spec.clone() };
@@ -92,6 +94,7 @@ struct MeshIdentities<'a> {
     /// Identities that have been ready before.
     were_ready: BTreeSet<Key>,
     identities: Vec<Arc<Resource>>,
+    requirement: IdentityRequirement,
     trust_domains: BTreeSet<String>,
     zone: &'a str,
 }
@@ -117,14 +120,24 @@ impl<'a> MeshIdentities<'a> {
         Self {
             were_ready: were_ready.map(|identity| identity.key.clone()).collect(),
             identities,
+            requirement: IdentityRequirement::read(mesh, |key| pass.state().get(key)),
             trust_domains: trusts.filter_map(|r| Some(r.spec::<MeshTrust>()?.trust_domain.clone())).collect(),
             zone: &settings.zone,
         }
     }
 
-    /// The SPIFFE IDs that the ready identities give to the dataplanes.
-    fn identities_of(&self, dataplanes: &[Arc<Resource>]) -> Vec<ServiceIdentity> {
+    /// Whether a dataplane lacks an identity that it must have. Its proxy keeps the certificate that it has, and gets no other.
+    fn is_lost(&self, dataplane: &Resource) -> bool {
+        self.requirement.applies_to(dataplane)
+            && !best_match(&self.identities, &dataplane.meta.labels).is_some_and(|best| has_provider(best))
+    }
+
+    /// The SPIFFE IDs that the ready identities give to the dataplanes. The `stored` ones stay while an identity is lost.
+    fn identities_of(&self, dataplanes: &[Arc<Resource>], stored: &[ServiceIdentity]) -> Vec<ServiceIdentity> {
         let mut ids = BTreeSet::new();
+        if dataplanes.iter().any(|dataplane| self.is_lost(dataplane)) {
+            ids.extend(stored.iter().filter(|id| id.kind == ServiceIdentityType::SpiffeId).map(|id| id.value.clone()));
+        }
         for identity in self.identities.iter().filter(|i| self.is_ready(i, true)) {
             for dataplane in dataplanes.iter().filter(|d| mesh_identity::selects(identity, &d.meta.labels)) {
                 let labels = &dataplane.meta.labels;
@@ -137,9 +150,9 @@ impl<'a> MeshIdentities<'a> {
         ids.into_iter().map(|value| ServiceIdentity { kind: ServiceIdentityType::SpiffeId, value }).collect()
     }
 
-    /// A service that was ready once stays ready as long as the mesh has an identity.
+    /// A service that was ready once stays ready as long as the mesh has an identity, or requires one.
     fn tls(&self, status: &MeshServiceStatus, dataplanes: &[Arc<Resource>]) -> TlsStatus {
-        if self.identities.is_empty() {
+        if self.identities.is_empty() && self.requirement == IdentityRequirement::None {
             return TlsStatus::NotReady;
         }
         let was_ready = status.tls.status == Some(TlsStatus::Ready);
@@ -153,11 +166,12 @@ impl<'a> MeshIdentities<'a> {
     /// Whether the identity of the dataplane is ready and its trust domain is trusted. For a new service any matching one
     /// counts, because a proxy keeps its certificate while a better match is not ready.
     fn takes_mtls(&self, dataplane: &Resource, is_new_service: bool) -> bool {
-        let Some(best) = best_match(&self.identities, &dataplane.meta.labels) else { return false };
+        let best = best_match(&self.identities, &dataplane.meta.labels);
         // Its proxy gets no configuration without a certificate, so whoever answers in plain text is somebody else.
-        if is_new_service && has_provider(best) {
+        if is_new_service && (best.is_some_and(|best| has_provider(best)) || self.requirement.applies_to(dataplane)) {
             return true;
         }
+        let Some(best) = best else { return false };
         self.identities.iter().filter(|identity| is_new_service || identity.key == best.key).any(|identity| {
             let Some(spec) = identity.spec::<MeshIdentity>() else { return false };
             let is_spire = spec.provider.as_ref().is_some_and(|p| p.kind == ProviderType::Spire);

@@ -1,6 +1,7 @@
 //! Mesh: its sections become a MeshIdentity and policies for the whole mesh.
 
 use model::kinds::duration::GoDuration;
+use model::kinds::mesh::MeshMode;
 use model::{Kind, registry};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -15,6 +16,8 @@ use crate::report::{Result, refuse};
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 struct Mesh {
+    /// Only a Mesh that was converted before has one.
+    mode: Option<MeshMode>,
     mtls: Mtls,
     metrics: Value,
     tracing: Value,
@@ -91,8 +94,13 @@ pub(crate) fn convert(job: &mut ResourceJob<'_>) -> Result<()> {
     if mesh.mesh_services.take_if(|services| services["mode"] != "Exclusive").is_some() {
         job.warn("meshServices", "removed: MeshServices are always used");
     }
-    let spec =
-        json!({"meshServices": mesh.mesh_services, "skipCreatingInitialPolicies": mesh.skip_creating_initial_policies});
+    // A new mesh would otherwise be encrypted, and refuse the callers that have no proxy.
+    let is_plaintext = mesh.mtls.enabled_backend.is_empty() && job.inventory.list_kind("MeshIdentity").is_empty();
+    let spec = json!({
+        "mode": mesh.mode.or(is_plaintext.then_some(MeshMode::Plaintext)),
+        "meshServices": mesh.mesh_services,
+        "skipCreatingInitialPolicies": mesh.skip_creating_initial_policies,
+    });
     job.add_successor(registry::MESH, spec);
     mtls(job, mesh.mtls)?;
     match telemetry::metrics(job, &mesh.metrics) {

@@ -41,7 +41,7 @@ fn a_refused_restriction_withholds_its_mesh() {
     ] {
         let conversion = convert_refused(resources, reason);
         assert!(conversion.withheld.contains_key(&WithheldPart::Mesh("default".into())), "{resources}");
-        assert_eq!(conversion.documents, yaml("{type: Mesh, name: other}"));
+        assert_eq!(conversion.documents, yaml("{type: Mesh, name: other, mode: Plaintext}"));
     }
 }
 

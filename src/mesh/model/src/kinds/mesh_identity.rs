@@ -1,6 +1,7 @@
 //! MeshIdentity: who workloads are and who vouches for them.
 
 mod grants;
+mod selected;
 #[cfg(test)]
 mod tests;
 pub mod vault;
@@ -14,10 +15,12 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 pub use grants::{accepted_id, granted_id};
+pub use selected::{IdentityRequirement, SelectedProxies};
 
 use self::vault::{VAULT, VaultConfig};
 use super::conditions::{Condition, ConditionStatus};
 use super::data_source::SecureDataSource;
+use super::default_names::is_default_identity;
 use super::duration::GoDuration;
 use super::registered::{SpecType, with_status};
 use super::rules::{MUST_BE_DEFINED, not_negative, one_of};
@@ -73,6 +76,7 @@ pub fn has_condition(identity: &Resource, kind: &str) -> bool {
 
 /// The MeshIdentity that a Dataplane with these labels belongs to. Most labels win, then the smallest
 /// name. Readiness plays no role. Those without a provider come last: they only announce SPIFFE IDs, and would switch off mTLS.
+/// Before them comes the default identity, and before that of a zone the one of its global control plane.
 ///
 /// While the winner is [`WAITING_FOR_TRUST`], the best one that can issue certificates takes its place.
 pub fn best_match<'a>(
@@ -81,7 +85,9 @@ pub fn best_match<'a>(
 ) -> Option<&'a Arc<Resource>> {
     let matching = identities.into_iter().filter_map(|resource| {
         let spec = resource.spec::<MeshIdentity>()?;
-        Some(((spec.provider.is_some(), spec.specificity(dataplane)?, Reverse(&resource.key.name)), resource))
+        let specificity = spec.specificity(dataplane)?;
+        let as_default = is_default_identity(resource).then(|| resource.is_local());
+        Some(((spec.provider.is_some(), Reverse(as_default), specificity, Reverse(&resource.key.name)), resource))
     });
     let mut matching: Vec<_> = matching.collect();
     matching.sort_by_key(|(rank, _)| Reverse(*rank));

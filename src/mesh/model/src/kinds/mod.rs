@@ -3,6 +3,7 @@
 
 pub mod conditions;
 pub mod data_source;
+pub(crate) mod default_names;
 pub mod destination;
 pub mod destination_ports;
 pub mod duration;

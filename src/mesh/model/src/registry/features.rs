@@ -4,12 +4,13 @@
 use std::collections::BTreeSet;
 
 use super::{
-    ACCESS_ROLE, CONFIG, KINDS, MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_HTTP_ROUTE,
+    ACCESS_ROLE, CONFIG, KINDS, MESH, MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_HTTP_ROUTE,
     MESH_LOAD_BALANCING_STRATEGY, MESH_ROLLOUT, MESH_SERVICE, MESH_TRAFFIC_PERMISSION,
 };
 use crate::descriptor::{Kind, Since};
 use crate::kinds::access_role::{AccessCondition, AccessRole};
 use crate::kinds::config::{Config, REVOKED_USER_TAG};
+use crate::kinds::mesh::is_encrypted;
 use crate::kinds::mesh_circuit_breaker::MeshCircuitBreaker;
 use crate::kinds::mesh_external_service::MeshExternalService;
 use crate::kinds::mesh_gateway::MeshGateway;
@@ -20,8 +21,12 @@ use crate::kinds::mesh_service::MeshService;
 use crate::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
 use crate::resource::Spec;
 
+/// The mode of a Mesh, with the defaults of an encrypted one.
+const ENCRYPTED_MESHES: &str = "the mode of meshes";
+
 /// The fields that must not be ignored. Add a line for each new one; new kinds need none.
-const FIELDS: [ReleaseFeature; 10] = [
+const FIELDS: [ReleaseFeature; 11] = [
+    ReleaseFeature { name: ENCRYPTED_MESHES, since: Since::Release0_4, kind: MESH, is_used_by: is_encrypted },
     ReleaseFeature {
         name: "conditions of permissions",
         since: Since::Release0_2,
@@ -168,6 +173,11 @@ impl FeatureSet {
     /// Whether the control plane knows a kind. It is not meant for the kinds that only Kuma lacks.
     pub fn knows_kind(&self, kind: Kind) -> bool {
         kind.since <= Since::Release0_1 || self.0.contains(kind.name)
+    }
+
+    /// Whether the control plane lets the default identity and permission stand back for the identities of users.
+    pub fn knows_encrypted_meshes(&self) -> bool {
+        self.0.contains(ENCRYPTED_MESHES)
     }
 
     /// Whether the control plane knows a kind, and all fields that this spec of it uses.

@@ -294,7 +294,7 @@ impl Dataplanes {
             return;
         }
         let wanted = collect_required_labels(policy);
-        if wanted.is_empty() && target.section().is_none() {
+        if wanted.is_empty() && target.section().is_none() && policy.list_excluded().is_none() {
             *touched = Touched::All;
             return;
         }

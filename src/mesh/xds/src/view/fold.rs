@@ -1,6 +1,7 @@
 //! Applies a batch of changes to a view: returns the next view and the affected proxies.
 
 mod gateways;
+mod identities;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,16 +9,16 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use model::kinds::config::{Config, VIRTUAL_RANGES};
 use model::kinds::dataplane::ListenerType;
+use model::kinds::mesh_identity::SelectedProxies;
 use model::kinds::mesh_service::{ServiceCapacity, ServiceEndpoints};
 use model::kinds::mesh_suspension::MeshSuspension;
-use model::kinds::references::authority_secrets;
 use model::{Change, Key, Kind, Kri, Resource, registry};
 use policy::{Policy, PolicyTargets};
 
 use super::dataplanes::DataplaneEntry;
 use super::destinations::{Destination, Details};
 use super::endpoints::{DestinationEndpoints, secrets_of};
-use super::identities::{Trust, identity_of, trusted_cas, zone_egresses};
+use super::identities::zone_egresses;
 use super::policies::PolicyChanges;
 use super::scope::ScopeChanges;
 use super::vips::{addressing, is_headless};
@@ -111,6 +112,7 @@ impl<'a> Fold<'a> {
             kind if kind == registry::SECRET => self.secret(key),
             kind if kind == registry::MESH => self.mesh(after, stored.as_ref()),
             kind if kind == registry::CONFIG && *key.name == *VIRTUAL_RANGES => {}
+            _ if SelectedProxies::find_mesh(key).is_some() => self.refresh_default_permission(),
             kind if kind == registry::CONFIG => {
                 self.view.announcement = after.and_then(|stored| Some(stored.spec::<Config>()?.config.as_str().into()));
                 self.touched = Touched::All;
@@ -262,7 +264,8 @@ impl<'a> Fold<'a> {
     /// A suspended policy counts as deleted.
     fn set_policy(&mut self, key: &Key, policy: Option<&Arc<Resource>>) {
         let in_effect = policy.filter(|policy| self.view.find_suspension(policy).is_none());
-        self.policies.entry(key.kind).or_default().insert(key.clone(), in_effect.cloned());
+        let in_effect = in_effect.map(|policy| self.view.selected_proxies.exclude_from(policy));
+        self.policies.entry(key.kind).or_default().insert(key.clone(), in_effect);
     }
 
     /// Reads the policies again that the old or the new version of a MeshSuspension names.
@@ -289,56 +292,6 @@ impl<'a> Fold<'a> {
             self.view.policies = Arc::new(policies.without_rules());
         }
         changed
-    }
-
-    fn identity(&mut self, key: &Key, after: Option<&Arc<Resource>>) {
-        let had_identities = !self.view.identities.is_empty();
-        let gone = match after {
-            Some(after) => self.view.identities.insert(Arc::clone(&key.name), Arc::clone(after)),
-            None => self.view.identities.remove(&key.name),
-        };
-        if had_identities == self.view.identities.is_empty() {
-            self.stale.extend(self.view.destinations.remote().cloned());
-        }
-        let is_same = gone.as_ref().is_some_and(|gone| {
-            after.is_some_and(|after| {
-                gone.spec == after.spec && gone.status == after.status && gone.meta.labels == after.meta.labels
-            })
-        });
-        if is_same {
-            return;
-        }
-        self.are_egresses_stale = true;
-        self.for_scopes.identities = true;
-        // Whether a Secret belongs to the control plane depends on the MeshIdentities.
-        for secret in gone.iter().chain(after).flat_map(|identity| authority_secrets(identity)) {
-            self.secret(&secret);
-        }
-        // Both the previous and the new dataplanes of the identity are affected.
-        for entry in self.view.dataplanes.iter() {
-            let has = |view: &MeshView| {
-                identity_of(&view.identities, &entry.labels).is_some_and(|identity| identity.key == *key)
-            };
-            if has(self.before) || has(&self.view) {
-                self.touched.add(entry.name());
-            }
-        }
-    }
-
-    fn trust(&mut self, key: &Key, after: Option<&Arc<Resource>>) {
-        let after = after.map(Trust::read);
-        let problem = after.as_ref().and_then(|trust| trust.problem.clone());
-        let before = match after {
-            Some(after) => self.view.trusts.insert(Arc::clone(&key.name), Arc::new(after)),
-            None => self.view.trusts.remove(&key.name),
-        };
-        let cas = trusted_cas(&self.view.trusts);
-        // Proxies report the problem with their secrets, which they make again when this is another `Arc`.
-        if cas != *self.view.trusted_cas || problem != before.and_then(|trust| trust.problem.clone()) {
-            self.view.trusted_cas = Arc::new(cas);
-            self.touched = Touched::All;
-        }
-        self.view.invalid.extend(problem.map(|why| (key.clone(), why)));
     }
 
     fn zone_address(&mut self, key: &Key, after: Option<&Arc<Resource>>, stored: Option<&Arc<Resource>>) {

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
 use model::kinds::config::{ANNOUNCEMENT_FOR_PROXIES, VIRTUAL_RANGES};
-use model::kinds::mesh_identity;
+use model::kinds::mesh_identity::{self, IdentityRequirement, SelectedProxies};
 use model::kinds::mesh_suspension::MeshSuspension;
 use model::kinds::references::{Material, is_own_secret};
 use model::kinds::secret::Secret;
@@ -38,6 +38,8 @@ pub struct MeshView {
     pub(super) versions: Versions,
     pub(super) announcement: Option<Arc<str>>,
     pub(super) identities: Identities,
+    /// The proxies to which the default permission does not apply.
+    pub(super) selected_proxies: Arc<SelectedProxies>,
     pub(super) trusts: OrdMap<Arc<str>, Arc<Trust>>,
     pub(super) trusted_cas: Arc<BTreeMap<String, Vec<String>>>,
     /// MeshZoneAddresses by zone and name.
@@ -72,6 +74,7 @@ impl MeshView {
             versions: Versions::default(),
             announcement: None,
             identities: OrdMap::new(),
+            selected_proxies: Arc::default(),
             trusts: OrdMap::new(),
             trusted_cas: Arc::default(),
             zone_addresses: OrdMap::new(),
@@ -135,7 +138,8 @@ impl MeshView {
             return *key.name == *mesh;
         }
         if key.kind == registry::CONFIG {
-            return [VIRTUAL_RANGES, ANNOUNCEMENT_FOR_PROXIES].contains(&&*key.name);
+            return [VIRTUAL_RANGES, ANNOUNCEMENT_FOR_PROXIES].contains(&&*key.name)
+                || SelectedProxies::find_mesh(key) == Some(mesh);
         }
         key.kind.scope == Scope::Mesh && *key.mesh == *mesh && (key.kind.is_policy || HELD_KINDS.contains(&key.kind))
     }
@@ -228,6 +232,11 @@ impl MeshView {
     /// The MeshIdentity that applies to a dataplane, ready or not.
     pub fn identity_of(&self, dataplane: &DataplaneEntry) -> Option<&Arc<Resource>> {
         identities::identity_of(&self.identities, &dataplane.labels)
+    }
+
+    /// The proxies that must not run without an identity.
+    pub fn read_identity_requirement(&self) -> IdentityRequirement {
+        IdentityRequirement::read(&self.mesh, |key| self.resource(key))
     }
 
     /// All MeshIdentities, by name.

@@ -6,11 +6,12 @@ use std::net::IpAddr;
 use analysis::observed::has_audit_rules;
 use api_types::checks::{CheckCode, codes};
 use api_types::{CheckItem, Impact, PendingProxyStatus, UnreachablePeer};
+use controllers::identities::coverage::has_identity;
 use model::kinds::dataplane::{Dataplane, InboundState, InstanceDrain, Presence, RedirectState};
 use model::kinds::dataplane_insight::{CONFINEMENT_GAP, DataplaneInsight};
-use model::kinds::mesh_identity;
+use model::kinds::mesh_identity::IdentityRequirement;
 use model::labels::{SERVICE_ACCOUNT, WORKLOAD, ZONE};
-use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH, MESH_IDENTITY, MESH_SERVICE, MESH_TRAFFIC_PERMISSION};
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH, MESH_SERVICE, MESH_TRAFFIC_PERMISSION};
 use model::{FaultReason, Kind, Resource};
 use rbac::MeshFilter;
 use store::State;
@@ -55,11 +56,13 @@ pub(super) fn check_connections(report: &mut Report, impact: &Impact, pending: &
 /// of all that this reads.
 pub(super) fn check_stored(report: &mut Report, state: &State, meshes: &MeshFilter) {
     for mesh in state.list_kind(MESH).map(|mesh| &*mesh.key.name).filter(|mesh| meshes.contains(mesh)) {
-        let mut plaintext = state.in_mesh(DATAPLANE, mesh).filter(|dataplane| !has_identity(state, dataplane));
-        if let Some(first) = plaintext.next() {
-            let message =
-                format!("{} ({}, such as {:?})", codes::NO_MTLS.meaning, plaintext.count() + 1, first.key.name);
-            report.add(codes::NO_MTLS, CheckItem::new("", message).about(MESH, "", mesh));
+        let requirement = IdentityRequirement::read(mesh, |key| state.get(key));
+        let without_identity = state.in_mesh(DATAPLANE, mesh).filter(|dataplane| !has_identity(state, dataplane));
+        let (lost, plaintext): (Vec<_>, Vec<_>) = without_identity.partition(|it| requirement.applies_to(it));
+        for (code, proxies) in [(codes::IDENTITY_MISSING, lost), (codes::NO_MTLS, plaintext)] {
+            let Some(first) = proxies.first() else { continue };
+            let message = format!("{} ({}, such as {:?})", code.meaning, proxies.len(), first.key.name);
+            report.add(code, CheckItem::new("", message).about(MESH, "", mesh));
         }
         for item in state.in_mesh(DATAPLANE, mesh).filter_map(|dataplane| drained_instance(dataplane)) {
             report.add(FaultReason::InstanceDrained.into(), item);
@@ -160,10 +163,6 @@ pub(crate) fn describe_unready(dataplane: &Dataplane) -> Option<String> {
 
 fn lacks_redirection(dataplane: &Dataplane) -> bool {
     dataplane.redirection().is_some_and(|it| it.state == Some(RedirectState::Missing))
-}
-
-pub(crate) fn has_identity(state: &State, dataplane: &Resource) -> bool {
-    mesh_identity::has_identity(state.in_mesh(MESH_IDENTITY, &dataplane.key.mesh), dataplane)
 }
 
 fn find_confinement_gap(insight: &DataplaneInsight) -> Option<String> {

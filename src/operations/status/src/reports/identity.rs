@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use api_types::{CredentialGroup, IdentityFault, IdentityReport, TrustDomainSummary, UnappliedList, UnreachablePeer};
+use controllers::identities::coverage::has_identity;
 use identity::x509::{CaStage, validity_period};
 use model::kinds::mesh_trust::MeshTrust;
 use model::kinds::mesh_trust::rollout::TrustStage;
@@ -11,7 +12,6 @@ use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH_TRUST};
 use model::{Expiry, FaultReason, Key, Resource, Timestamp};
 use store::State;
 
-use crate::check::proxies::has_identity;
 use crate::faults::credentials;
 use crate::service::StatusService;
 

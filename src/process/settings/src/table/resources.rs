@@ -7,6 +7,8 @@ use crate::setting::Strings;
 settings! {
     /// A proxy reaches no service without a MeshScope or `reachableBackends`, and no outside address without a MeshPassthrough. New meshes get policies that allow both.
     DEFAULTS_RESTRICT_OUTBOUND: bool = true, "defaults.restrictOutbound", "DEFAULTS_RESTRICT_OUTBOUND";
+    /// Less secure: a Mesh that is created without a `mode`, such as `default`, gets `Plaintext` instead of `Encrypted`.
+    DEFAULTS_PLAINTEXT_MESHES: bool = false, "defaults.plaintextMeshes", "DEFAULTS_PLAINTEXT_MESHES";
     /// Does not create the mesh `default`.
     DEFAULTS_SKIP_MESH_CREATION: bool = false, "defaults.skipMeshCreation", "DEFAULTS_SKIP_MESH_CREATION";
     /// Creates no default resources at startup, not even signing keys.

@@ -10,7 +10,7 @@ use identity::x509::{CertificateSubject as Authority, generate_authority};
 use join_server::MemberLedger;
 use model::defaults::hostname_generators;
 use model::kinds::config::Config;
-use model::kinds::mesh::Mesh;
+use model::kinds::mesh::{Mesh, is_encrypted};
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, Secret};
 use model::kinds::zone::Zone;
 use model::labels::Site;
@@ -56,11 +56,12 @@ pub(super) fn build_required(state: &State, settings: &Settings, ahead: &Arc<Key
         missing.put(Key::global(CONFIG, CLUSTER_ID), || {
             Ok(Spec::from_typed(Config { config: uuid::Uuid::new_v4().to_string() })?)
         })?;
+        let default_mesh = Spec::from_typed(Mesh { mode: Some(settings.new_mesh_mode.clone()), ..Mesh::default() })?;
         if settings.own_namespace().is_none() {
-            missing.meshes(settings.skip_mesh_creation)?;
+            missing.meshes((!settings.skip_mesh_creation).then_some(default_mesh))?;
         } else if !settings.skip_mesh_creation {
             // On Kubernetes, `kubernetes::mesh_defaults` creates the resources of every mesh.
-            missing.put(Key::global(MESH, DEFAULT_MESH), || Ok(Spec::from_typed(Mesh::default())?))?;
+            missing.put(Key::global(MESH, DEFAULT_MESH), || Ok(default_mesh))?;
         }
     }
     if !settings.skip_hostname_generators {
@@ -139,14 +140,17 @@ impl<'a> Missing<'a> {
         }
     }
 
-    /// The default mesh and its resources, and a signing key for each mesh without one.
-    fn meshes(&mut self, skip_default: bool) -> Result<()> {
+    /// The default mesh with this spec and its resources, and a signing key for each mesh without one.
+    fn meshes(&mut self, default_spec: Option<Spec>) -> Result<()> {
         let (state, default) = (self.state, Key::global(MESH, DEFAULT_MESH));
-        if !skip_default && state.get(&default).is_none() {
-            self.put(default, || Ok(Spec::from_typed(Mesh::default())?))?;
+        if let Some(spec) = default_spec.filter(|_| state.get(&default).is_none()) {
+            self.put(default, || Ok(spec.clone()))?;
             self.mesh_key(DEFAULT_MESH);
-            let policies = DefaultPolicies { mesh: DEFAULT_MESH, spec: None, namespace: None }.build(&self.site)?;
-            self.puts.extend(policies.into_iter().filter(|put| state.get(&put.key).is_none()));
+            let defaults = DefaultPolicies { mesh: DEFAULT_MESH, spec: Some(&spec), namespace: None };
+            self.puts.extend(defaults.build(&self.site)?.into_iter().filter(|put| state.get(&put.key).is_none()));
+            if is_encrypted(&spec) {
+                self.puts.extend(defaults.build_security(state, &self.site)?);
+            }
         }
         state.list_kind(MESH).for_each(|mesh| self.mesh_key(&mesh.key.name));
         Ok(())

@@ -1,7 +1,9 @@
-//! The default resources of each mesh that somebody creates: policies, and a key that signs dataplane tokens. An
-//! annotation says that a mesh has got them, so that deleted ones do not come back.
+//! The default resources of each mesh that somebody creates: its mode, policies, an identity, and a key that signs dataplane
+//! tokens. Annotations say that a mesh has got them, so that deleted ones do not come back.
 //!
 //! An imported mesh gets no policies: one that another control plane has served, or that was applied from an export.
+
+use std::collections::BTreeSet;
 
 use anyhow::Result;
 use controllers::mesh_defaults::{DefaultPolicies, ReplacedPolicies, build_signing_key, lacks_signing_key};
@@ -9,7 +11,7 @@ use identity::RsaPrivateKey;
 use kubernetes_client::{API_BACKOFF, Collection, KubernetesApi, WatchEvent, Watched, Watcher};
 use kubernetes_store::KubernetesStore;
 use model::defaults::IMPORT_NOTICE;
-use model::kinds::mesh::Mesh;
+use model::kinds::mesh::{Mesh, MeshMode, is_encrypted};
 use model::registry::MESH;
 use model::{Labels, Spec};
 use serde::Deserialize;
@@ -21,6 +23,8 @@ use crate::settings::Settings;
 const MESHES: &str = "/apis/kuma.io/v1alpha1/meshes";
 /// `true` on meshes that have got their defaults.
 const GENERATED: &str = "k8s.kuma.io/mesh-defaults-generated";
+/// `true` on meshes that have got the default identity and permission, because they have the mode `Encrypted`.
+const ENCRYPTED: &str = "k8s.kuma.io/mesh-security-generated";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// A Mesh, as far as it matters here.
@@ -42,15 +46,16 @@ struct MeshMetadata {
 }
 
 impl MeshMetadata {
-    fn is_marked(&self) -> bool {
-        self.annotations.get(GENERATED).is_some_and(|value| value == "true")
+    fn is_marked(&self, annotation: &str) -> bool {
+        self.annotations.get(annotation).is_some_and(|value| value == "true")
     }
 
-    /// Whether `kubectl apply` was given a manifest with the creation time of another object.
-    fn is_from_export(&self) -> bool {
-        let applied = self.annotations.get(LAST_APPLIED).and_then(|text| serde_json::from_str::<Value>(text).ok());
-        let time = applied.as_ref().and_then(|manifest| manifest["metadata"]["creationTimestamp"].as_str());
-        time.is_some() && time != self.creation_timestamp.as_deref()
+    /// The spec that `kubectl apply` was given, if the manifest had the creation time of another object.
+    fn find_exported_spec(&self) -> Option<Mesh> {
+        let applied: Value = serde_json::from_str(self.annotations.get(LAST_APPLIED)?).ok()?;
+        let time = applied["metadata"]["creationTimestamp"].as_str()?;
+        let is_foreign = Some(time) != self.creation_timestamp.as_deref();
+        is_foreign.then(|| Mesh::deserialize(&applied["spec"]).unwrap_or_default())
     }
 }
 
@@ -90,25 +95,47 @@ async fn complete(
     now: Leadership,
 ) -> Result<()> {
     let name = &mesh.metadata.name;
+    let path = format!("{MESHES}/{name}");
     let spec = (MESH.codec.decode)(mesh.spec.clone()).unwrap_or(Spec::from_typed(Mesh::default())?);
-    let mut txn = Txn::new().require_term(now.term);
     let state = store.snapshot();
     let lacks_key = lacks_signing_key(&state, name);
+    let exported = mesh.metadata.find_exported_spec();
     // The key is written after the policies, so a mesh with a key has been set up before.
-    let is_new = lacks_key && !mesh.metadata.is_marked() && !mesh.metadata.is_from_export();
+    let is_new = lacks_key && !mesh.metadata.is_marked(GENERATED) && exported.is_none();
     // Our own exports skip all default policies in their spec, so those that they contain are not deleted.
     let defaults = DefaultPolicies { mesh: name, spec: Some(&spec), namespace: settings.own_namespace() };
+    let replaced = match exported.as_ref().and_then(|_| defaults.find_replaced(&state)) {
+        Some(ReplacedPolicies::Unused(policies)) => policies,
+        Some(ReplacedPolicies::InUse(_)) | None => Vec::new(),
+    };
+    // A new mode causes another event, with which the work continues.
+    let mode = MeshMode::from_spec(&spec);
+    let exported_mode = exported.and_then(|spec| spec.mode);
+    if is_new && mode.is_none() {
+        api.merge::<Value>(&path, &json!({"spec": {"mode": settings.new_mesh_mode}})).await?;
+        return Ok(());
+    } else if !replaced.is_empty() && mode.is_some() && exported_mode.is_none() {
+        api.merge::<Value>(&path, &json!({"spec": {"mode": null}})).await?;
+        return Ok(());
+    }
+
+    let mut txn = Txn::new().require_term(now.term);
     if is_new {
         let missing = defaults.build(&settings.site())?.into_iter().filter(|put| state.get(&put.key).is_none());
         txn = missing.fold(txn, Txn::put_with);
-    } else if mesh.metadata.is_from_export()
-        && let Some(ReplacedPolicies::Unused(policies)) = defaults.find_replaced(&state)
-    {
-        for policy in policies {
-            tracing::warn!(%policy, "deleting a default policy: {IMPORT_NOTICE}");
-            txn = txn.delete(policy);
-        }
     }
+    replaced.iter().for_each(|policy| tracing::warn!(%policy, "deleting a default policy: {IMPORT_NOTICE}"));
+    let mut deleted = BTreeSet::from_iter(replaced);
+    let was_encrypted = mesh.metadata.is_marked(ENCRYPTED);
+    match (was_encrypted, is_encrypted(&spec)) {
+        // The export of an encrypted mesh has its own identities.
+        (false, true) if exported_mode != Some(MeshMode::Encrypted) => {
+            txn = defaults.build_security(&state, &settings.site())?.into_iter().fold(txn, Txn::put_with);
+        }
+        (true, false) => deleted.extend(defaults.list_unused_security(&state)),
+        _ => {}
+    }
+    txn = deleted.into_iter().fold(txn, Txn::delete);
     if lacks_key {
         let key = tokio::task::spawn_blocking(RsaPrivateKey::generate).await??;
         txn = txn.put_with(build_signing_key(name, &key)?);
@@ -116,14 +143,14 @@ async fn complete(
     if !txn.is_empty() {
         store.commit(txn).await?;
     }
-    if mesh.metadata.is_marked() {
+    if mesh.metadata.is_marked(GENERATED) && was_encrypted == is_encrypted(&spec) {
         return Ok(());
     }
-    let mark = json!({"metadata": {"annotations": {GENERATED: "true"}}});
-    api.merge::<Value>(&format!("{MESHES}/{name}"), &mark).await?;
+    let marks = json!({GENERATED: "true", ENCRYPTED: is_encrypted(&spec).then_some("true")});
+    api.merge::<Value>(&path, &json!({"metadata": {"annotations": marks}})).await?;
     if is_new {
         tracing::info!(mesh = name, "the mesh has its default resources");
-    } else {
+    } else if !mesh.metadata.is_marked(GENERATED) {
         tracing::warn!(mesh = name, "{IMPORT_NOTICE}");
     }
     Ok(())

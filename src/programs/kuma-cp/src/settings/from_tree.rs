@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use identity::RsaPublicKey;
 use identity::token::PublicKeyEntry;
+use model::kinds::mesh::MeshMode;
 use server::http::ClientTimeouts;
 use settings::{Setting, SettingsError, SettingsTree, Structs, keys};
 
@@ -41,6 +42,7 @@ impl Settings {
             client_limits: ClientLimits::from_tree(&tree),
             zone_server: zone_server(&tree),
             zone_token_keys: public_keys(&tree, keys::ZONE_TOKEN_PUBLIC_KEYS)?,
+            new_mesh_mode: MeshMode::for_new_mesh(tree.get(keys::DEFAULTS_PLAINTEXT_MESHES)),
             skip_mesh_creation: tree.get(keys::DEFAULTS_SKIP_MESH_CREATION),
             skip_tenant_resources: tree.get(keys::DEFAULTS_SKIP_TENANT_RESOURCES),
             skip_hostname_generators: tree.get(keys::DEFAULTS_SKIP_HOSTNAME_GENERATORS),

@@ -37,6 +37,8 @@ pub(crate) struct Settings {
     pub(crate) zone_server: Option<ZoneServerSettings>,
     /// Public keys of zone tokens.
     pub(crate) zone_token_keys: Vec<PublicKeyEntry>,
+    /// The mode of a Mesh that is created without one: `defaults.plaintextMeshes`.
+    pub(crate) new_mesh_mode: model::kinds::mesh::MeshMode,
     /// `defaults.skipMeshCreation`.
     pub(crate) skip_mesh_creation: bool,
     /// `defaults.skipTenantResources`.

@@ -15,9 +15,9 @@ pub(crate) enum InstallCommand {
     Crds(CrdFlags),
     /// Print the manifests of two applications that call each other, to try a mesh on Kubernetes
     Demo(DemoFlags),
-    /// Turn on mutual TLS in a mesh, with a generated CA
+    /// Require mutual TLS and a permission for each call in a mesh, with a generated CA
     ///
-    /// The command refuses if calls would break. On a global control plane, it also makes the zones trust each other.
+    /// In a new mesh, which has mutual TLS already, this ends the default permission. The command refuses if calls would break. On a global control plane, it also makes the zones trust each other.
     /// On Kubernetes, it prints manifests for kubectl.
     Mtls(MtlsFlags),
     /// Redirect the traffic of this machine to its proxy

@@ -35,6 +35,22 @@ fn one_command_turns_on_mtls_and_breaks_no_call() {
 }
 
 #[test]
+fn in_a_new_mesh_the_command_replaces_the_defaults_and_breaks_no_call() {
+    let Some(fleet) = Fleet::new() else { return };
+    let cp = fleet.control_plane("cp", 1, &format!("{}=false", sandbox::PLAINTEXT_MESHES));
+    fleet.server("cp", "server");
+    let client = fleet.client("cp", "client", &[orders_in("default")]);
+    assert_ne!(cp.run("curl -f server.example:8080").code, 0, "plaintext is refused");
+    start_load(&client, "new=127.0.0.1:20001 kept=127.0.0.1:20001");
+    assert_refused(&cp, "kumactl install mtls", "add --allow-all");
+    cp.sh("kumactl install mtls --allow-all");
+    assert_lossless(&client);
+
+    cp.sh("kumactl delete meshtrafficpermission allow-all --wait");
+    assert!(client.call(20001).is_err());
+}
+
+#[test]
 fn it_refuses_to_cut_off_a_client_without_a_proxy() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = fleet.control_plane("cp", 1, "");

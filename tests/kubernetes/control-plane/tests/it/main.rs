@@ -85,9 +85,11 @@ async fn a_control_plane_starts_on_an_empty_cluster_and_another_takes_over() {
     });
     is_marked.await.unwrap();
     for (mesh, expected) in [("default", 1), ("own", 1), ("of-kuma", 0), ("exported", 0)] {
-        for kind in ["meshscopes", "meshpassthroughs"] {
+        for kind in ["meshscopes", "meshpassthroughs", "meshidentities", "meshtrafficpermissions"] {
             assert_eq!(total(&api, &format!("/meshes/{mesh}/{kind}")).await, Some(expected), "{kind} of {mesh}");
         }
+        let stored = cluster.request(Method::GET, &format!("{MESHES}/{mesh}"), &Value::Null).await.unwrap();
+        assert_eq!(stored["spec"]["mode"], json!((expected == 1).then_some("Encrypted")), "{mesh}");
     }
     let retry = "/apis/kuma.io/v1alpha1/namespaces/kuma-system/meshretries/mesh-retry-all-own";
     cluster.request(Method::DELETE, retry, &Value::Null).await.unwrap();

@@ -86,9 +86,11 @@ impl Cluster {
         Ok(object)
     }
 
-    /// `kumactl install control-plane FLAGS | kubectl apply`, and waits for the rollout.
+    /// `kumactl install control-plane FLAGS | kubectl apply`, and waits for the rollout. The mesh has no mTLS until
+    /// [`Self::enable_mtls`].
     pub(crate) async fn install(&self, flags: &[&str]) -> Result<()> {
-        let arguments = [&["install", "control-plane"], flags].concat();
+        let plaintext = "--env-var=KUMA_DEFAULTS_PLAINTEXT_MESHES=true";
+        let arguments = [&["install", "control-plane", plaintext], flags].concat();
         self.apply(&run_with(&program("kumactl")?, &arguments, "").await?).await?;
         run("kubectl --namespace=kuma-system rollout status deployment/kuma-control-plane --timeout=180s").await?;
         self.say("the control plane is available");

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::MeshTrustStatus;
+use crate::kinds::mesh::is_encrypted;
 use crate::labels::{CA_ROTATION, ENABLED};
 use crate::meta::Labels;
 use crate::resource::Resource;
@@ -79,9 +80,9 @@ impl TrustStage {
     }
 }
 
-/// Whether the zones of a Mesh trust each other.
+/// Whether the zones of a Mesh trust each other. Without the label, those of an encrypted mesh do.
 pub fn trusts_zones(mesh: &Resource) -> bool {
-    mesh.label(TRUST_ZONES) == Some(ENABLED)
+    mesh.label(TRUST_ZONES).map_or_else(|| is_encrypted(&mesh.spec), |value| value == ENABLED)
 }
 
 /// The Unix time in a label; 0 if there is none.

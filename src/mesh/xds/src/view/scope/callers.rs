@@ -21,7 +21,9 @@ pub(super) fn terminated(id: &str) -> String {
 
 /// Whether a policy can select a dataplane that has these labels and any others.
 pub(super) fn may_select(policy: &Policy, labels: &Labels) -> bool {
-    !policy.shadow && required_labels(policy).all(|(key, value)| labels.get(key).is_none_or(|own| own == value))
+    !policy.shadow
+        && !policy.list_excluded().is_some_and(|excluded| excluded.contains(labels))
+        && required_labels(policy).all(|(key, value)| labels.get(key).is_none_or(|own| own == value))
 }
 
 /// Who may call a port of a destination.

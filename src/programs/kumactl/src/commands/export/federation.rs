@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use model::defaults::mesh_policies;
+use model::defaults::{mesh_policies, security};
 use model::kinds::mesh_trust::rollout::{TRUSTED_ZONE, is_rollout_label};
 use model::kinds::references::identity_of_authority_secret;
 use model::kinds::secret::ADMIN_USER_TOKEN;
@@ -70,8 +70,9 @@ pub(super) fn keep_from_global(resources: &mut Vec<(Kind, Value)>) -> Result<()>
 /// Whether a policy is one of the defaults of its mesh, edited or not. Zones that join later would lack it otherwise.
 pub(super) fn has_default_name(kind: Kind, document: &Value) -> bool {
     let name = document["labels"][DISPLAY_NAME].as_str().unwrap_or(resource_name(document));
-    let defaults = mesh_policies(document["mesh"].as_str().unwrap_or_default(), &[]);
-    defaults.iter().any(|(default_kind, default_name, _)| *default_kind == kind && default_name == name)
+    let mesh = document["mesh"].as_str().unwrap_or_default();
+    let mut defaults = mesh_policies(mesh, &[]).into_iter().chain(security::list(mesh, &[]));
+    defaults.any(|(default_kind, default_name, _)| default_kind == kind && default_name == name)
 }
 
 /// Removes the labels that this control plane has computed. The global one would refuse or ignore them.

@@ -6,9 +6,12 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use api_types::{BrokenCalls, ObservedPermissions, PreviewReport, WriteAction, WriteRequest};
 use call_stats::ANONYMOUS_CALLERS_MAX;
+use model::defaults::security::IDENTITY_PREFIX;
+use model::kinds::mesh::{Mesh, MeshMode};
 use model::kinds::mesh_trust::rollout::TRUST_ZONES;
 use model::registry::{DATAPLANE, MESH, MESH_GATEWAY, MESH_IDENTITY, MESH_TRAFFIC_PERMISSION, ZONE};
 use model::{Kind, Kri, Labels, Timestamp, labels, spiffe};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{apply, diff, preview_text, send};
@@ -25,7 +28,7 @@ const PERMISSION: &str = "allow-all";
 /// The stored time of a call can be an hour too early.
 const RECENT: Duration = Duration::from_secs(2 * 3600);
 
-/// Writes the resources that turn on mTLS, and waits until they are in effect. On Kubernetes, it prints them.
+/// Writes the resources with which each call needs mTLS and a permission, and waits until they are in effect. On Kubernetes, it prints them.
 ///
 /// # Errors
 /// If that would break calls, or replace an identity or a permission.
@@ -40,7 +43,9 @@ pub(crate) async fn run(flags: &MtlsFlags, client: &Client) -> Result<()> {
     let preview: PreviewReport = diff::preview(&request, client).await?.decode()?;
     let is_refused = preview.resources.iter().any(|it| it.action == WriteAction::Refused);
     ensure!(!is_refused, "{}", preview_text::describe(&preview));
-    check_replacements(&preview, &list_names(MESH_IDENTITY, mesh, client).await?)?;
+    let mut identities = list_names(MESH_IDENTITY, mesh, client).await?;
+    identities.retain(|name| !name.starts_with(IDENTITY_PREFIX));
+    check_replacements(&preview, &identities)?;
     diff::print_warnings(&preview);
     if !flags.force && !flags.dry_run {
         check_calls(&preview, flags.allow_all)?;
@@ -69,7 +74,7 @@ pub(crate) async fn run(flags: &MtlsFlags, client: &Client) -> Result<()> {
     Ok(())
 }
 
-/// The identity comes last, because `kubectl` writes them one by one.
+/// The identity follows the permission, and the Mesh follows the identity, because `kubectl` writes them one by one.
 async fn build_documents(flags: &MtlsFlags, settings: &ServerSettings, client: &Client) -> Result<Vec<Value>> {
     let mesh = &flags.mesh;
     let build = |kind: Kind, name: &str, spec: Value| match settings.system_namespace() {
@@ -83,9 +88,6 @@ async fn build_documents(flags: &MtlsFlags, settings: &ServerSettings, client: &
     let is_shared = settings.system_namespace().is_some() && mesh != "default";
     let qualify = |name: &str| if is_shared { format!("{name}-{mesh}") } else { name.to_owned() };
     let mut documents = Vec::new();
-    if settings.is_global() {
-        documents.extend(label_mesh(mesh, client).await?);
-    }
     if flags.allow_all {
         let zones =
             if settings.is_global() { list_names(ZONE, "", client).await? } else { vec![settings.zone().name.clone()] };
@@ -105,18 +107,32 @@ async fn build_documents(flags: &MtlsFlags, settings: &ServerSettings, client: &
     let spec =
         json!({"selector": {"dataplane": {"matchLabels": {}}}, "provider": {"type": "Bundled", "bundled": bundled}});
     documents.push(build(MESH_IDENTITY, &qualify(IDENTITY), spec));
+    documents.extend(update_mesh(mesh, settings, client).await?);
     Ok(documents)
 }
 
-/// The stored Mesh with the label that makes its zones trust each other; `None` if it has that label.
-async fn label_mesh(mesh: &str, client: &Client) -> Result<Option<Value>> {
-    let mut document: Value = client.fetch(&resources::item_path(MESH, "", mesh)).await?;
-    let previous = std::mem::replace(&mut document["labels"][TRUST_ZONES], labels::ENABLED.into());
-    ensure!(
-        previous.is_null() || previous == labels::ENABLED,
-        "the label {TRUST_ZONES} of the Mesh is {previous}, so calls between zones would fail: set it to \"enabled\""
-    );
-    Ok(previous.is_null().then_some(document))
+/// The stored Mesh without the mode `Plaintext`, and on a global control plane with the label that makes its zones trust each
+/// other. `None` if that changes nothing.
+async fn update_mesh(mesh: &str, settings: &ServerSettings, client: &Client) -> Result<Option<Value>> {
+    let stored: Value = client.fetch(&resources::item_path(MESH, "", mesh)).await?;
+    let mut document = stored.clone();
+    if stored["mode"] == MeshMode::Plaintext.as_str() {
+        document["mode"] = MeshMode::Encrypted.as_str().into();
+    }
+    if settings.is_global() {
+        let previous = std::mem::replace(&mut document["labels"][TRUST_ZONES], labels::ENABLED.into());
+        ensure!(
+            previous.is_null() || previous == labels::ENABLED,
+            "the label {TRUST_ZONES} of the Mesh is {previous}, so calls between zones would fail: set it to \"enabled\""
+        );
+    }
+    if document == stored || settings.system_namespace().is_none() {
+        return Ok((document != stored).then_some(document));
+    }
+    let mut own_labels = Labels::deserialize(&document["labels"]).unwrap_or_default();
+    own_labels.retain(|key, _| !labels::COMPUTED.contains(&key.as_str()));
+    let metadata = json!({"name": mesh, "labels": own_labels});
+    Ok(Some(model::crd::build_object(MESH.name, &metadata, &Mesh::deserialize(&document)?)))
 }
 
 async fn list_names(kind: Kind, mesh: &str, client: &Client) -> Result<Vec<String>> {

@@ -1,0 +1,28 @@
+//! Recognizes the resources that a control plane creates for a mesh by their names.
+
+use crate::descriptor::Kind;
+use crate::labels;
+use crate::registry::{MESH_IDENTITY, MESH_TRAFFIC_PERMISSION};
+use crate::resource::Resource;
+
+/// The name of the default MeshIdentity, without that of the mesh.
+pub const IDENTITY_PREFIX: &str = "mesh-identity-all-";
+/// The name of the default MeshTrafficPermission, without that of the mesh.
+pub const PERMISSION_PREFIX: &str = "mesh-own-workloads-";
+
+/// Whether a resource is the default MeshIdentity of its mesh, edited or not.
+pub fn is_default_identity(resource: &Resource) -> bool {
+    has_default_name(resource, MESH_IDENTITY, IDENTITY_PREFIX)
+}
+
+/// Whether a resource is the default MeshTrafficPermission of its mesh, edited or not.
+pub fn is_default_permission(resource: &Resource) -> bool {
+    has_default_name(resource, MESH_TRAFFIC_PERMISSION, PERMISSION_PREFIX)
+}
+
+/// Whether a resource of the operator has this kind, and this name followed by that of its mesh.
+pub(crate) fn has_default_name(resource: &Resource, kind: Kind, prefix: &str) -> bool {
+    resource.key.kind == kind
+        && crate::kri::display_name(resource).strip_prefix(prefix) == Some(&*resource.key.mesh)
+        && matches!(resource.label(labels::POLICY_ROLE), None | Some("system"))
+}
