@@ -73,10 +73,14 @@ pub trait TokenReviewer: std::fmt::Debug + Send + Sync {
 impl ReviewedAccount {
     /// Whether the Dataplane represents a Pod of this service account. The name and labels of the Dataplane come from its Pod.
     pub(crate) fn may_be(&self, id: &ProxyId, labels: &Labels) -> bool {
+        self.may_name(id) && self.name == labels.get(SERVICE_ACCOUNT).map_or("default", String::as_str)
+    }
+
+    /// Whether the name is that of a Pod in the namespace of this service account, and of the token's Pod if it has
+    /// one.
+    pub(crate) fn may_name(&self, id: &ProxyId) -> bool {
         let Some((pod, namespace)) = id.name.rsplit_once('.') else { return false };
-        let account = labels.get(SERVICE_ACCOUNT).map_or("default", String::as_str);
-        (namespace, account) == (self.namespace.as_str(), self.name.as_str())
-            && self.pod.as_ref().is_none_or(|of_token| of_token == pod)
+        namespace == self.namespace && self.pod.as_ref().is_none_or(|of_token| of_token == pod)
     }
 }
 

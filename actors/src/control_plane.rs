@@ -7,11 +7,12 @@ use std::time::Duration;
 use controllers::services::drain::DrainAction;
 use http::HeaderMap;
 use model::registry::MESH;
+use server::limits::Client;
 use store::{KindFilter, ReconnectPeriod, Revision, Store};
 use tokio_util::sync::CancellationToken;
 use xds::MeshView;
 
-use crate::admission::{TokenCheck, admit_reporter, check_token, follow_token_secrets};
+use crate::admission::{TokenCheck, admit_reporter, check_name, check_token, follow_token_secrets};
 use crate::ads::AdsService;
 use crate::arbiters::{Arbiters, RuntimeError};
 use crate::context::SharedContext;
@@ -136,6 +137,14 @@ impl ControlPlane {
     pub fn authenticate(&self, headers: &HeaderMap, id: &ProxyId) -> Result<(), AdmissionError> {
         let token = PresentedToken::from_headers(headers, model::Timestamp::now())?;
         admit_reporter(&self.shared, token, id).map(drop)
+    }
+
+    /// Checks that `token` is valid for a proxy with this name, whether or not its Dataplane exists.
+    ///
+    /// # Errors
+    /// The token is invalid or belongs to another proxy, or Kubernetes could not review it.
+    pub async fn authenticate_name(&self, client: &Client, token: String, id: &ProxyId) -> Result<(), AdmissionError> {
+        check_name(&self.shared, client, &PresentedToken::new(token, model::Timestamp::now()), id).await
     }
 
     /// Checks whether a proxy could use the token in `headers` for its next connection.

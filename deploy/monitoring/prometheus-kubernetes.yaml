@@ -8,6 +8,7 @@ rule_files:
   - alerts.yaml
 
 scrape_configs:
+  # Without a token, these metrics name no mesh, service or other zone. The manual shows how to get the names.
   - job_name: kuma-control-plane
     kubernetes_sd_configs:
       - role: pod

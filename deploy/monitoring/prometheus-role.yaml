@@ -1,4 +1,5 @@
-# Lets the user `prometheus` discover the proxies of all meshes, and nothing else. See docs/operate/monitoring.md.
+# Lets the user `prometheus` discover the proxies of all meshes and read all metrics, and nothing else.
+# See docs/operate/monitoring.md.
 type: AccessRole
 name: prometheus
 rules:

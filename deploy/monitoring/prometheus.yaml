@@ -8,16 +8,21 @@ rule_files:
   - alerts.yaml
 
 scrape_configs:
-  # List each replica of each control plane, not a load balancer.
+  # List each replica, not a load balancer. For another zone or the global control plane, copy the job and change its `job_name`.
   - job_name: kuma-control-plane
+    scheme: https
+    # The CA of this control plane, and a user token of it for the role in prometheus-role.yaml.
+    tls_config: {ca_file: kuma-cp.crt}
+    authorization: {credentials_file: prometheus.token}
     static_configs:
-      - targets: ["localhost:5680"]
+      - targets: ["localhost:5682"]
+        labels: {job: kuma-control-plane}
 
   # The proxies that a MeshMetric selects. List each replica of each zone: a proxy is still scraped only once.
   - job_name: kuma-dataplanes
     kuma_sd_configs:
-      - server: http://localhost:5676
-        # A user token of this zone, for the role in prometheus-role.yaml.
+      - server: https://localhost:5682
+        tls_config: {ca_file: kuma-cp.crt}
         authorization: {credentials_file: prometheus.token}
     relabel_configs:
       - source_labels: [__meta_kuma_dataplane]

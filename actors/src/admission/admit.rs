@@ -15,7 +15,7 @@ use serde_json::Value;
 use store::State;
 use xds::bootstrap::ProxyMetadata;
 
-use super::authenticate::{Credential, check_claimant};
+use super::authenticate::{Credential, check_claimant, prove};
 use super::connection_slot::ConnectionSlot;
 use super::header_token::{HeaderToken, require_token_of_mesh};
 use super::inline_dataplane::InlineDataplane;
@@ -247,7 +247,11 @@ fn authenticate(
         return check(Claimant { id: &inline.id, labels: &labels, spec: &inline.spec, created: None });
     }
     let id = node_id.map_err(AdmissionError::Node)?;
-    let stored = state.get(&id.dataplane()).ok_or_else(|| AdmissionError::NotFound(id.clone()))?;
+    let Some(stored) = state.get(&id.dataplane()) else {
+        // A client without a valid credential must not learn which Dataplanes exist.
+        prove(settings, state, credential, &id.mesh, None)?;
+        return Err(AdmissionError::NotFound(id.clone()));
+    };
     check(Claimant::stored(id, stored))
 }
 

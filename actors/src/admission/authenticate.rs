@@ -1,6 +1,7 @@
 //! Checks dataplane tokens.
 
 use identity::token::{JoinedMember, validity};
+use model::Timestamp;
 use store::State;
 
 use crate::authentication::{Authentication, ReviewedAccount};
@@ -23,25 +24,27 @@ pub(super) fn check_claimant(
     credential: &Credential<'_>,
     claimant: Claimant<'_>,
 ) -> Result<Grants, AdmissionError> {
-    let proof = prove(settings, state, credential, claimant)?;
+    let proof = prove(settings, state, credential, &claimant.id.mesh, claimant.created)?;
     let grants = Grants::new(proof, settings, claimant);
     grants.check(state, settings, claimant).map_err(|error| AdmissionError::Authentication(error.to_string()))?;
     Ok(grants)
 }
 
-/// Checks only that the credential is valid. [`Grants`] checks whether the credential belongs to the Dataplane.
-fn prove(
+/// Checks only that the credential is valid in the mesh. [`Grants`] checks whether the credential belongs to the
+/// Dataplane. `created` is the creation time of a stored Dataplane.
+pub(super) fn prove(
     settings: &ActorSettings,
     state: &State,
     credential: &Credential<'_>,
-    claimant: Claimant<'_>,
+    mesh: &str,
+    created: Option<Timestamp>,
 ) -> Result<Proof, AdmissionError> {
     if let Authentication::ServiceAccount(_) = credential.token.authentication(settings) {
         let account = credential.account.ok_or(NotGranted::Account);
         let account = account.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
-        return Ok(Proof::Account(account.clone(), claimant.created));
+        return Ok(Proof::Account(account.clone(), created));
     }
-    let claims = credential.token.claims(settings, state, &claimant.id.mesh);
+    let claims = credential.token.claims(settings, state, mesh);
     let claims = claims.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
     let is_from_joining = JoinedMember::key_of_token(&credential.token.id()).is_some();
     // The signature that was verified above also covers the copy of the member's record.

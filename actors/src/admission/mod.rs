@@ -21,7 +21,7 @@ pub use inline_dataplane::check_inline_dataplane;
 pub(crate) use stream_counts::StreamCounts;
 pub(crate) use stream_token::StreamToken;
 pub use token_check::TokenCheck;
-pub(crate) use token_check::{check_token, record_refusal, record_unread_refusal};
+pub(crate) use token_check::{check_name, check_token, record_refusal, record_unread_refusal};
 pub(crate) use token_secrets::follow as follow_token_secrets;
 
 #[cfg(test)]

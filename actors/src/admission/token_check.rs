@@ -7,11 +7,13 @@ use http::HeaderMap;
 use identity::token::{KeyRing, claimed_mesh, claimed_name};
 use model::registry::{DATAPLANE, MESH};
 use model::{Key, Timestamp};
+use server::limits::Client;
 
 use super::admit::admit_reporter;
+use super::header_token::HeaderToken;
 use crate::authentication::Authentication;
 use crate::context::SharedContext;
-use crate::credentials::{AdmissionError, PresentedToken, RegistrationError};
+use crate::credentials::{AdmissionError, NotGranted, PresentedToken, RegistrationError};
 use crate::proxy_id::ProxyId;
 use crate::token_status::Lockout;
 
@@ -44,6 +46,27 @@ pub(crate) fn check_token(shared: &SharedContext, headers: &HeaderMap, id: &Prox
     }
     shared.token_lifetimes.renew(id, &token.text);
     TokenCheck::Accepted
+}
+
+/// Checks that a token is valid for a proxy with this name. The result does not depend on the stored Dataplanes.
+pub(crate) async fn check_name(
+    shared: &SharedContext,
+    client: &Client,
+    token: &PresentedToken,
+    id: &ProxyId,
+) -> Result<(), AdmissionError> {
+    if let Authentication::ServiceAccount(_) = token.authentication(&shared.settings) {
+        let address = client.address().to_string();
+        let _permit = shared.token_reviews.wait(&address).await;
+        let reviewed = HeaderToken::check(shared, token).await?;
+        if reviewed.account().is_some_and(|account| account.may_name(id)) {
+            return Ok(());
+        }
+        return Err(AdmissionError::Authentication(NotGranted::Account.to_string()));
+    }
+    let Some(lockout) = find_lockout(shared, token, id) else { return Ok(()) };
+    shared.lockouts.record(&shared.store.snapshot(), id.dataplane(), &lockout);
+    Err(AdmissionError::Authentication(lockout.to_string()))
 }
 
 /// Records why a proxy was rejected (a [`Lockout`]), unless the error is transient. Nothing is recorded for service account

@@ -52,6 +52,10 @@ impl Verified {
 }
 
 impl PresentedToken {
+    pub(crate) fn new(text: String, presented: Timestamp) -> Self {
+        Self { text, standby_key_hash: None, presented, verified: Mutex::default(), id: OnceLock::new() }
+    }
+
     /// The token in the headers of a request.
     ///
     /// # Errors
@@ -61,13 +65,7 @@ impl PresentedToken {
         let mut values = headers.get_all(token_header(standby_key_hash.is_some())).iter();
         let text = values.next().and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
         match values.count() {
-            0 => Ok(Arc::new(Self {
-                text,
-                standby_key_hash,
-                presented,
-                verified: Mutex::default(),
-                id: OnceLock::new(),
-            })),
+            0 => Ok(Arc::new(Self { standby_key_hash, ..Self::new(text, presented) })),
             more => Err(AdmissionError::Credentials(more + 1)),
         }
     }

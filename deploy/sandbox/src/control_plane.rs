@@ -49,6 +49,7 @@ pub struct ControlPlaneProcess {
     log: PathBuf,
     work_dir: PathBuf,
     api_port: u16,
+    api_tls_port: u16,
     dp_port: u16,
     /// The port that agents are told.
     told_port: u16,
@@ -152,6 +153,7 @@ impl ControlPlaneProcess {
             log,
             work_dir,
             api_port,
+            api_tls_port,
             dp_port,
             told_port: dp_port,
             zone_port,
@@ -224,6 +226,11 @@ impl ControlPlaneProcess {
     /// The base URL of the API.
     pub fn api(&self) -> String {
         format!("http://127.0.0.1:{}", self.api_port)
+    }
+
+    /// The host and port of the API over HTTPS.
+    pub fn api_tls_address(&self) -> String {
+        format!("localhost:{}", self.api_tls_port)
     }
 
     /// The base URL that agents connect to.

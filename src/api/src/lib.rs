@@ -56,7 +56,7 @@ mod writes;
 
 pub use ::server::http::Connection;
 pub use local_token::LocalToken;
-pub use request::auth::{administrators_only, dataplane_readers_only};
+pub use request::auth::{administrators_only, dataplane_readers_only, find_permissions};
 pub use server::router::router;
 pub use settings::{GuiSettings, Settings, ValidityLimit};
 pub use state::ApiState;

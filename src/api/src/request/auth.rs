@@ -14,7 +14,7 @@ use identity::{LocalRequest, User};
 use join_server::issued::{self, RevokedUserError};
 use model::{Key, Timestamp};
 use oidc::{OidcTokenError, OidcUser};
-use rbac::{AccessVerb, Right};
+use rbac::{AccessVerb, Permissions, Right};
 use server::http::{Connection, TlsClientCertificate, TlsServerName};
 use server::limits::LogLimit;
 use store::{Snapshot, Txn};
@@ -203,6 +203,12 @@ pub(crate) fn host(uri: &Uri, headers: &HeaderMap) -> Option<String> {
 /// Whether the client names more than one host.
 pub(crate) fn has_several_hosts(headers: &HeaderMap) -> bool {
     headers.get_all(header::HOST).iter().nth(1).is_some()
+}
+
+/// What the user of a request to another server may do; `None` if their credential is invalid.
+pub fn find_permissions(api: &ApiState, request: &Request) -> Option<Permissions> {
+    let (user, _) = user(api, request).ok()?;
+    Some(api.settings.load_permissions(&user, &api.store.snapshot()))
 }
 
 /// A layer for other servers that lets only administrators pass.

@@ -27,6 +27,44 @@ type Label = (&'static str, &'static [&'static str]);
 /// The values of a label that are not known in advance.
 pub(crate) const ANY: &[&str] = &[];
 
+/// The labels with unknown values that never name a resource or an address. Anonymous clients see no others.
+const PUBLIC_LABELS: &[&str] = &[
+    "cause",
+    "client_version",
+    "cluster_id",
+    "code",
+    "controller",
+    "credential",
+    "grpc_service",
+    "handler",
+    "instance_id",
+    "kind",
+    "method",
+    "name",
+    "product",
+    "queue",
+    "reason",
+    "resource_type",
+    "server",
+    "setting",
+    "type_url",
+    "version",
+    "webhook",
+];
+
+/// Whether anonymous clients may see the values of a label.
+pub(crate) fn is_public((name, values): &Label) -> bool {
+    !values.is_empty() || PUBLIC_LABELS.contains(name)
+}
+
+/// How the series that differ only in names become one, for anonymous clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Merge {
+    Sum,
+    Min,
+    Max,
+}
+
 /// One metric.
 #[derive(Debug)]
 pub struct MetricDefinition {
@@ -39,6 +77,8 @@ pub struct MetricDefinition {
     /// One line, for `# HELP` and the manual.
     pub help: &'static str,
     pub(crate) starts_at_zero: bool,
+    /// `None` if the metric means nothing without its names.
+    pub(crate) merge: Option<Merge>,
 }
 
 /// The type of a metric in Prometheus.
@@ -66,11 +106,18 @@ pub enum HistogramUnit {
 }
 
 pub(crate) const fn counter(name: &'static str, help: &'static str) -> MetricDefinition {
-    MetricDefinition { name, ty: MetricType::Counter, labels: &[], help, starts_at_zero: false }
+    MetricDefinition {
+        name,
+        ty: MetricType::Counter,
+        labels: &[],
+        help,
+        starts_at_zero: false,
+        merge: Some(Merge::Sum),
+    }
 }
 
 pub(crate) const fn gauge(name: &'static str, help: &'static str) -> MetricDefinition {
-    MetricDefinition { ty: MetricType::Gauge, ..counter(name, help) }
+    MetricDefinition { ty: MetricType::Gauge, merge: None, ..counter(name, help) }
 }
 
 pub(crate) const fn histogram(name: &'static str, unit: HistogramUnit, help: &'static str) -> MetricDefinition {
@@ -80,6 +127,11 @@ pub(crate) const fn histogram(name: &'static str, unit: HistogramUnit, help: &'s
 impl MetricDefinition {
     pub(crate) const fn by(self, labels: &'static [Label]) -> Self {
         Self { labels, ..self }
+    }
+
+    /// Serves a gauge that has names to anonymous clients too, without the names.
+    pub(crate) const fn merged(self, merge: Merge) -> Self {
+        Self { merge: Some(merge), ..self }
     }
 
     /// Serves it from the start, because `increase()` misses the event that creates a series.

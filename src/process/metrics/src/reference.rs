@@ -43,7 +43,9 @@ fn the_manual_lists_the_catalog() {
 
 To collect these metrics, see [Monitoring](../operate/monitoring.md).
 
-- `kuma-cp` serves them at `/metrics` on port 5680. Each has the label `zone`: the name of the zone, or `Global`.
+- `kuma-cp` serves them at `/metrics` on port 5682, to a user who may read all Dataplanes. Each has the label `zone`:
+  the name of the zone, or `Global`.
+- Port 5680 needs no token, and [leaves out the names of resources](../operate/monitoring.md#metrics-without-a-token).
 - `kuma-dp` serves its own with the prefix `kuma_dp_`, beside those of Envoy, on the port of a MeshMetric.
 - A metric that Kuma also has keeps Kuma's name and unit. That is why some durations are in milliseconds.
 - A counter or histogram keeps {SERIES_MAX} combinations of labels. Further events are counted with all labels set to `other`.

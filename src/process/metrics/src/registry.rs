@@ -171,6 +171,36 @@ mod tests {
     }
 
     #[test]
+    fn series_are_merged_when_their_names_are_removed() {
+        let registry = MetricRegistry::new(MetricSource::ControlPlane);
+        let record = |name: &'static str| {
+            counter!("messages_throttled_total", "source" => name).increment(2);
+            histogram!("kds_delta_generation", "zone_name" => name).record(1.0);
+        };
+        metrics::with_local_recorder(&registry, || ["hidden-a", "hidden-b"].map(record));
+        let mut scrape = registry.scrape();
+        for (name, value) in [("hidden-a", 3.0), ("hidden-b", 5.0)] {
+            scrape.sample("findings", &["NoMtls", "error", name, name, name], value);
+            scrape.sample("xds_cert_expiration_timestamp_seconds", &[name], value);
+            scrape.sample("raft_replica_lag_entries", &[name], value);
+            scrape.sample("kds_zone_active_connections", &[name], value);
+        }
+        scrape.remove_names();
+        let text = scrape.render(&[]);
+        for line in [
+            "messages_throttled_total 4",
+            r#"kds_delta_generation_bucket{le="1"} 2"#,
+            r#"findings{code="NoMtls",severity="error"} 8"#,
+            "xds_cert_expiration_timestamp_seconds 3",
+            "raft_replica_lag_entries 5",
+        ] {
+            assert!(text.lines().any(|found| found == line), "{line}\n{text}");
+        }
+        assert!(!text.contains("hidden") && !text.contains("kds_zone_active_connections"), "{text}");
+        assert!(registry.scrape().render(&[]).contains(r#"messages_throttled_total{source="hidden-a"} 2"#));
+    }
+
+    #[test]
     fn state_is_escaped_and_lasts_for_one_scrape() {
         let registry = MetricRegistry::new(MetricSource::ControlPlane);
         let mut scrape = registry.scrape();

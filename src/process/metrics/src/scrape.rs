@@ -1,10 +1,13 @@
 //! The answer to one request for metrics.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use metrics::GaugeFn;
 
+use crate::definition::is_public;
 use crate::registry::Family;
+use crate::series::Series;
 
 /// The recorded metrics, to which the caller adds the current state.
 #[derive(Debug)]
@@ -35,6 +38,25 @@ impl MetricScrape {
         match self.0.get_mut(name).filter(|family| family.definition.labels.len() == labels.len()) {
             Some(family) => family.series(labels.iter().map(|label| (*label).to_owned()).collect()).set(value),
             None => self.sample("metrics_undeclared", &[name], 1.0),
+        }
+    }
+
+    /// Removes the labels that name resources or addresses, and merges the series that differed only in them. Alerts on
+    /// these metrics then still fire.
+    pub fn remove_names(&mut self) {
+        let with_names = self.0.values_mut().filter(|family| !family.definition.labels.iter().all(is_public));
+        for Family { definition, series } in with_names {
+            let named = std::mem::take(series);
+            let Some(merge) = definition.merge else { continue };
+            let mut groups = BTreeMap::<Vec<String>, Vec<_>>::new();
+            for (values, part) in named {
+                let labels = definition.labels.iter().zip(values);
+                let public = labels.map(|(label, value)| if is_public(label) { value } else { String::new() });
+                groups.entry(public.collect()).or_default().push(part);
+            }
+            for (values, parts) in groups {
+                series.insert(values, Arc::new(Series::merge(definition.ty, &parts, merge)));
+            }
         }
     }
 

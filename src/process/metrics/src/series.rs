@@ -1,10 +1,12 @@
 //! The value of a metric for one set of labels. It has a fixed size, and is updated without a lock.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use metrics::{CounterFn, GaugeFn, HistogramFn};
 
 use crate::MetricType;
+use crate::definition::Merge;
 
 #[derive(Debug)]
 pub(crate) struct Series {
@@ -20,6 +22,23 @@ impl Series {
             value: AtomicU64::new(0),
             buckets: ty.buckets().iter().map(|bound| (*bound, AtomicU64::new(0))).collect(),
         }
+    }
+
+    /// One series for several of the same metric.
+    pub(crate) fn merge(ty: MetricType, parts: &[Arc<Self>], merge: Merge) -> Self {
+        let combine: fn(f64, f64) -> f64 = match merge {
+            Merge::Sum => |one, other| one + other,
+            Merge::Min => f64::min,
+            Merge::Max => f64::max,
+        };
+        let merged = Self::new(ty);
+        merged.set(parts.iter().map(|part| part.value()).reduce(combine).unwrap_or_default());
+        for part in parts {
+            for ((_, total), (_, count)) in merged.buckets.iter().zip(&part.buckets) {
+                total.fetch_add(count.load(Ordering::Relaxed), Ordering::Relaxed);
+            }
+        }
+        merged
     }
 
     pub(crate) fn value(&self) -> f64 {

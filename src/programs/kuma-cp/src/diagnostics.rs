@@ -1,17 +1,20 @@
 //! The diagnostics server: `/ready`, `/healthy` and `/metrics` for everybody, all else for administrators.
+//!
+//! Metrics name resources only for those who may read all Dataplanes. They send their token to the HTTPS port of the API.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::ApiState;
 use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, Path, State};
+use axum::extract::{DefaultBodyLimit, Extension, Path, Request, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get};
 use axum::{Router, middleware};
-use diagnostics::Inspector;
-use metric_catalog::MetricRegistry;
+use metric_catalog::{MetricRegistry, MetricScrape};
+use model::registry::DATAPLANE;
+use rbac::{AccessDenied, AccessVerb, Permissions, Right};
 use serde_json::{Value, json};
 use server::http::Json;
 use server::limits::BlockingPool;
@@ -26,25 +29,59 @@ const BODY_LEN_MAX: usize = 4096;
 #[derive(Clone)]
 pub(crate) struct Diagnostics {
     pub(crate) readiness: Arc<Readiness>,
-    pub(crate) metrics: MetricRegistry,
-    /// The label `zone` of all metrics.
-    pub(crate) zone: Arc<str>,
     pub(crate) log_levels: Arc<LogLevels>,
 }
 
+/// Answers requests for metrics.
+#[derive(Clone)]
+pub(crate) struct MetricsService {
+    registry: MetricRegistry,
+    /// The label `zone` of all metrics.
+    zone: Arc<str>,
+    api: Arc<ApiState>,
+    pool: BlockingPool,
+}
+
+impl MetricsService {
+    pub(crate) fn new(registry: MetricRegistry, zone: &str, api: Arc<ApiState>) -> Self {
+        Self { registry, zone: zone.into(), api, pool: BlockingPool::new("metrics") }
+    }
+
+    fn scrape(&self) -> MetricScrape {
+        let mut scrape = self.registry.scrape();
+        crate::metrics::state::add(&mut scrape, &self.api.inspector);
+        scrape
+    }
+
+    fn respond(&self, scrape: &MetricScrape) -> Response {
+        let text = scrape.render(&[("zone", &*self.zone)]);
+        ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
+    }
+}
+
+/// The route of all metrics, for the HTTPS port of the API.
+pub(crate) fn metrics_router(metrics: MetricsService) -> Router {
+    Router::new()
+        .route("/metrics", get(all_metrics))
+        .route_layer(middleware::from_fn_with_state(metrics.pool.clone(), server::http::run_in_pool))
+        .route_layer(middleware::from_fn_with_state(Arc::clone(&metrics.api), api::dataplane_readers_only))
+        .with_state(metrics)
+}
+
 /// The routes. The API knows who is an administrator.
-pub(crate) fn router(diagnostics: Diagnostics, api: Arc<ApiState>) -> Router {
+pub(crate) fn router(diagnostics: Diagnostics, metrics: MetricsService) -> Router {
     let guarded = Router::new()
         .route("/logging", get(levels).put(set_level).delete(reset_levels))
         .route("/logging/{component}", delete(reset_level))
-        .route_layer(middleware::from_fn_with_state(Arc::clone(&api), api::administrators_only));
+        .route_layer(middleware::from_fn_with_state(Arc::clone(&metrics.api), api::administrators_only));
     Router::new()
         .route("/healthy", get(async || StatusCode::OK))
         .route("/ready", get(ready))
         .route(
             "/metrics",
-            get(move |State(diagnostics): State<Diagnostics>| async move { scrape(&diagnostics, &api.inspector) })
-                .layer(middleware::from_fn_with_state(BlockingPool::new("metrics"), server::http::run_in_pool)),
+            get(public_metrics)
+                .layer(middleware::from_fn_with_state(metrics.pool.clone(), server::http::run_in_pool))
+                .with_state(metrics),
         )
         .merge(guarded)
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"))
@@ -63,11 +100,28 @@ async fn ready(State(diagnostics): State<Diagnostics>) -> impl IntoResponse {
     (StatusCode::SERVICE_UNAVAILABLE, format!("not serving: {}\n", missing.join(", ")))
 }
 
-fn scrape(diagnostics: &Diagnostics, inspector: &Inspector) -> Response {
-    let mut scrape = diagnostics.metrics.scrape();
-    crate::metrics::state::add(&mut scrape, inspector);
-    let text = scrape.render(&[("zone", &*diagnostics.zone)]);
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
+fn check_may_see_names(permissions: &Permissions) -> Result<(), AccessDenied> {
+    permissions.check(&Right::on(AccessVerb::Read, DATAPLANE, "", ""))
+}
+
+async fn all_metrics(
+    State(metrics): State<MetricsService>,
+    Extension(permissions): Extension<Permissions>,
+) -> Response {
+    match check_may_see_names(&permissions) {
+        Ok(()) => metrics.respond(&metrics.scrape()),
+        Err(denied) => (StatusCode::FORBIDDEN, format!("{denied}\n")).into_response(),
+    }
+}
+
+/// Takes no token, so only the local administrator and `access.anonymous` get the names here.
+async fn public_metrics(State(metrics): State<MetricsService>, mut request: Request) -> Response {
+    request.headers_mut().remove(header::AUTHORIZATION);
+    let mut scrape = metrics.scrape();
+    if api::find_permissions(&metrics.api, &request).is_none_or(|it| check_may_see_names(&it).is_err()) {
+        scrape.remove_names();
+    }
+    metrics.respond(&scrape)
 }
 
 fn components(levels: BTreeMap<String, String>) -> Response {
@@ -113,18 +167,14 @@ mod tests {
     async fn status(peer: [u8; 4], method: Method, path: &str) -> StatusCode {
         let base = Targets::new().with_default(LevelFilter::INFO);
         let (_filter, handle) = reload::Layer::new(base.clone());
-        let diagnostics = Diagnostics {
-            readiness: Arc::default(),
-            metrics: MetricRegistry::new(metric_catalog::MetricSource::ControlPlane),
-            zone: "east".into(),
-            log_levels: Arc::new(LogLevels::new(handle, base)),
-        };
-        let api = ApiState::new(Arc::new(MemoryStore::new()), api::Settings::default());
+        let diagnostics = Diagnostics { readiness: Arc::default(), log_levels: Arc::new(LogLevels::new(handle, base)) };
+        let api = Arc::new(ApiState::new(Arc::new(MemoryStore::new()), api::Settings::default()));
+        let metrics = MetricsService::new(MetricRegistry::new(metric_catalog::MetricSource::ControlPlane), "east", api);
         let connection = api::Connection { peer: (peer, 40000).into(), tls: false, is_owner_trusted: true };
         let request =
             Request::builder().method(method).uri(path).header("host", "localhost:5680").extension(connection);
         let request = request.body(Body::from(r#"{"component": "raft", "level": "off"}"#)).unwrap();
-        router(diagnostics, Arc::new(api)).oneshot(request).await.unwrap().status()
+        router(diagnostics, metrics).oneshot(request).await.unwrap().status()
     }
 
     #[tokio::test]

@@ -14,6 +14,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use zones::zone::GlobalStatus;
 
+use crate::diagnostics::MetricsService;
 use crate::kubernetes::OtherReplicas;
 use crate::log_levels::LogLevels;
 use crate::metrics::timed_store::TimedStore;
@@ -74,10 +75,11 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     let api = Arc::new(services::connect(&open, proxies.as_ref(), &mut context, global, vault, local_token)?);
     replica_support.get_or_init(|| Box::new(OtherReplicas(Arc::clone(&api.status))));
     signals.interrupt(Box::pin(context.issue_group_certificate(&api.status, &settings))).await?;
-    server::bind::all(&settings, &api, proxies.as_ref(), &mut context).await?;
+    let metrics = MetricsService::new(recorder, settings.zone_of_metrics(), Arc::clone(&api));
+    server::bind::all(&settings, &api, proxies.as_ref(), metrics.clone(), &mut context).await?;
     write_local_token(&settings, &token_text)?;
     startup.stop().await;
-    let readiness = server::bind::diagnostics(&settings, recorder, log_levels, Arc::clone(&api), &mut context).await?;
+    let readiness = server::bind::diagnostics(&settings, metrics, log_levels, &mut context).await?;
     if let Some(replica) = open.replica() {
         replica_admin::respond(&replica, Arc::clone(&api.status));
     }

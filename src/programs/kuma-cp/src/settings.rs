@@ -15,7 +15,7 @@ pub(crate) use group::GroupSettings;
 pub(crate) use load::{Loaded, checked, load};
 pub(crate) use postgres::postgres;
 pub(crate) use tls::TlsSection;
-pub(crate) use typed::{Listener, Mode, Settings, StoreSettings, ZoneServerSettings};
+pub(crate) use typed::{Listener, MadsSettings, Mode, Settings, StoreSettings, ZoneServerSettings};
 
 #[cfg(test)]
 mod tests;

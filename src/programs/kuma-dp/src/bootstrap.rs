@@ -196,7 +196,9 @@ async fn attempt(control_plane: &ControlPlane, request: &Request, number: usize)
     if status.is_client_error() && !matches!(status.as_u16(), 408 | 429) {
         return Err(Failure::Final(anyhow!("the control plane rejected the request: {text}")));
     }
-    Err(Failure::Passing(anyhow!("the control plane responded with HTTP status {}", status.as_u16())))
+    let reason = text.lines().next().map(|line| format!(": {}", server::limits::short_reason(&line)));
+    let reason = reason.unwrap_or_default();
+    Err(Failure::Passing(anyhow!("the control plane responded with HTTP status {}{reason}", status.as_u16())))
 }
 
 fn decode(body: &[u8], control_plane: &ControlPlane) -> Result<Bootstrap> {

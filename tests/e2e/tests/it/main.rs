@@ -1,5 +1,6 @@
 //! End to end: real processes, real Envoys, real requests.
 
+mod anonymous;
 mod application;
 mod bad_input;
 mod check;

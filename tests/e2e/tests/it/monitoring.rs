@@ -15,24 +15,44 @@ use crate::prometheus::{Prometheus, alert_rules, dashboard_queries, project_file
 use crate::status::resource;
 use crate::world::{SOON, allow, identity};
 
+/// A part of `prometheus.yaml` with the CA and a token of this control plane.
+async fn with_access(shipped: &Value, control_plane: &ControlPlaneProcess) -> Result<Value> {
+    let token = control_plane.token("user", &json!({"name": "prometheus", "validFor": "1h"})).await?;
+    let token_file = tempfile::NamedTempFile::new_in(control_plane.work_dir())?.into_temp_path().keep()?;
+    std::fs::write(&token_file, token)?;
+    let mut part = shipped.clone();
+    *part.pointer_mut("/authorization/credentials_file").context("no token")? = json!(token_file);
+    *part.pointer_mut("/tls_config/ca_file").context("no CA")? = json!(control_plane.ca_file());
+    Ok(part)
+}
+
 /// `prometheus.yaml` with the addresses of a zone and its global control plane.
 async fn config_of_machines(replicas: &[&ControlPlaneProcess], global: Option<&ControlPlaneProcess>) -> Result<Value> {
     let mut config = shipped("prometheus.yaml")?;
-    let targets = replicas.iter().copied().chain(global).map(|it| format!("127.0.0.1:{}", it.asked_ports()[2]));
-    config["scrape_configs"][0]["static_configs"][0]["targets"] = targets.collect();
     for resource in
         model::yaml::read_all(&std::fs::read_to_string(project_file("deploy/monitoring/prometheus-role.yaml"))?)?
     {
         global.unwrap_or(replicas[0]).apply(&resource).await?;
     }
-    let token = replicas[0].token("user", &json!({"name": "prometheus", "validFor": "1h"})).await?;
     let request = sandbox::http_client().build()?.post(replicas[0].mads() + "/v3/discovery:monitoringassignments");
     ensure!(request.header("via", "1.1 test").json(&json!({})).send().await?.status() == 403, "discovery is open");
-    let authorization = json!({"credentials": token});
-    let servers = replicas
-        .iter()
-        .map(|it| json!({"server": it.mads(), "refresh_interval": "1s", "authorization": authorization}));
-    config["scrape_configs"][1]["kuma_sd_configs"] = servers.collect();
+    let jobs = config["scrape_configs"].as_array_mut().context("no jobs")?;
+    if let Some(global) = global {
+        let mut job = with_access(&jobs[0], global).await?;
+        job["job_name"] = "global".into();
+        job["static_configs"][0]["targets"] = json!([global.api_tls_address()]);
+        jobs.push(job);
+    }
+    jobs[0] = with_access(&jobs[0], replicas[0]).await?;
+    jobs[0]["static_configs"][0]["targets"] = replicas.iter().map(|it| it.api_tls_address()).collect();
+    let discovery = with_access(&jobs[1]["kuma_sd_configs"][0], replicas[0]).await?;
+    let servers = replicas.iter().map(|replica| {
+        let mut server = discovery.clone();
+        server["server"] = format!("https://{}", replica.api_tls_address()).into();
+        server["refresh_interval"] = "1s".into();
+        server
+    });
+    jobs[1]["kuma_sd_configs"] = servers.collect();
     Ok(config)
 }
 

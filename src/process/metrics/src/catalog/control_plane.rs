@@ -2,7 +2,7 @@
 
 use crate::definition::HistogramUnit::{Milliseconds, Seconds};
 use crate::definition::MetricSource::ControlPlane;
-use crate::definition::{ANY, MetricGroup, counter, gauge, histogram};
+use crate::definition::{ANY, Merge, MetricGroup, counter, gauge, histogram};
 
 pub(super) const STATUS: MetricGroup = MetricGroup {
     title: "Status",
@@ -17,24 +17,18 @@ pub(super) const STATUS: MetricGroup = MetricGroup {
         gauge("leader", "1 if this replica is the leader, otherwise 0."),
         gauge("resources_count", "Stored resources.").by(&[("resource_type", ANY)]),
         gauge("mesh_dataplanes", "Dataplanes, by whether their proxy is connected to any replica.")
-            .by(&[("mesh", ANY), ("status", &["online", "offline"])]),
+            .by(&[("mesh", ANY), ("status", &["online", "offline"])])
+            .merged(Merge::Sum),
         gauge(
             "findings",
             "The open findings of `kumactl get findings`. All replicas of a control plane have the same.",
         )
-        .by(&[
-            ("code", ANY),
-            ("severity", &["error", "warning"]),
-            ("mesh", ANY),
-            ("service", ANY),
-            ("root_cause", ANY),
-        ]),
+        .by(&[("code", ANY), ("severity", &["error", "warning"]), ("mesh", ANY), ("service", ANY), ("root_cause", ANY)])
+        .merged(Merge::Sum),
         gauge("findings_evaluation_timestamp_seconds", "Unix time at which this replica last evaluated all findings."),
-        gauge("rollout_end_timestamp_seconds", "Unix time at which a rollout ended.").by(&[
-            ("mesh", ANY),
-            ("rollout", ANY),
-            ("result", &["completed", "reverted", "aborted", "superseded"]),
-        ]),
+        gauge("rollout_end_timestamp_seconds", "Unix time at which a rollout ended.")
+            .by(&[("mesh", ANY), ("rollout", ANY), ("result", &["completed", "reverted", "aborted", "superseded"])])
+            .merged(Merge::Max),
         gauge(
             "unapplied_resources",
             "Resources that are not in effect on this replica or its proxies. Unlike `findings`, it needs no store.",
@@ -82,7 +76,8 @@ pub(super) const STORE: MetricGroup = MetricGroup {
         gauge("raft_term", "The current term. It grows with each election."),
         gauge("raft_voters", "Voting replicas of the group."),
         gauge("raft_replica_lag_entries", "Log entries that the replica with this address lacks. Only on the leader.")
-            .by(&[("replica", ANY)]),
+            .by(&[("replica", ANY)])
+            .merged(Merge::Max),
         histogram("raft_commit_seconds", Seconds, "Time from proposing an entry until the leader has applied it."),
         histogram("raft_fsync_seconds", Seconds, "Time to sync the log to disk."),
     ],
@@ -121,7 +116,8 @@ pub(super) const ZONES: MetricGroup = MetricGroup {
         )
         .by(&[("zone_name", ANY)]),
         gauge("kds_zone_revisions_behind", "Revisions that a connected zone has not stored yet.")
-            .by(&[("zone_name", ANY)]),
+            .by(&[("zone_name", ANY)])
+            .merged(Merge::Max),
         histogram(
             "kds_delta_generation",
             Milliseconds,

@@ -2,7 +2,7 @@
 
 use crate::definition::HistogramUnit::{Bytes, Items, Milliseconds, Seconds};
 use crate::definition::MetricSource::ControlPlane;
-use crate::definition::{ANY, MetricGroup, counter, gauge, histogram};
+use crate::definition::{ANY, Merge, MetricGroup, counter, gauge, histogram};
 
 pub(super) const XDS: MetricGroup = MetricGroup {
     title: "Configuration of proxies",
@@ -60,12 +60,14 @@ pub(super) const CERTIFICATES: MetricGroup = MetricGroup {
             "xds_cert_expiration_timestamp_seconds",
             "Unix time at which the first certificate of a proxy of this replica expires.",
         )
-        .by(&[("mesh", ANY)]),
+        .by(&[("mesh", ANY)])
+        .merged(Merge::Min),
         gauge(
             "xds_cert_not_before_timestamp_seconds",
             "Unix time from which the certificates of all proxies of this replica are valid.",
         )
-        .by(&[("mesh", ANY)]),
+        .by(&[("mesh", ANY)])
+        .merged(Merge::Max),
     ],
 };
 

@@ -4,8 +4,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use actors::{AdmissionError, ControlPlane, ProxyId};
 use axum::body::Bytes;
-use axum::extract::State;
+use axum::extract::{Extension, State};
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
@@ -17,7 +18,7 @@ use model::labels::WORKLOAD;
 use model::registry::{DATAPLANE, MESH};
 use model::{Document, Key, Resource, Violations};
 use serde_json::json;
-use server::limits::{LogLimit, Lookups};
+use server::limits::{Client, LogLimit, Lookups, short_reason};
 use server::tls_files::ServedCertificate;
 use store::{State as Snapshot, Store};
 use xds::bootstrap::{BootstrapDataplane, BootstrapParams, BootstrapRequest, generate};
@@ -39,6 +40,8 @@ static REFUSALS: LogLimit = LogLimit::for_refusals();
 /// Answers bootstrap requests.
 pub(crate) struct BootstrapService {
     pub(crate) store: Arc<dyn Store>,
+    /// Checks the tokens.
+    pub(crate) proxies: ControlPlane,
     /// The certificate of the dataplane server.
     pub(crate) certificate: Arc<ServedCertificate>,
     /// Parameters from the settings. Host, CA and address family are set for each request. If the host is
@@ -62,6 +65,8 @@ enum BootstrapError {
          DURATION > FILE`, and start kuma-dp with --dataplane-token-file=FILE"
     )]
     NoToken,
+    #[error("{0}")]
+    Token(AdmissionError),
     #[error("{0}")]
     WrongHost(String),
     #[error("unknown proxy type {0:?}")]
@@ -88,6 +93,9 @@ impl IntoResponse for BootstrapError {
             Self::NoToken | Self::Invalid(_) => (StatusCode::UNPROCESSABLE_ENTITY, text).into_response(),
             Self::Malformed(_) => (StatusCode::BAD_REQUEST, model::shortened(text)).into_response(),
             Self::WrongHost(_) | Self::NoAuthority => (StatusCode::BAD_REQUEST, text).into_response(),
+            // Every `kuma-dp` exits after a 4xx. This refusal ends when the token file is renewed, when this replica
+            // catches up, or when the Dataplane of a previous Pod is gone.
+            Self::Token(_) => (StatusCode::SERVICE_UNAVAILABLE, short_reason(&text)).into_response(),
             Self::NotFound => StatusCode::NOT_FOUND.into_response(),
             Self::ProxyType(_) | Self::UnreadableDataplane(_) => {
                 (StatusCode::INTERNAL_SERVER_ERROR, model::shortened(text)).into_response()
@@ -98,13 +106,14 @@ impl IntoResponse for BootstrapError {
 
 pub(super) async fn answer(
     State(service): State<Arc<BootstrapService>>,
+    client: Option<Extension<Client>>,
     uri: Uri,
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
     let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let host = uri.authority().map_or_else(|| text(header::HOST).to_owned(), ToString::to_string);
-    match service.bootstrap(host_without_port(&host), body).await {
+    match service.bootstrap(&client.unwrap_or_default(), host_without_port(&host), body).await {
         Ok(made) if text(header::ACCEPT) == "application/json" => server::http::Json(json!({
             "bootstrap": STANDARD.encode(&made.yaml),
             "kumaSidecarConfiguration": {"networking": {"address": made.address}, "metrics": {"aggregate": null}},
@@ -134,22 +143,18 @@ struct Subject {
 }
 
 impl BootstrapService {
-    async fn bootstrap(&self, host: &str, body: Bytes) -> Result<Made, BootstrapError> {
+    async fn bootstrap(&self, client: &Client, host: &str, body: Bytes) -> Result<Made, BootstrapError> {
         let xds_host = match self.params.xds_host.as_str() {
             "" => self.check_host(host).map(|()| host),
             configured => Ok(configured),
         };
-        // This is the only wait. It comes first, because a parsed request needs many times the memory of its text.
+        // The waits come first, because a parsed request needs many times the memory of its text.
         let xds_host_is_ipv4_only = match xds_host {
             Ok(host) => is_ipv4_only(host).await,
             Err(_) => false,
         };
-        let request: BootstrapRequest = serde_json::from_slice(&body).map_err(BootstrapError::Malformed)?;
-        tracing::Span::current().record("mesh", &*request.mesh).record("dataplane", &*request.name);
-        let has_token = !request.dataplane_token.is_empty() || !request.dataplane_token_path.is_empty();
-        if self.token_required && !has_token {
-            return Err(BootstrapError::NoToken);
-        }
+        self.authenticate(client, &body).await?;
+        let request = parse(&body)?;
         // A machine reaches a cluster at any address, and verifies the name of its Service. Anybody can choose that address, so
         // it was not resolved above.
         let is_machine_in_cluster = self.kubernetes && !model::crd::has_namespace(&request.name);
@@ -191,6 +196,23 @@ impl BootstrapService {
         Ok(Made { yaml, address: subject.dataplane.address().to_owned() })
     }
 
+    /// Checks the token of a request for a stored Dataplane. The bootstrap for an inline one has only what the client
+    /// has sent, so its token is left to the xDS stream.
+    async fn authenticate(&self, client: &Client, body: &[u8]) -> Result<(), BootstrapError> {
+        let (id, token) = {
+            let request = parse(body)?;
+            tracing::Span::current().record("mesh", &*request.mesh).record("dataplane", &*request.name);
+            if self.token_required && request.dataplane_token.is_empty() && request.dataplane_token_path.is_empty() {
+                return Err(BootstrapError::NoToken);
+            }
+            if !request.dataplane_resource.is_empty() {
+                return Ok(());
+            }
+            (ProxyId { mesh: request.mesh.into(), name: request.name.into() }, request.dataplane_token)
+        };
+        self.proxies.authenticate_name(client, token, &id).await.map_err(BootstrapError::Token)
+    }
+
     fn check_host(&self, host: &str) -> Result<(), BootstrapError> {
         let names = ServerNames::from_pem(&self.certificate.pem());
         if names.hold_for(host) {
@@ -215,6 +237,10 @@ impl BootstrapService {
             names.listed()
         )))
     }
+}
+
+fn parse(body: &[u8]) -> Result<BootstrapRequest, BootstrapError> {
+    serde_json::from_slice(body).map_err(BootstrapError::Malformed)
 }
 
 fn stored(state: &Snapshot, request: &BootstrapRequest) -> Result<Subject, BootstrapError> {

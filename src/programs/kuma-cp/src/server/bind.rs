@@ -7,12 +7,12 @@ use actors::ControlPlane;
 use anyhow::{Result, bail};
 use api::ApiState;
 use api::joining::readmit_members;
-use metric_catalog::MetricRegistry;
+use axum::Router;
 use server::http::{ClientTimeouts, Http2Settings, HttpServerSettings, HttpVersions};
 use server::limits::ReceiveBuffers;
 use server::measure::{HttpMetrics, count_grpc_calls};
 
-use crate::diagnostics::{self, Diagnostics};
+use crate::diagnostics::{self, Diagnostics, MetricsService};
 use crate::dp_server::{self, BootstrapService, ServerNames};
 use crate::log_levels::LogLevels;
 use crate::mads;
@@ -21,7 +21,7 @@ use crate::server::certificates::server_config;
 use crate::server::client_limits::Server;
 use crate::server::context::{ServerContext, bind, serve};
 use crate::server::join_server;
-use crate::settings::{Settings, TlsSection, ZoneServerSettings};
+use crate::settings::{MadsSettings, Settings, TlsSection, ZoneServerSettings};
 use crate::zones::global_server;
 
 /// How long requests of the API may take during shutdown.
@@ -62,21 +62,31 @@ pub(crate) async fn all(
     settings: &Arc<Settings>,
     state: &Arc<ApiState>,
     proxies: Option<&ControlPlane>,
+    metrics: MetricsService,
     context: &mut ServerContext,
 ) -> Result<()> {
-    api(settings, state, context).await?;
+    let discovery = proxies.and_then(|proxies| build_discovery(settings, state, proxies));
+    let for_prometheus = diagnostics::metrics_router(metrics).merge(discovery.clone().unwrap_or_default());
+    api(settings, state, for_prometheus, context).await?;
     if let Some(conf) = &settings.zone_server {
         zones(settings, conf, state, context).await?;
     }
     if let Some(proxies) = proxies {
         dataplanes(settings, state, proxies, context).await?;
-        monitoring(settings, state, proxies, context).await?;
+    }
+    if let Some((conf, discovery)) = settings.mads.as_ref().zip(discovery) {
+        monitoring(settings, conf, discovery, context).await?;
     }
     Ok(())
 }
 
-/// Binds the REST API. The plain and the TLS server share their limits.
-async fn api(settings: &Settings, state: &Arc<ApiState>, context: &mut ServerContext) -> Result<()> {
+/// Binds the REST API. The plain and the TLS server share their limits. The latter also has the routes `for_prometheus`.
+async fn api(
+    settings: &Settings,
+    state: &Arc<ApiState>,
+    for_prometheus: Router,
+    context: &mut ServerContext,
+) -> Result<()> {
     let router = api::router(Arc::clone(state));
     let versions = HttpVersions::Http1(settings.api.client_timeouts);
     let plain = context.http_settings("API server (HTTP)", Server::Api, versions, API_DRAIN_TIMEOUT);
@@ -89,20 +99,31 @@ async fn api(settings: &Settings, state: &Arc<ApiState>, context: &mut ServerCon
         let clients = settings.api.client_ca_file.as_deref();
         let tls = Some(Arc::new(server_config(certificate, clients, settings, TlsSection::API)?));
         let bound = bind(listener, HttpServerSettings { name: "API server (HTTPS)", tls, ..plain }).await?;
-        context.add_server(bound, router);
+        context.add_server(bound, for_prometheus.fallback_service(router));
     }
     Ok(())
+}
+
+/// The route of monitoring assignments, if they are served.
+fn build_discovery(settings: &Settings, api: &Arc<ApiState>, proxies: &ControlPlane) -> Option<Router> {
+    let conf = settings.mads.as_ref().filter(|_| !settings.kubernetes)?;
+    let mads = mads::Mads {
+        store: Arc::clone(&api.store),
+        proxies: proxies.clone(),
+        fetch_timeout: conf.fetch_timeout,
+        refresh_interval: conf.refresh_interval,
+    };
+    Some(HttpMetrics::MADS.measure_all(mads::router(mads, Arc::clone(api))))
 }
 
 /// Binds the server of monitoring assignments. It is optional: if its port is in use, the other servers still
 /// run.
 async fn monitoring(
     settings: &Settings,
-    api: &Arc<ApiState>,
-    proxies: &ControlPlane,
+    conf: &MadsSettings,
+    discovery: Router,
     context: &mut ServerContext,
 ) -> Result<()> {
-    let Some(conf) = settings.mads.as_ref().filter(|_| !settings.kubernetes) else { return Ok(()) };
     let mut http =
         context.http_settings("monitoring assignment server", Server::Monitoring, PROGRAMS, PROGRAMS_DRAIN_TIMEOUT);
     if conf.tls_enabled {
@@ -119,13 +140,7 @@ async fn monitoring(
             return Ok(());
         }
     };
-    let mads = mads::Mads {
-        store: Arc::clone(&api.store),
-        proxies: proxies.clone(),
-        fetch_timeout: conf.fetch_timeout,
-        refresh_interval: conf.refresh_interval,
-    };
-    context.add_server(bound, HttpMetrics::MADS.measure_all(mads::router(mads, Arc::clone(api))));
+    context.add_server(bound, discovery);
     Ok(())
 }
 
@@ -139,7 +154,7 @@ async fn zones(
     let versions = HttpVersions::Http1And2(ZONES);
     let mut http = context.http_settings("zone server", Server::Zones, versions, global_server::DRAIN_TIMEOUT);
     http.connections = context.zone_connections.clone();
-    let (store, mut joining) = (&api.store, axum::Router::new());
+    let (store, mut joining) = (&api.store, Router::new());
     if conf.tls_enabled {
         let certificate = context.certificate(conf.tls.as_ref(), settings)?;
         joining = join_server::router(settings, api, &conf.listener, Arc::clone(&certificate), None);
@@ -181,6 +196,7 @@ async fn dataplanes(
     let joining = join_server::router(settings, api, &conf.listener, Arc::clone(&certificate), cluster);
     let bootstrap = BootstrapService {
         store: Arc::clone(store),
+        proxies: proxies.clone(),
         certificate,
         params,
         kubernetes: settings.kubernetes,
@@ -205,9 +221,8 @@ async fn dataplanes(
 /// Binds the diagnostics server. Returns its readiness, which covers all parts registered so far.
 pub(crate) async fn diagnostics(
     settings: &Settings,
-    metrics: MetricRegistry,
+    metrics: MetricsService,
     log_levels: LogLevels,
-    api: Arc<ApiState>,
     context: &mut ServerContext,
 ) -> Result<Arc<Readiness>> {
     let conf = &settings.diagnostics;
@@ -218,8 +233,9 @@ pub(crate) async fn diagnostics(
     let bound = bind(&conf.listener, http).await?;
     let (name, ready) = (bound.name(), context.readiness.register(bound.name()));
     let readiness = Arc::new(std::mem::take(&mut context.readiness));
-    let zone = settings.zone_of_metrics().into();
-    let state = Diagnostics { readiness: Arc::clone(&readiness), metrics, zone, log_levels: Arc::new(log_levels) };
-    context.servers.push((name, Box::pin(serve(bound, diagnostics::router(state, api), ready, context.drain.clone()))));
+    let state = Diagnostics { readiness: Arc::clone(&readiness), log_levels: Arc::new(log_levels) };
+    context
+        .servers
+        .push((name, Box::pin(serve(bound, diagnostics::router(state, metrics), ready, context.drain.clone()))));
     Ok(readiness)
 }

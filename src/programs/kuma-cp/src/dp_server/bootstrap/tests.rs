@@ -1,5 +1,6 @@
 //! Bootstraps over HTTP, as requested by `kuma-dp`.
 
+use actors::{ActorSettings, Authentication, ReviewError, ReviewedAccount, TokenReviewer};
 use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
@@ -14,7 +15,24 @@ use tower::ServiceExt;
 
 use super::*;
 
+/// Knows the token `t` of the Pod `web-1` in the namespace `shop`.
+#[derive(Debug)]
+struct OnePod;
+
+#[async_trait::async_trait]
+impl TokenReviewer for OnePod {
+    async fn review(&self, token: &str, _: Timestamp) -> Result<ReviewedAccount, ReviewError> {
+        let account =
+            ReviewedAccount { namespace: "shop".to_owned(), name: "web".to_owned(), pod: Some("web-1".to_owned()) };
+        if token == "t" { Ok(account) } else { Err(ReviewError::Refused("unknown token".to_owned())) }
+    }
+}
+
 fn service() -> (tempfile::TempDir, Arc<BootstrapService>) {
+    service_with(Authentication::None)
+}
+
+fn service_with(authentication: Authentication) -> (tempfile::TempDir, Arc<BootstrapService>) {
     let dir = tempfile::tempdir().unwrap();
     let files = TlsFiles { certificate: dir.path().join("crt"), key: dir.path().join("key") };
     let hosts = ["localhost".to_owned(), "10.0.0.1".to_owned()];
@@ -26,7 +44,7 @@ fn service() -> (tempfile::TempDir, Arc<BootstrapService>) {
     // Some tools keep both in one file.
     std::fs::write(&files.certificate, pair.to_bundle()).unwrap();
     std::fs::write(&files.key, pair.key_pem).unwrap();
-    let store = MemoryStore::new();
+    let store = Arc::new(MemoryStore::new());
     let dataplane = json!({"networking": {"address": "10.1.1.1", "inbound": [{"port": 80}]}});
     let labels = Labels::from([(WORKLOAD.to_owned(), "web".to_owned())]);
     let txn = Txn::new()
@@ -35,9 +53,11 @@ fn service() -> (tempfile::TempDir, Arc<BootstrapService>) {
     store.commit_at(&txn, Timestamp::now()).unwrap();
     let variable = |_: &str| None;
     let settings = crate::settings::load(None, &variable).unwrap().settings;
+    let actors = ActorSettings { authentication, ..ActorSettings::from_tree(&settings.tree) };
     let service = BootstrapService {
         kubernetes: false,
-        store: Arc::new(store),
+        proxies: ControlPlane::start(store.clone(), actors).unwrap(),
+        store,
         certificate: ServedCertificate::load(files).unwrap(),
         params: settings.bootstrap_params(),
         token_required: true,
@@ -189,6 +209,22 @@ async fn a_dataplane_that_a_proxy_has_registered_is_in_no_bootstrap() {
     let (_dir, service) = service();
     let status = Spec::from_typed(Registration { token_id: "thief".to_owned(), ..Registration::default() }).unwrap();
     service.store.commit(Txn::new().put_status(Key::new(DATAPLANE, "default", "web-1"), status)).await.unwrap();
-    let answer = service.bootstrap("localhost", request().to_string().into()).await;
+    let answer = service.bootstrap(&Client::default(), "localhost", request().to_string().into()).await;
     assert!(matches!(answer, Err(BootstrapError::NotFound)));
+}
+
+#[tokio::test]
+async fn a_service_account_asks_only_about_its_own_pod() {
+    let (_dir, service) = service_with(Authentication::ServiceAccount(Arc::new(OnePod)));
+    for (token, name, expected) in [
+        ("t", "web-1.shop", "there is no such Dataplane or mesh"),
+        ("t", "web-2.shop", "authentication failed: invalid service account token"),
+        ("t", "web-1.bank", "authentication failed: invalid service account token"),
+        ("t", "web-1", "authentication failed: invalid service account token"),
+        ("other", "web-1.shop", "authentication failed: unknown token"),
+    ] {
+        let body = json!({"mesh": "default", "name": name, "dataplaneToken": token}).to_string();
+        let refusal = service.bootstrap(&Client::default(), "localhost", body.into()).await.err().unwrap();
+        assert_eq!(refusal.to_string(), expected, "{token} {name}");
+    }
 }
