@@ -176,6 +176,18 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn only_a_new_store_is_closed_to_tokens_in_plaintext() {
+        let (store, settings) = ensured(&[]).await;
+        let marker = crate::plaintext_tokens::marker_key();
+        let state = store.snapshot();
+        assert!(state.get(&marker).is_some());
+        let of_earlier_release = state.iter().filter(|it| it.key != marker).map(|it| model::Resource::clone(it));
+        let upgraded = State::restore(state.revision(), of_earlier_release);
+        let made = missing::build_required(&upgraded, &settings, &Arc::default()).unwrap();
+        assert!(made.iter().all(|put| put.key != marker));
+    }
+
+    #[tokio::test]
     async fn a_federated_zone_waits_for_meshes_from_global() {
         let (store, _) = ensured(&[("KUMA_MULTIZONE_ZONE_GLOBAL_ADDRESS", "grpcs://global:5685")]).await;
         let state = store.snapshot();

@@ -1,6 +1,7 @@
 //! The diagnostics server: `/ready`, `/healthy` and `/metrics` for everybody, all else for administrators.
 //!
-//! Metrics name resources only for those who may read all Dataplanes. They send their token to the HTTPS port of the API.
+//! Metrics name resources only for those who may read all Dataplanes. They send their token to the HTTPS port of the
+//! API.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use server::http::Json;
 use server::limits::BlockingPool;
 
 use crate::log_levels::{LevelError, LogLevels};
+use crate::plaintext_tokens::PlaintextGuard;
 use crate::readiness::Readiness;
 
 /// Maximum size of a request body, in bytes.
@@ -69,7 +71,7 @@ pub(crate) fn metrics_router(metrics: MetricsService) -> Router {
 }
 
 /// The routes. The API knows who is an administrator.
-pub(crate) fn router(diagnostics: Diagnostics, metrics: MetricsService) -> Router {
+pub(crate) fn router(diagnostics: Diagnostics, metrics: MetricsService, plaintext: PlaintextGuard) -> Router {
     let guarded = Router::new()
         .route("/logging", get(levels).put(set_level).delete(reset_levels))
         .route("/logging/{component}", delete(reset_level))
@@ -83,7 +85,7 @@ pub(crate) fn router(diagnostics: Diagnostics, metrics: MetricsService) -> Route
                 .layer(middleware::from_fn_with_state(metrics.pool.clone(), server::http::run_in_pool))
                 .with_state(metrics),
         )
-        .merge(guarded)
+        .merge(plaintext.protect(guarded))
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"))
         .layer(DefaultBodyLimit::max(BODY_LEN_MAX))
         .with_state(diagnostics)
@@ -169,12 +171,13 @@ mod tests {
         let (_filter, handle) = reload::Layer::new(base.clone());
         let diagnostics = Diagnostics { readiness: Arc::default(), log_levels: Arc::new(LogLevels::new(handle, base)) };
         let api = Arc::new(ApiState::new(Arc::new(MemoryStore::new()), api::Settings::default()));
+        let plaintext = PlaintextGuard::new(&api.store, settings::SettingsTree::defaults(), "diagnostics.tlsEnabled");
         let metrics = MetricsService::new(MetricRegistry::new(metric_catalog::MetricSource::ControlPlane), "east", api);
         let connection = api::Connection { peer: (peer, 40000).into(), tls: false, is_owner_trusted: true };
         let request =
             Request::builder().method(method).uri(path).header("host", "localhost:5680").extension(connection);
         let request = request.body(Body::from(r#"{"component": "raft", "level": "off"}"#)).unwrap();
-        router(diagnostics, metrics).oneshot(request).await.unwrap().status()
+        router(diagnostics, metrics, plaintext).oneshot(request).await.unwrap().status()
     }
 
     #[tokio::test]

@@ -30,6 +30,7 @@ mod log_levels;
 mod mads;
 mod metrics;
 mod peers;
+mod plaintext_tokens;
 mod readiness;
 mod replica;
 mod run;

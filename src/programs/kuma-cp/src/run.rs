@@ -79,7 +79,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     server::bind::all(&settings, &api, proxies.as_ref(), metrics.clone(), &mut context).await?;
     write_local_token(&settings, &token_text)?;
     startup.stop().await;
-    let readiness = server::bind::diagnostics(&settings, metrics, log_levels, &mut context).await?;
+    let readiness = server::bind::diagnostics(&settings, metrics, log_levels, &api, &mut context).await?;
     if let Some(replica) = open.replica() {
         replica_admin::respond(&replica, Arc::clone(&api.status));
     }

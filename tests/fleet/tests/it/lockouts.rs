@@ -105,6 +105,21 @@ fn a_proxy_is_reported_although_its_first_request_is_too_long_to_be_read() {
 }
 
 #[test]
+fn a_new_control_plane_takes_no_token_in_plaintext_from_another_machine() {
+    let Some(fleet) = Fleet::new() else { return };
+    let control_plane = fleet.control_plane("cp", 1, "KUMA_ACCESS_ANONYMOUS=read");
+    let token = control_plane.sh("kumactl generate user-token --name ada --group mesh-system:admin --valid-for 1h");
+    let other = fleet.machine("other");
+    let curl = format!("curl -s -o /dev/null -w '%{{http_code}}' -H 'authorization: Bearer {}'", token.trim());
+    for request in ["5676/v3/discovery:monitoringassignments -d {}", "5680/logging", "5681/meshes"] {
+        assert_eq!(other.sh(&format!("{curl} {}:{request}", control_plane.ip())), "403", "{request}");
+        assert_eq!(control_plane.sh(&format!("{curl} 127.0.0.1:{request}")), "200", "{request}");
+    }
+    assert_eq!(other.sh(&format!("{curl} {}:5680/ready", control_plane.ip())), "200");
+    assert_eq!(other.sh(&format!("{curl} -k https://{}:5682/meshes", control_plane.ip())), "200");
+}
+
+#[test]
 fn both_sides_report_the_expired_token_of_a_zone() {
     let Some(fleet) = Fleet::new() else { return };
     let (global, zone) = (fleet.zones(&["east"]), fleet.machine("east"));

@@ -34,7 +34,7 @@ settings! {
     XDS_DATAPLANE_DEREGISTRATION_DELAY: Duration = "10s", "xdsServer.dataplaneDeregistrationDelay", "XDS_DATAPLANE_DEREGISTRATION_DELAY";
     /// Serves the list of proxies to Prometheus (`kuma_sd_configs`).
     MADS_ENABLED: bool = true, "monitoringAssignmentServer.enabled", "MONITORING_ASSIGNMENT_SERVER_ENABLED";
-    /// Port of that discovery service.
+    /// Port of that discovery service. The HTTPS port of the API serves it too.
     MADS_PORT: u16 = 5676, "monitoringAssignmentServer.port", "MONITORING_ASSIGNMENT_SERVER_PORT";
     /// Versions of the discovery API. Only `v1` exists.
     MADS_API_VERSIONS: Strings = &["v1"], "monitoringAssignmentServer.apiVersions", "MONITORING_ASSIGNMENT_SERVER_API_VERSIONS";
@@ -42,7 +42,7 @@ settings! {
     MADS_ASSIGNMENT_REFRESH_INTERVAL: Duration = "1s", "monitoringAssignmentServer.assignmentRefreshInterval", "MONITORING_ASSIGNMENT_SERVER_ASSIGNMENT_REFRESH_INTERVAL";
     /// How long a request waits for a change if the client sets no timeout.
     MADS_DEFAULT_FETCH_TIMEOUT: Duration = "30s", "monitoringAssignmentServer.defaultFetchTimeout", "MONITORING_ASSIGNMENT_SERVER_DEFAULT_FETCH_TIMEOUT";
-    /// Serves this port with TLS.
+    /// Serves this port with TLS. If you set `false` yourself, other machines may send tokens without TLS.
     MADS_TLS_ENABLED: bool = false, "monitoringAssignmentServer.tlsEnabled", "MONITORING_ASSIGNMENT_SERVER_TLS_ENABLED";
     /// PEM certificate of this server. If empty, `general.tlsCertFile` applies.
     MADS_TLS_CERT_FILE: str = "", "monitoringAssignmentServer.tlsCertFile", "MONITORING_ASSIGNMENT_SERVER_TLS_CERT_FILE";
@@ -57,6 +57,7 @@ settings! {
     /// Serves the REST API without TLS.
     API_HTTP_ENABLED: bool = true, "apiServer.http.enabled", "API_SERVER_HTTP_ENABLED";
     /// IP address to listen on for HTTP, which is not encrypted. With `access.anonymous`, the default is `0.0.0.0`.
+    /// If you set it yourself, other machines may send tokens without TLS.
     API_HTTP_INTERFACE: str = "127.0.0.1", "apiServer.http.interface", "API_SERVER_HTTP_INTERFACE";
     /// Port for HTTP.
     API_HTTP_PORT: u16 = 5681, "apiServer.http.port", "API_SERVER_HTTP_PORT";
@@ -194,10 +195,10 @@ settings! {
     ZONE_KDS_EVENT_BASED_WATCHDOG_DELAY_FULL_RESYNC: bool = true, "multizone.zone.kds.eventBasedWatchdog.delayFullResync", "MULTIZONE_ZONE_KDS_EVENT_BASED_WATCHDOG_DELAY_FULL_RESYNC";
     /// Labels with these prefixes are not synchronized to the global control plane.
     ZONE_KDS_LABELS_SKIP_PREFIXES: Strings = &[], "multizone.zone.kds.labels.skipPrefixes", "MULTIZONE_ZONE_KDS_LABELS_SKIP_PREFIXES";
-    /// Port of `/metrics`, `/healthy` and `/ready`.
+    /// Port of `/healthy`, `/ready`, and `/metrics` without the names of resources.
     DIAGNOSTICS_SERVER_PORT: u16 = 5680, "diagnostics.serverPort", "DIAGNOSTICS_SERVER_PORT";
     DIAGNOSTICS_DEBUG_ENDPOINTS: bool = false, "diagnostics.debugEndpoints", "DIAGNOSTICS_DEBUG_ENDPOINTS";
-    /// Serves this port with TLS.
+    /// Serves this port with TLS. If you set `false` yourself, other machines may send tokens without TLS.
     DIAGNOSTICS_TLS_ENABLED: bool = false, "diagnostics.tlsEnabled", "DIAGNOSTICS_TLS_ENABLED";
     /// PEM certificate of this server. If empty, `general.tlsCertFile` applies.
     DIAGNOSTICS_TLS_CERT_FILE: str = "", "diagnostics.tlsCertFile", "DIAGNOSTICS_TLS_CERT_FILE";

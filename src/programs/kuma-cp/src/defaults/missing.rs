@@ -9,7 +9,7 @@ use identity::user::ADMIN;
 use identity::x509::{CertificateSubject as Authority, generate_authority};
 use join_server::MemberLedger;
 use model::defaults::hostname_generators;
-use model::kinds::config::Config;
+use model::kinds::config::{Config, IMPORTED_AT};
 use model::kinds::mesh::{Mesh, is_encrypted};
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, Secret};
 use model::kinds::zone::Zone;
@@ -19,6 +19,7 @@ use model::{Key, Labels, Spec, Timestamp};
 use store::{Put, State, StatusChange};
 
 use super::keys::Keys;
+use crate::plaintext_tokens;
 use crate::settings::{Mode, Settings};
 
 /// The resource with the id of the whole control plane.
@@ -42,6 +43,10 @@ pub(super) fn build_required(state: &State, settings: &Settings, ahead: &Arc<Key
     let mut missing = Missing::new(state, settings, ahead);
     let is_global = settings.mode == Mode::Global;
     let federated = settings.site().is_federated_zone();
+    if is_unused(state) {
+        // It comes first, because Kubernetes may store only the beginning of a transaction.
+        missing.put(plaintext_tokens::marker_key(), || Ok(Spec::from_typed(Config { config: "true".to_owned() })?))?;
+    }
     if !is_global {
         missing.authority(ENVOY_ADMIN_CA, Authority::ENVOY_ADMIN);
     }
@@ -81,6 +86,12 @@ pub(super) fn build_required(state: &State, settings: &Settings, ahead: &Arc<Key
     let Missing { mut puts, keys, .. } = missing;
     puts.extend(make_keys(keys)?);
     Ok(puts)
+}
+
+/// Whether no control plane has run on this store, and nothing was imported from one.
+fn is_unused(state: &State) -> bool {
+    let traces = [Key::global(GLOBAL_SECRET, INTER_CP_CA), MemberLedger::key(), Key::global(CONFIG, IMPORTED_AT)];
+    traces.iter().all(|key| state.get(key).is_none())
 }
 
 /// Generates a key and its resource. Takes most of a second.

@@ -11,11 +11,13 @@ use axum::Router;
 use server::http::{ClientTimeouts, Http2Settings, HttpServerSettings, HttpVersions};
 use server::limits::ReceiveBuffers;
 use server::measure::{HttpMetrics, count_grpc_calls};
+use settings::keys;
 
 use crate::diagnostics::{self, Diagnostics, MetricsService};
 use crate::dp_server::{self, BootstrapService, ServerNames};
 use crate::log_levels::LogLevels;
 use crate::mads;
+use crate::plaintext_tokens::PlaintextGuard;
 use crate::readiness::Readiness;
 use crate::server::certificates::server_config;
 use crate::server::client_limits::Server;
@@ -75,12 +77,14 @@ pub(crate) async fn all(
         dataplanes(settings, state, proxies, context).await?;
     }
     if let Some((conf, discovery)) = settings.mads.as_ref().zip(discovery) {
-        monitoring(settings, conf, discovery, context).await?;
+        let plaintext = PlaintextGuard::new(&state.store, &settings.tree, keys::MADS_TLS_ENABLED.path());
+        monitoring(settings, conf, plaintext.protect(discovery), context).await?;
     }
     Ok(())
 }
 
-/// Binds the REST API. The plain and the TLS server share their limits. The latter also has the routes `for_prometheus`.
+/// Binds the REST API. The plain and the TLS server share their limits. The latter also has the routes
+/// `for_prometheus`.
 async fn api(
     settings: &Settings,
     state: &Arc<ApiState>,
@@ -92,7 +96,8 @@ async fn api(
     let plain = context.http_settings("API server (HTTP)", Server::Api, versions, API_DRAIN_TIMEOUT);
     if let Some(listener) = &settings.api.http {
         let bound = bind(listener, plain.clone()).await?;
-        context.add_server(bound, router.clone());
+        let plaintext = PlaintextGuard::new(&state.store, &settings.tree, keys::API_HTTP_INTERFACE.path());
+        context.add_server(bound, plaintext.protect(router.clone()));
     }
     if let Some(listener) = &settings.api.https {
         let certificate = context.certificate(settings.api.tls.as_ref(), settings)?;
@@ -223,6 +228,7 @@ pub(crate) async fn diagnostics(
     settings: &Settings,
     metrics: MetricsService,
     log_levels: LogLevels,
+    api: &ApiState,
     context: &mut ServerContext,
 ) -> Result<Arc<Readiness>> {
     let conf = &settings.diagnostics;
@@ -234,8 +240,8 @@ pub(crate) async fn diagnostics(
     let (name, ready) = (bound.name(), context.readiness.register(bound.name()));
     let readiness = Arc::new(std::mem::take(&mut context.readiness));
     let state = Diagnostics { readiness: Arc::clone(&readiness), log_levels: Arc::new(log_levels) };
-    context
-        .servers
-        .push((name, Box::pin(serve(bound, diagnostics::router(state, metrics), ready, context.drain.clone()))));
+    let plaintext = PlaintextGuard::new(&api.store, &settings.tree, keys::DIAGNOSTICS_TLS_ENABLED.path());
+    let routes = diagnostics::router(state, metrics, plaintext);
+    context.servers.push((name, Box::pin(serve(bound, routes, ready, context.drain.clone()))));
     Ok(readiness)
 }
