@@ -10,7 +10,7 @@ pub(crate) enum ConfigCommand {
         #[command(subcommand)]
         command: ControlPlanesCommand,
     },
-    /// Show kumactl config
+    /// Show kumactl config, without tokens and the values of headers
     View,
 }
 

@@ -22,7 +22,7 @@ use crate::output::table::{Fit, table};
 /// With Kuma's messages.
 pub(crate) async fn run(command: ConfigCommand, mut file: ConfigFile, timeout: Duration) -> Result<()> {
     match command {
-        ConfigCommand::View => println!("{}", file.text()?),
+        ConfigCommand::View => println!("{}", file.text_without_credentials()?),
         ConfigCommand::ControlPlanes { command } => match command {
             ControlPlanesCommand::List => list(&file),
             ControlPlanesCommand::Switch { name } => {

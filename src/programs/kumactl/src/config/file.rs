@@ -9,6 +9,9 @@ use serde_json::Value;
 use super::{Config, ConfigSource};
 use crate::cli::GlobalFlags;
 
+/// What is shown in place of a credential.
+const HIDDEN: &str = "[redacted]";
+
 /// A loaded configuration and its path.
 #[derive(Clone, Debug)]
 pub(crate) struct ConfigFile {
@@ -74,8 +77,21 @@ impl ConfigFile {
             .with_context(|| format!("Failed to write configuration into file {:?}", path.display().to_string()))
     }
 
+    /// The configuration as YAML for a terminal. Headers are hidden too, because they are mostly the credentials for a
+    /// proxy.
+    pub(crate) fn text_without_credentials(mut self) -> std::io::Result<String> {
+        for control_plane in &mut self.config.control_planes {
+            let server = &mut control_plane.coordinates.api_server;
+            let headers = server.headers.iter_mut().map(|header| &mut header.value);
+            for value in server.auth_conf.values_mut().chain(headers) {
+                HIDDEN.clone_into(value);
+            }
+        }
+        self.text()
+    }
+
     /// The configuration as YAML.
-    pub(crate) fn text(&self) -> std::io::Result<String> {
+    pub(super) fn text(&self) -> std::io::Result<String> {
         Ok(model::yaml::to_string(&serde_json::to_value(&self.config).map_err(std::io::Error::other)?))
     }
 }
@@ -120,6 +136,16 @@ mod tests {
             "control_planes:\n- name: a\n  coordinates: {api_server: {url: http://a, skip_verify: true}}\nx: 1\n";
         let config = parse(text).unwrap();
         assert!(config.control_planes[0].coordinates.api_server.skip_verify);
+    }
+
+    #[test]
+    fn no_credential_is_shown() {
+        let server = "{url: 'https://a', headers: [{key: x-key, value: secret}], \
+            authConf: {token: secret, refreshToken: secret}}";
+        let config = parse(&format!("controlPlanes: [{{name: a, coordinates: {{apiServer: {server}}}}}]")).unwrap();
+        let text = ConfigFile { config, path: None }.text_without_credentials().unwrap();
+        assert!(!text.contains("secret") && text.contains("https://a") && text.contains("x-key"), "{text}");
+        assert_eq!(text.matches(HIDDEN).count(), 3, "{text}");
     }
 
     #[test]
