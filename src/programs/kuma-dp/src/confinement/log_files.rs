@@ -20,7 +20,7 @@ use crate::log::RepeatFilter;
 use crate::machine::private_files::make_pipe;
 
 /// The mode with which Envoy creates a log.
-const LOG_MODE: Mode = Mode::from_raw_mode(0o644);
+const LOG_MODE: Mode = Mode::from_raw_mode(0o640);
 /// The capacity of a pipe.
 const CHUNK_LEN: usize = 64 << 10;
 /// How long the last lines are waited for. A process that Envoy has started may keep a pipe open.

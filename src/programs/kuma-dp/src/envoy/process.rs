@@ -175,7 +175,8 @@ fn describe(status: ExitStatus) -> String {
 }
 
 /// Becomes `command` with the parent-death signal set, so that no Envoy outlives its kuma-dp, and with an
-/// umask that keeps other users from connecting to its sockets, and confined. Returns only on failure.
+/// umask that keeps other users from connecting to its sockets and from reading its logs, and confined.
+/// Returns only on failure.
 pub(crate) fn exec_tied_to_parent(
     parent: i32,
     has_net_raw: bool,
@@ -206,7 +207,7 @@ pub(crate) fn exec_tied_to_parent(
         return error.context("could not confine Envoy");
     }
     let own = umask(Mode::empty());
-    umask(own | Mode::S_IWGRP | Mode::S_IWOTH);
+    umask(own | Mode::S_IWGRP | Mode::S_IRWXO);
     let error = std::process::Command::new(program).args(arguments).exec();
     anyhow::anyhow!("could not run {}: {error}", Path::new(program).display())
 }

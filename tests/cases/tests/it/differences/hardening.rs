@@ -167,12 +167,11 @@ fn health_checks(_: &str, cluster: &mut Value) {
     }
 }
 
-/// A caller could choose the path that an inbound logs.
+/// A query can have a credential, and a caller could choose the path that an inbound logs.
 fn logged_path(name: &str, source: &mut Value) {
-    if terminates_mtls(name)
-        && let Some(Value::String(format)) = source.get_mut("inlineString")
-    {
-        *format = format.replace("%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)%", "%REQ(:PATH)%");
+    if let Some(Value::String(format)) = source.get_mut("inlineString") {
+        let path = if terminates_mtls(name) { "%PATH(NQ:PATH)%" } else { "%PATH(NQ:ORIG_OR_PATH)%" };
+        *format = format.replace("%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)%", path);
     }
 }
 

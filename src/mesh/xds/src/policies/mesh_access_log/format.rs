@@ -6,9 +6,10 @@ use crate::policies::ProxyTraits;
 use crate::proxy_config::ProxyVariable;
 
 const TCP: &str = "[%START_TIME%] %RESPONSE_FLAGS% %KUMA_MESH% %KUMA_SOURCE_ADDRESS_WITHOUT_PORT%(%KUMA_SOURCE_SERVICE%)->%UPSTREAM_HOST%(%KUMA_DESTINATION_SERVICE%) took %DURATION%ms, sent %BYTES_SENT% bytes, received: %BYTES_RECEIVED% bytes";
-const HTTP: &str = "[%START_TIME%] %KUMA_MESH% \"%REQ(:METHOD)% %REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% %PROTOCOL%\" %RESPONSE_CODE% %RESPONSE_FLAGS% %BYTES_RECEIVED% %BYTES_SENT% %DURATION% %RESP(X-ENVOY-UPSTREAM-SERVICE-TIME)% \"%REQ(X-FORWARDED-FOR)%\" \"%REQ(USER-AGENT)%\" \"%REQ(X-B3-TRACEID?X-DATADOG-TRACEID)%\" \"%REQ(X-REQUEST-ID)%\" \"%REQ(:AUTHORITY)%\" \"%KUMA_SOURCE_SERVICE%\" \"%KUMA_DESTINATION_SERVICE%\" \"%KUMA_SOURCE_ADDRESS_WITHOUT_PORT%\" \"%UPSTREAM_HOST%\"";
+const HTTP: &str = "[%START_TIME%] %KUMA_MESH% \"%REQ(:METHOD)% %PATH(NQ:ORIG_OR_PATH)% %PROTOCOL%\" %RESPONSE_CODE% %RESPONSE_FLAGS% %BYTES_RECEIVED% %BYTES_SENT% %DURATION% %RESP(X-ENVOY-UPSTREAM-SERVICE-TIME)% \"%REQ(X-FORWARDED-FOR)%\" \"%REQ(USER-AGENT)%\" \"%REQ(X-B3-TRACEID?X-DATADOG-TRACEID)%\" \"%REQ(X-REQUEST-ID)%\" \"%REQ(:AUTHORITY)%\" \"%KUMA_SOURCE_SERVICE%\" \"%KUMA_DESTINATION_SERVICE%\" \"%KUMA_SOURCE_ADDRESS_WITHOUT_PORT%\" \"%UPSTREAM_HOST%\"";
 /// The path before a route has rewritten it. Inbounds rewrite nothing, so there the header would be the caller's own.
-const ORIGINAL_PATH: &str = "%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)%";
+/// `NQ` leaves out the query, which often has a credential.
+const ORIGINAL_PATH: &str = "%PATH(NQ:ORIG_OR_PATH)%";
 
 /// Name of a workload without a label.
 pub(super) const UNKNOWN: &str = "unknown";
@@ -76,7 +77,7 @@ impl Operators {
             rest = &rest[at + name.len()..];
         }
         line.push_str(rest);
-        if self.logs_original_path { line } else { line.replace(ORIGINAL_PATH, "%REQ(:PATH)%") }
+        if self.logs_original_path { line } else { line.replace(ORIGINAL_PATH, "%PATH(NQ:PATH)%") }
     }
 
     pub(super) fn value(&self, operator: &str) -> &str {

@@ -120,8 +120,8 @@ fn a_caller_does_not_choose_the_path_in_the_log_of_a_server() {
     let log = json!({"backends": [{"type": "File", "file": {"path": "/log"}}]});
     let to = json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": log}]});
     for (spec, name, path) in [
-        (json!({"rules": [{"default": log}]}), "self_inbound_dp_80", " %REQ(:PATH)% "),
-        (to, &kri_of("api"), " %REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% "),
+        (json!({"rules": [{"default": log}]}), "self_inbound_dp_80", " %PATH(NQ:PATH)% "),
+        (to, &kri_of("api"), " %PATH(NQ:ORIG_OR_PATH)% "),
     ] {
         let (set, _) = World::new().policy(POLICY.kind, spec).edited_by(POLICY);
         assert!(text(&loggers(&listener(&set, name))[0]).contains(path), "{name}");
