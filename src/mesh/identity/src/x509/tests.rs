@@ -98,10 +98,10 @@ fn workload_certificates_name_one_workload_and_have_the_kind_of_key_that_is_aske
             assert!(extended.server_auth && extended.client_auth);
         });
         assert_eq!(leaf.expires_at, now() + SignedDuration::from_hours(120));
-        assert_eq!(renew_at(validity(None), now()), now() + SignedDuration::from_hours(96));
+        assert_eq!(leaf.expires_at.duration_since(renew_at(validity(None), now())), SignedDuration::from_hours(96));
         let short = issue_workload(&authority, &id(), KeyAlgorithm::P256, SignedDuration::from_secs(1), now()).unwrap();
         assert_eq!(validity_period(&short.pair.certificate_pem), Some((later(now(), -300), later(now(), 5))));
-        assert_eq!(renew_at(SignedDuration::from_secs(1), now()), now() + SignedDuration::from_secs(4));
+        assert_eq!(renew_at(SignedDuration::from_secs(1), now()), now() + SignedDuration::from_secs(1));
     }
 }
 

@@ -21,9 +21,10 @@ pub struct WorkloadCertificate {
     pub expires_at: Timestamp,
 }
 
-/// When to renew a certificate that is issued `now`: after four fifths of its validity.
+/// When to renew a certificate that is issued `now`: after one fifth of its validity. The rest is the time for which
+/// every proxy can do without a control plane.
 pub fn renew_at(validity: SignedDuration, now: Timestamp) -> Timestamp {
-    later(now, validity.as_secs().max(VALIDITY_MIN_S) / 5 * 4)
+    later(now, validity.as_secs().max(VALIDITY_MIN_S) / 5)
 }
 
 /// The shortest validity, in seconds. A shorter certificate would have to be renewed at once, again and again.
