@@ -125,7 +125,8 @@ fn judge_other_store(replicas: &[ReplicaSummary], site: &Site, store: StoreType,
     let working = replicas.iter().filter(|replica| replica.problem.is_none()).count();
     let no = |spare, why: &str, advice: &str| (spare, format!("No. {why}."), advice.to_owned());
     if store == StoreType::Memory {
-        let advice = "They are lost when it ends. Save them with `kumactl export`, and set `store.type` to `raft`.";
+        let advice = "They are lost when it ends. Save them with `kumactl export --profile no-dataplanes \
+            --include-admin`, and set `store.type` to `raft`.";
         no(Some(0), "All resources are in the memory of one process", advice)
     } else if !store_works {
         no(None, "A replica cannot reach the store", "Proxies keep their configuration. Repair the store first.")
