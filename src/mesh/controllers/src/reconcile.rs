@@ -16,13 +16,11 @@ use super::services::{
 };
 use super::settings::ControllerSettings;
 use super::stale_insights::{after, collect_garbage};
-use super::vips::LastAllocated;
 use super::{backend_refs, identities, revoked_tokens, vips, workloads};
 
 /// What controllers remember between passes.
 #[derive(Clone, Debug, Default)]
 pub struct ReconcileState {
-    last_allocated: LastAllocated,
     timers: ResourceTimers,
     counts: CountPacer,
     capacities: CapacityTimers,
@@ -73,7 +71,7 @@ pub fn reconcile_all(
     if !settings.kubernetes {
         zone_addresses::reconcile(pass, settings);
     }
-    measure("component_vip_allocator", || vips::reconcile(pass, settings, &mut reconcile_state.last_allocated));
+    measure("component_vip_allocator", || vips::reconcile(pass, settings));
     measure("component_mzms_status_updater", || multi_zone_services::reconcile(pass));
     measure("component_hostname_generator", || hostnames::reconcile(pass));
     let ReconcileState { counts, capacities, .. } = reconcile_state;

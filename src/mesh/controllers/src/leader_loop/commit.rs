@@ -12,6 +12,8 @@ use model::{Key, Timestamp};
 use server::limits::FairQueue;
 use store::{Atomicity, CommitError, GuardFailure, Op, State, Txn};
 
+use crate::vips::last_assigned_key;
+
 /// How many resources are written concurrently when they cannot share a transaction.
 const CONCURRENT_WRITES: usize = 8;
 
@@ -144,6 +146,12 @@ impl RefusedResources {
         let (mut conflict, mut without_identities, mut resources) = (None, BTreeSet::new(), Vec::new());
         for (of, part) in parts(txn) {
             match of {
+                // After a conflict, the addresses of this pass may be those of deleted services.
+                Part::LastAddresses => {
+                    if let Some(failure) = self.conflict_of(None, commit(part).await)? {
+                        return Err(failure.into());
+                    }
+                }
                 Part::Identities(mesh) => {
                     if let Some(failure) = self.conflict_of(None, commit(part).await)? {
                         conflict = Some(failure);
@@ -221,6 +229,8 @@ fn in_fair_order(changes: Vec<(Key, Txn)>, state: &State) -> Vec<(Key, Txn)> {
 /// What is written together, in the order of writing.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Part {
+    /// The record of the last assigned addresses. It comes first, so that the next leader knows of every address in use.
+    LastAddresses,
     /// The identities of a mesh, their keys and their trusts.
     Identities(Arc<str>),
     Resource(Key),
@@ -234,8 +244,10 @@ impl Part {
 
 /// A transaction for each part.
 fn parts(txn: Txn) -> BTreeMap<Part, Txn> {
+    let last_addresses = last_assigned_key();
     let part_of = |key: &Key| match [MESH_IDENTITY, MESH_TRUST, SECRET].contains(&key.kind) {
         true => Part::Identities(Arc::clone(&key.mesh)),
+        false if *key == last_addresses => Part::LastAddresses,
         false => Part::Resource(key.clone()),
     };
     let mut parts: BTreeMap<_, Txn> = BTreeMap::new();
@@ -311,6 +323,20 @@ mod tests {
         let (mut refused, state) = (RefusedResources::default(), State::default());
         refused.commit_pass(txn, &state, Timestamp::UNIX_EPOCH, Atomicity::Transaction, commit).await.unwrap();
         assert_eq!(attempts, ["large+web", "large", "web"]);
+    }
+
+    #[tokio::test]
+    async fn no_address_is_written_while_its_record_is_outdated() {
+        let txn = Txn::new().delete(key("web")).delete(last_assigned_key());
+        let mut attempts = Vec::new();
+        let commit = |part: Txn| {
+            attempts.push(part.ops[0].key().clone());
+            std::future::ready(Err::<(), _>(CommitError::Guard(GuardFailure::Exists(last_assigned_key()))))
+        };
+        let mut refused = RefusedResources::default();
+        let state = State::default();
+        assert!(refused.commit_pass(txn, &state, Timestamp::UNIX_EPOCH, Atomicity::Resource, commit).await.is_err());
+        assert_eq!(attempts, [last_assigned_key()]);
     }
 
     #[tokio::test]

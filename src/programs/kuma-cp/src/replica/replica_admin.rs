@@ -216,6 +216,10 @@ fn belongs_to_others(resource: &Resource, backup: &State, site: &Site) -> bool {
     {
         return true;
     }
+    // A restore must not make the addresses of deleted services free again.
+    if resource.key == controllers::vips::last_assigned_key() {
+        return true;
+    }
     // The instances of the backup may be gone, and the services of newer ones must keep their addresses.
     let is_generated = |resource: &Resource| resource.label(model::labels::MANAGED_BY).is_some();
     if resource.status().is_some_and(Registration::is_by_proxy)
