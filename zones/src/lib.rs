@@ -34,7 +34,8 @@
 //! | queries | all | only Envoy's admin pages |
 //!
 //! A *full sync* sends all copies, and the receiver deletes any of the sender's copies that the sync omits. The link needs a
-//! full sync when it cannot resume, for example on the first connection or after a store was restored from a backup.
+//! full sync when it cannot resume, for example on the first connection or after a store was restored from a backup. A zone
+//! takes nothing from a global control plane with another cluster ID until an administrator calls [`link::confirm_global`].
 //!
 //! # The zone actor
 //!

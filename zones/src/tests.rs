@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod kds;
+mod other_global;
 mod quota;
 mod rollback;
 mod takeover;

@@ -1,14 +1,7 @@
 //! The ID of this group of control planes.
 
 use model::kinds::config::Config;
-use model::registry;
-
-/// Name of the `Config` resource with the id of this group of control planes.
-const CLUSTER_ID: &str = "kuma-cluster-id";
-
-pub(crate) fn key() -> model::Key {
-    model::Key::global(registry::CONFIG, CLUSTER_ID)
-}
+pub(crate) use zones::link::cluster_id_key as key;
 
 /// Empty until the first leader has written it.
 pub(crate) fn read(state: &store::State) -> String {

@@ -1,7 +1,10 @@
 //! Runs the publisher or the subscriber of a KDS stream, and connects it to the store and the network.
 
+use std::collections::VecDeque;
+
 use futures::{Stream, StreamExt};
 use model::Kind;
+use model::registry::CONFIG;
 use store::{KindFilter, ReconnectPeriod, Store};
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tonic::Status;
@@ -129,13 +132,24 @@ pub(crate) async fn subscribe(
         }
     }
     let mut has_begun = false;
+    // The responses that wait for the cluster ID. They are not answered, so there is at most one of each kind.
+    let mut waiting = VecDeque::new();
     loop {
-        let response = match responses.next().await {
+        let released = waiting.pop_front_if(|_| inbox.has_checked_sender());
+        let next = if released.is_some() { released.map(Ok) } else { responses.next().await };
+        let response = match next {
             Some(Ok(response)) if response.nonce.len() > NONCE_LEN_MAX => return StreamEnd::LongNonce,
             Some(Ok(response)) => response,
             Some(Err(status)) => return StreamEnd::Broken(status),
             None => return StreamEnd::Closed,
         };
+        if !inbox.has_checked_sender() && response.type_url != CONFIG.name {
+            if waiting.len() == QUEUE_LEN_MAX {
+                return StreamEnd::Unread;
+            }
+            waiting.push_back(response);
+            continue;
+        }
         let nonce = response.nonce.clone();
         let changes = match subscriber.read(response) {
             Ok(changes) => changes,

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::registry::{SECRET, ZONE};
+use model::registry::{CONFIG, SECRET, ZONE};
 use model::{Key, Kind, Resource};
-use store::{CommitError, Guard, Op, Quota, Revision, Snapshot, Store, Txn};
+use store::{CommitError, Guard, Op, Quota, Revision, Snapshot, State, Store, Txn};
 use wire::zone_link as proto;
 
 use super::digest::DigestCheck;
 use super::message::{self, RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource};
+use super::other_global::{PendingChanges, SenderCheck, Verdict};
 use super::position::{Caller, ExchangeState, Position};
 use super::quota::ZoneUsage;
 use super::refused_resource::{RefusedResource, WARNINGS};
@@ -40,6 +41,9 @@ pub enum InboxError {
         kind: Kind,
         cause: String,
     },
+    /// The inbox has discarded changes of a global control plane that may now change the zone.
+    #[error("the cluster ID of the global control plane is accepted now, reconnecting to receive its resources")]
+    SenderAccepted,
     /// The thread that parses or validates the message panicked.
     #[error(transparent)]
     Ended(#[from] tokio::task::JoinError),
@@ -52,6 +56,7 @@ pub enum InboxError {
 pub struct Inbox {
     store: Arc<dyn Store>,
     sender: Sender,
+    sender_check: SenderCheck,
     /// The changes that wait to be committed, by key; `None` is a deletion. A later change replaces an earlier one.
     changes: BTreeMap<Key, Option<ResourceCopy>>,
     bytes: usize,
@@ -103,6 +108,7 @@ impl Inbox {
         Self {
             digests: DigestCheck::new(&*store, sender.clone()),
             before_full: None,
+            sender_check: SenderCheck::new(&sender, &state),
             store,
             sender,
             changes: BTreeMap::new(),
@@ -155,6 +161,11 @@ impl Inbox {
         self.quota.has_room_again()
     }
 
+    /// Whether the sender is known to be allowed to change the store.
+    pub(crate) fn has_checked_sender(&self) -> bool {
+        matches!(self.sender_check, SenderCheck::Unnecessary | SenderCheck::Passed)
+    }
+
     /// The sender's resources that are currently rejected.
     pub fn refused(&self) -> &[RefusedResource] {
         &self.exchange.refused
@@ -173,7 +184,8 @@ impl Inbox {
     /// If the changes cannot be committed.
     pub async fn receive(&mut self, message: proto::Changes) -> Result<Option<proto::Received>, InboxError> {
         if let Some(digest) = message.digest.filter(|_| !message.full) {
-            let differs = self.digests.compare(digest, self.store.snapshot()).await?;
+            let is_refused = matches!(self.sender_check, SenderCheck::Failed(_));
+            let differs = !is_refused && self.digests.compare(digest, self.store.snapshot()).await?;
             return Ok(self.position().filter(|_| differs).map(|position| self.answer(position.revision)));
         }
         if message.full && self.not_yet_sent.is_none() {
@@ -186,13 +198,12 @@ impl Inbox {
         let puts = Box::new(message.puts.into_iter().map(message::read).map(Ok));
         self.gather(puts, message.deletes).await?;
         let Some(position) = message.position else { return Ok(None) };
-        let revision = position.revision;
         self.commit(Progress::Complete(Some(position.into()))).await?;
         self.report();
         if let Some((before, digest)) = self.before_full.take().zip(message.digest) {
             self.digests.finish_resync(digest, before, self.store.snapshot()).await?;
         }
-        Ok(Some(self.answer(revision)))
+        Ok(Some(self.answer(self.position().map_or(0, |position| position.revision))))
     }
 
     /// Builds the acknowledgment of all messages up to a revision of the sender's store.
@@ -315,7 +326,15 @@ impl Inbox {
     /// Validates and commits the pending changes.
     async fn commit(&mut self, progress: Progress) -> Result<(), InboxError> {
         let state = self.store.snapshot();
-        if matches!(progress, Progress::Complete(_)) {
+        let is_complete = matches!(progress, Progress::Complete(_));
+        let pending = PendingChanges { changes: &self.changes, not_sent: self.not_yet_sent.as_ref(), is_complete };
+        match self.sender_check.decide(&state, &pending) {
+            Verdict::Commit => self.exchange.other_global = None,
+            Verdict::Wait => return Ok(()),
+            Verdict::Discard(exchange) => return self.discard(&state, exchange, is_complete).await,
+            Verdict::Reconnect => return Err(InboxError::SenderAccepted),
+        }
+        if is_complete {
             // Copies that a full sync did not include no longer exist at the sender.
             self.changes.extend(self.not_yet_sent.take().into_iter().flatten().map(|key| (key, None)));
         }
@@ -363,6 +382,14 @@ impl Inbox {
             return Ok(());
         }
         self.write(txn).await
+    }
+
+    /// Drops the pending changes, and stores only `exchange`.
+    async fn discard(&mut self, state: &State, exchange: ExchangeState, is_complete: bool) -> Result<(), InboxError> {
+        self.changes.clear();
+        self.not_yet_sent.take_if(|_| is_complete);
+        (self.bytes, self.memory, self.before_full, self.exchange) = (0, 0, None, exchange);
+        if self.exchange == ExchangeState::read(state, None) { Ok(()) } else { self.write(self.guarded()).await }
     }
 
     /// Takes the pending changes and validates them against `state`. For each copy, returns either the form to store or the
@@ -448,11 +475,12 @@ async fn collect_blocking<T: Send + 'static>(
 }
 
 /// The sort key of an operation. Some stores write resources one by one, so a Secret must be created before the resources that
-/// refer to it, and deleted after them.
+/// refer to it, and deleted after them. No copy must be stored beside the cluster ID that a standalone zone had.
 fn write_order(op: &Op) -> u8 {
     match op {
-        Op::Put(put) if put.key.kind == SECRET => 0,
-        Op::Delete(key) if key.kind == SECRET => 2,
-        Op::Put(_) | Op::PutStatus { .. } | Op::Delete(_) => 1,
+        Op::Put(put) if put.key.kind == CONFIG => 0,
+        Op::Put(put) if put.key.kind == SECRET => 1,
+        Op::Delete(key) if key.kind == SECRET => 3,
+        Op::Put(_) | Op::PutStatus { .. } | Op::Delete(_) => 2,
     }
 }

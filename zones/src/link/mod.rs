@@ -9,6 +9,7 @@
 mod digest;
 mod inbox;
 mod message;
+mod other_global;
 mod outbox;
 mod position;
 mod proposed_copies;
@@ -23,6 +24,8 @@ mod token_guards;
 pub(crate) use inbox::KindChanges;
 pub use inbox::{Inbox, InboxError};
 pub(crate) use message::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id, read_json};
+pub(crate) use other_global::until_global_is_confirmed;
+pub use other_global::{ConfirmGlobalError, cluster_id_key, confirm_global};
 #[cfg(test)]
 pub(crate) use outbox::DIGEST_INTERVAL;
 pub use outbox::Outbox;

@@ -43,6 +43,9 @@ pub(super) struct ExchangeState {
     /// If the sender is a zone: the client that most recently connected under the zone's name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) caller: Option<Caller>,
+    /// In a zone: the cluster ID of a global control plane whose changes are refused until an administrator confirms it.
+    #[serde(rename = "otherGlobal", skip_serializing_if = "Option::is_none")]
+    pub(super) other_global: Option<String>,
 }
 
 /// Identifies the client that sends the resources of a zone over the link.

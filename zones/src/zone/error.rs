@@ -29,10 +29,16 @@ pub(super) enum LinkError {
     Ended(String),
     /// The received changes could not be stored.
     #[error(transparent)]
-    Inbox(#[from] InboxError),
+    Inbox(InboxError),
     /// The identifier of the zone's store could not be created.
     #[error("could not write the identifier of the store: {0}")]
     StoreId(#[from] PositionError),
+}
+
+impl From<InboxError> for LinkError {
+    fn from(error: InboxError) -> Self {
+        if matches!(error, InboxError::SenderAccepted) { Self::Ended(error.to_string()) } else { Self::Inbox(error) }
+    }
 }
 
 impl LinkError {

@@ -14,6 +14,7 @@ use super::kds_session;
 use super::link_session;
 use super::settings::{GlobalTrust, ZoneSettings, ZoneToken};
 use super::status::GlobalStatus;
+use crate::link::{InboxError, until_global_is_confirmed};
 use crate::token_expiry::token_expiry;
 
 /// The initial delay before reconnecting. The delay doubles with each failure.
@@ -91,13 +92,19 @@ async fn keep_connected(
     let mut backoff = Backoff::new(BACKOFF_MIN, settings.backoff_max).with_jitter(0.5, 1.0);
     for attempt in 0.. {
         let begun = Instant::now();
-        let mut ended = link_session::run(store, settings, answers, status, term, attempt).await;
-        if ended.is_unknown_protocol() {
-            ended = kds_session::run(store, settings, answers, status, term, attempt).await;
-            if ended.is_unknown_protocol() {
-                ended = LinkError::NotForZones;
+        let confirmed = until_global_is_confirmed(&**store, store.snapshot());
+        let session = async {
+            let ended = link_session::run(store, settings, answers, status, term, attempt).await;
+            if !ended.is_unknown_protocol() {
+                return ended;
             }
-        }
+            let ended = kds_session::run(store, settings, answers, status, term, attempt).await;
+            if ended.is_unknown_protocol() { LinkError::NotForZones } else { ended }
+        };
+        let ended = tokio::select! {
+            ended = session => ended,
+            () = confirmed => InboxError::SenderAccepted.into(),
+        };
         let error = ended.to_string();
         if begun.elapsed() > STABLE_CONNECTION {
             backoff.reset();

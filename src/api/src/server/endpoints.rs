@@ -13,7 +13,7 @@ use model::{Kind, Labels, Scope, registry};
 use rbac::{AccessVerb, PUT_VERBS};
 use serde_json::{Map, Value};
 
-use crate::admin::{control_plane_ca, mesh_ca, raft, server_names};
+use crate::admin::{confirm_global, control_plane_ca, mesh_ca, raft, server_names};
 use crate::inspect::insights;
 use crate::joining::{self, generate, revoke};
 use crate::openapi::document;
@@ -154,6 +154,7 @@ fn status_routes(routes: &mut Routes) {
         .get_forwarded("/zones/_vitals", Needs::Read(registry::ZONE), crate::status::routes::zone_vitals)
         .summary("List the zones of a global control plane, and how current they are")
         .returns::<ZoneSummaries>();
+    confirm_global::add(routes);
     check::add(routes);
     crate::status::routes::add(routes, kinds::served());
 }

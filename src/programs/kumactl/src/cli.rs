@@ -58,7 +58,7 @@ impl Documented for Cli {
     const GROUPS: &'static [(&'static str, &'static [&'static str])] = &[
         ("Read and change resources", &["get", "apply", "diff", "delete", "wait", "rollout", "history", "rollback"]),
         ("Troubleshoot", &["status", "check", "inspect", "explain", "top", "search"]),
-        ("Maintain machines and zones", &["drain", "undrain", "suspend", "resume"]),
+        ("Maintain machines and zones", &["drain", "undrain", "suspend", "resume", "confirm-global"]),
         ("Manage access and certificates", &["auth", "generate", "revoke", "rotate"]),
         ("Operate the control plane", &["raft", "backup"]),
         ("Install and migrate", &["install", "uninstall", "export", "convert"]),
@@ -104,6 +104,13 @@ pub(crate) enum Command {
     Config {
         #[command(subcommand)]
         command: ConfigCommand,
+    },
+    /// In a zone, accept a global control plane that has another cluster ID
+    ///
+    /// The zone then deletes the resources of its previous global control plane that this one does not have.
+    ConfirmGlobal {
+        /// the cluster ID that `kumactl check` shows
+        cluster_id: String,
     },
     /// Use the control plane of a Kubernetes cluster through your kubeconfig (--context names a context in it)
     Connect {

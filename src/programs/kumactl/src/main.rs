@@ -147,6 +147,7 @@ async fn execute(cli: Cli) -> Result<()> {
             }
             commands::generate::run(command, client).await
         }
+        Command::ConfirmGlobal { cluster_id } => commands::joining::confirm_global(cluster_id, &client()?).await,
         Command::Revoke { command } => commands::joining::revoke(command, &client()?).await,
         Command::Explain { command } => commands::explain::run(&command, &client()?).await,
         Command::Search { text, output } => commands::inspect::search::run(&text, output, &client()?).await,

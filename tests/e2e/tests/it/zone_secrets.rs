@@ -5,6 +5,7 @@ use sandbox::{ControlPlaneProcess, Sandbox, global_settings, zone_settings};
 use serde_json::{Value, json};
 
 use crate::kumactl::Kumactl;
+use crate::status::expect;
 use crate::world::{SOON, allow_all, identity};
 
 const SECRETS: &str = "/meshes/default/secrets";
@@ -66,6 +67,40 @@ async fn a_zone_has_only_the_secrets_that_are_meant_for_it() -> Result<()> {
 
     global.apply(&labelled("for-all", "kuma.io/kds-sync")).await?;
     west.until(SECRETS, SOON, |list| names(list) == ["for-all"]).await.map(drop)
+}
+
+#[tokio::test]
+async fn a_zone_keeps_its_resources_until_a_new_global_control_plane_is_confirmed() -> Result<()> {
+    const PERMISSIONS: &str = "/meshes/default/meshtrafficpermissions";
+    let sandbox = &Sandbox::for_control_planes()?;
+    let mut lost = ControlPlaneProcess::start(sandbox, "lost", global_settings()).await?;
+    lost.apply(&allow_all()).await?;
+    let settings = zone_settings(sandbox, "east", &lost, lost.zone_port()).await?;
+    let mut east = ControlPlaneProcess::start(sandbox, "east", settings).await?;
+    let has_permission = |list: &Value| names(list).iter().any(|name| name.starts_with("allow"));
+    east.until(PERMISSIONS, SOON, has_permission).await?;
+    east.process().stop().await?;
+    lost.process().stop().await?;
+
+    let mut same_address = global_settings();
+    same_address.variables.push(("KUMA_MULTIZONE_GLOBAL_KDS_GRPC_PORT", lost.zone_port().to_string()));
+    let new = ControlPlaneProcess::start(sandbox, "new", same_address).await?;
+    let settings = zone_settings(sandbox, "east", &new, lost.zone_port()).await?;
+    let east = ControlPlaneProcess::start(sandbox, "east", settings).await?;
+    let index = new.get("/").await?;
+    let cluster_id = index["clusterId"].as_str().unwrap();
+    let command = format!("kumactl confirm-global {cluster_id}");
+    for control_plane in [&new, &east] {
+        control_plane.until("/faults", SOON, |faults| faults.to_string().contains(&command)).await?;
+    }
+    let kumactl = &Kumactl::for_control_plane(sandbox, &east).await?;
+    expect(kumactl, &["check"], &Value::Null, 1, &command).await?;
+    expect(kumactl, &["confirm-global", "typo"], &Value::Null, 1, cluster_id).await?;
+    ensure!(has_permission(&east.get(PERMISSIONS).await?));
+
+    expect(kumactl, &["confirm-global", cluster_id], &Value::Null, 0, "The zone accepts").await?;
+    east.until(PERMISSIONS, SOON, |list| !has_permission(list)).await?;
+    new.until("/faults", SOON, |faults| !faults.to_string().contains(&command)).await.map(drop)
 }
 
 #[tokio::test]

@@ -166,7 +166,7 @@ reasons! {
         "tasks/kubernetes/pods.md#when-a-sidecar-does-not-start";
     RefusedByZoneSync:
         "the other control plane keeps its former copy, or has none",
-        "rename or fix the resource, or raise the quota";
+        "do what the message says, or else rename or fix the resource, or raise the quota";
     ConfinedToNamespace:
         "a service owner's policy does not apply to clients in other namespaces",
         "write it in their namespaces, or in that of the control plane";

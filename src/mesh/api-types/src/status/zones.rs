@@ -1,4 +1,4 @@
-//! `GET /zones/_vitals`: the zones of a global control plane, and how current they are.
+//! `GET /zones/_vitals`: the zones of a global control plane, and how current they are. `POST /confirm-global` in a zone.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -65,4 +65,12 @@ pub struct ZoneRefusal {
     pub resource: NamedResource,
     /// Why it was not taken.
     pub reason: String,
+}
+
+/// The body of `POST /confirm-global`, and of its response.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct GlobalConfirmation {
+    /// The cluster ID of the global control plane, which `GET /` shows there.
+    pub cluster_id: String,
 }

@@ -1,4 +1,4 @@
-//! `kumactl generate join-token` and `kumactl revoke`.
+//! `kumactl generate join-token`, `kumactl revoke` and `kumactl confirm-global`.
 
 mod user;
 
@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use api_types::{
-    CertificateRevocation, JoinTokenRequest, JoinTokenResponse, MachineRevocation, RevokeRequest, RevokeResponse,
+    CertificateRevocation, GlobalConfirmation, JoinTokenRequest, JoinTokenResponse, MachineRevocation, RevokeRequest,
+    RevokeResponse,
 };
 use identity::token::PlatformRequirement;
 use join_client::{JoinGrant, JoinToken};
@@ -180,6 +181,16 @@ fn warn(warnings: &[String]) {
     for warning in warnings {
         eprintln!("Warning: {warning}");
     }
+}
+
+/// Lets the global control plane with this cluster ID change the zone.
+///
+/// # Errors
+/// Unless the zone waits for the confirmation of this ID.
+pub(crate) async fn confirm_global(cluster_id: String, client: &Client) -> Result<()> {
+    let GlobalConfirmation { cluster_id } = post(client, "/confirm-global", &GlobalConfirmation { cluster_id }).await?;
+    println!("The zone accepts the global control plane with the cluster ID {cluster_id}.");
+    Ok(())
 }
 
 async fn post<A: DeserializeOwned>(client: &Client, path: &str, request: &impl Serialize) -> Result<A> {

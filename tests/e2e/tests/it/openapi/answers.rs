@@ -198,6 +198,8 @@ async fn requests_and_responses_conform_to_the_document() -> Result<()> {
         let url = format!("{}/meshes/default/dataplanes/backend-1/{verb}", zone.api());
         checker.call("post", &format!("/meshes/{{mesh}}/dataplanes/{{name}}/{verb}"), &url, Some(&body)).await?;
     }
+    let confirmation = json!({"clusterId": global.get("/").await?["clusterId"]});
+    checker.call("post", "/confirm-global", &(east.api() + "/confirm-global"), Some(&confirmation)).await?;
     let url = zone.api() + "/meshes/default/meshzoneaddresses/other";
     checker.call("delete", "/meshes/{mesh}/meshzoneaddresses/{name}", &url, None).await?;
 

@@ -145,6 +145,23 @@ async fn a_zone_on_kubernetes_takes_policies_of_its_global_control_plane() {
     cluster.request(Method::POST, services, &service).await.unwrap();
     let is_known = async || total(&api, "/meshes/default/meshservices").await == Some(1);
     global.wait_until("it knows the service", Duration::from_secs(60), is_known).await.unwrap();
+    global.stop().await.unwrap();
+
+    // The memory store is lost, so this one has another cluster ID, and no mesh.
+    let without_mesh = [&of_global[..], &[("KUMA_DEFAULTS_SKIP_MESH_CREATION", "true".to_owned())]].concat();
+    let (mut global, api) = start_with(&sandbox, &cluster, "new-global", &without_mesh);
+    let read = async |url: String| get(url).await.ok()?.json::<Value>().await.ok();
+    let has_id = async || read(api.clone()).await.is_some_and(|index| index["clusterId"] != "");
+    global.wait_until("it has an ID", Duration::from_secs(60), has_id).await.unwrap();
+    let cluster_id = read(api.clone()).await.unwrap()["clusterId"].take();
+    let command = format!("confirm-global {}", cluster_id.as_str().unwrap());
+    let asks = async || read(format!("{of_zone}/faults")).await.is_some_and(|it| it.to_string().contains(&command));
+    zone.wait_until("it asks for a confirmation", Duration::from_secs(60), asks).await.unwrap();
+    assert_eq!(total(&of_zone, "/meshes/default/meshtimeouts").await, Some(2));
+    let confirmation = sandbox::http_client().build().unwrap().post(format!("{of_zone}/confirm-global"));
+    confirmation.json(&json!({"clusterId": cluster_id})).send().await.unwrap().error_for_status().unwrap();
+    let is_empty = async || total(&of_zone, "/meshes").await == Some(0);
+    zone.wait_until("it follows the new one", Duration::from_secs(60), is_empty).await.unwrap();
     zone.stop().await.unwrap();
     global.stop().await.unwrap();
 }
