@@ -6,6 +6,7 @@ use api_types::{HistoryChange, HistoryEntry, HistoryPage, NamedResource};
 use diagnostics::{ChangeQuestion, HistoryQuestion};
 use futures::future::join_all;
 use history::{AGE_MAX_DAYS, HistoryFilter, PER_RESOURCE_MAX};
+use model::labels::Site;
 use rbac::{AccessVerb, Permissions, Right};
 use status::with_timeout;
 use store::{Snapshot, State};
@@ -20,6 +21,7 @@ use crate::response::json;
 const TITLE: &str = "Could not retrieve the history";
 const ANONYMOUS: &str = "Authors and their addresses are shown only to users who have signed in.";
 const IN_ZONE: &str = "Resources from the global control plane have their history there.";
+const OF_ZONES: &str = "what was written in zones: roll it back there, with --to its last change";
 const STALE: &str = "This replica cannot confirm that it has the newest writes: see `kumactl check`.";
 
 /// The history is needed during outages too. After this time a replica answers from what it has.
@@ -176,6 +178,11 @@ async fn change(call: Call) -> Answer {
             .refuse_rollback(&format!("it was written in zone {zone}: roll it back on the control plane of that zone"));
     } else if let Err(denied) = &may_write {
         change.refuse_rollback(&denied.to_string());
+    } else if let Some(write) = change.undo.write.as_mut().filter(|write| write.contents.is_some()) {
+        write.not_restored.extend((call.settings().site == Site::Global).then(|| OF_ZONES.to_owned()));
+        if let Err(denied) = call.permissions.check_mesh(&AccessVerb::Read, &key.name) {
+            change.refuse_rollback(&denied.explain("because the rollback restores them").to_string());
+        }
     }
     // A former version can have what its author has removed because everybody could read it.
     if call.user.is_anonymous() && may_write.is_err() {

@@ -45,6 +45,33 @@ test("a rejection appears on Now, leads to its change, and is rolled back", asyn
   await expectAccessible();
 });
 
+test("a mesh takes its policies along after a confirmation, and a rollback restores them", async ({
+  page,
+  api,
+  expectAccessible,
+}) => {
+  const policy = "/meshes/shop/meshtimeouts/slow";
+  await api.put("/meshes/shop", { type: "Mesh", name: "shop" });
+  await api.put(policy, { ...timeout({ idleTimeout: "1s" }, "slow"), mesh: "shop" });
+  await api.put("/meshes/shop/secrets/bank", { type: "Secret", mesh: "shop", name: "bank", data: "YQ==" });
+  await page.goto("changes?type=Mesh&name=shop&mesh=shop");
+  await page.getByRole("link", { name: "Created Mesh shop" }).first().click();
+  await page.getByRole("link", { name: "shop", exact: true }).click();
+  await button(page, "Delete…").click();
+  const dialog = page.getByRole("dialog");
+  await expect(dialog).toContainText(/also deletes 2 resources.*MeshTimeout slow.*Secret bank/s);
+  await expect(button(page, "Delete")).toBeDisabled();
+  await expectAccessible();
+  await page.getByRole("checkbox", { name: "Delete these resources too" }).check();
+  await button(page, "Delete").click();
+
+  await button(page, "Roll back").click();
+  await expect(dialog).toContainText(/does not restore.*Secrets \(1\)/s);
+  await button(page, "Restore shop").click();
+  await expect(dialog).toBeHidden();
+  expect(await api.get(policy)).toMatchObject({ name: "slow" });
+});
+
 test("only altered proxies count, and a stopped Envoy waits until it continues", async ({ page, api, mesh }) => {
   await page.goto(changePage(await api.put(PATCH_PATH, maglevPatch(1009))));
   await expect(page.getByRole("heading", { name: "Everywhere: 4 of 4 proxies" })).toBeVisible();

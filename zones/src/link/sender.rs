@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use controllers::mesh_defaults::list_user_contents;
 use model::kinds::references::is_stored_secret;
+use model::labels::{ORIGIN, ORIGIN_GLOBAL};
 use model::registry::{DATAPLANE, MESH, SECRET, ZONE};
 use model::{Key, Resource};
 use store::{Put, State, StatusChange};
@@ -66,9 +68,11 @@ impl Sender {
     /// too.
     ///
     /// Only meshes are ever kept, because deleting a mesh also deletes the zone's signing keys and policies in that mesh. A mesh
-    /// is kept in two cases:
+    /// is kept in these cases:
     ///
     /// - The mesh has proxies in this zone. The global control plane may not know about these proxies.
+    /// - The mesh was created in this zone before it was federated, and users have written resources in it. Nobody has asked to
+    ///   delete these.
     /// - The mesh has Secrets that were stored in this zone. A user who deletes the mesh on the global control plane cannot see
     ///   these Secrets, and may not have permission to delete Secrets.
     pub(super) fn reason_to_keep(&self, state: &State, stored: &Resource) -> Option<&'static str> {
@@ -77,6 +81,12 @@ impl Sender {
             return Some(
                 "the mesh has proxies in this zone, but the global control plane does not send it: create it there \
                  without the label kuma.io/kds-sync. To delete it, delete its proxies first",
+            );
+        }
+        if stored.label(ORIGIN) != Some(ORIGIN_GLOBAL) && list_user_contents(state, mesh).any(|it| !self.governs(it)) {
+            return Some(
+                "the mesh was created in this zone and has resources of users, but the global control plane does not send \
+                 it: apply the output of `kumactl export` there. To delete it, create and delete it there",
             );
         }
         let is_of_zone = |secret| !self.governs(secret) && is_stored_secret(secret);

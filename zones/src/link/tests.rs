@@ -163,14 +163,15 @@ async fn an_invalid_resource_keeps_no_other_back() {
 }
 
 #[tokio::test]
-async fn a_mesh_with_proxies_is_not_lost_when_its_zone_joins_a_global_control_plane() {
+async fn a_mesh_in_use_is_not_lost_when_its_zone_joins_a_global_control_plane() {
     let world = World::new().await;
-    for mesh in ["empty", "used"] {
+    for mesh in ["configured", "empty", "used"] {
         write(&world.zone, MESH, "", mesh, &[], json!({})).await;
     }
     write(&world.zone, DATAPLANE, "used", "web", &[], json!({"networking": {"address": "10.0.0.1"}})).await;
+    write(&world.zone, MESH_TIMEOUT, "configured", "slow", &[(ORIGIN, "zone")], timeout("1s")).await;
     world.to_zone().await;
-    assert_eq!(names(&world.zone, MESH), ["used"]);
+    assert_eq!(names(&world.zone, MESH), ["configured", "used"]);
 }
 
 #[tokio::test]

@@ -1,5 +1,9 @@
 //! Deletes a resource and the resources that it owns.
 
+use std::collections::BTreeMap;
+
+use api_types::{Excerpt, NamedResource};
+use controllers::mesh_defaults::list_user_contents;
 use model::kinds::references::{explain_foreign_origin, is_generated_key, secrets_read_for};
 use model::kinds::zone_insight::ZoneInsight;
 use model::{Key, Kind, Resource, registry};
@@ -15,11 +19,22 @@ use crate::response::write_result;
 
 const TITLE: &str = "Could not delete a resource";
 
+/// The query parameter with which a Mesh takes the resources of users along.
+pub(crate) const CASCADE: &str = "cascade";
+
 /// `DELETE` of a resource.
 pub(crate) async fn delete(call: Call, kind: Kind) -> Answer {
     let key = Key::new(kind, call.param("mesh"), call.param("name"));
-    let (checked, revision) =
-        write::commit(&call, &key, |state| std::future::ready(checked(&call, &key, &state))).await?;
+    let cascades = call.query.flag(CASCADE)?;
+    let check = |state: &State| {
+        let checked = checked(&call, &key, state)?;
+        check_contents(state, &key, cascades).map(|()| checked)
+    };
+    // A replica that is behind may not know the newest policies of a mesh.
+    if kind == registry::MESH && !cascades {
+        call.acknowledged_state().await?;
+    }
+    let (checked, revision) = write::commit(&call, &key, |state| std::future::ready(check(&state))).await?;
     Ok(with_revision(write_result::done(&checked.warnings), revision))
 }
 
@@ -47,6 +62,34 @@ pub(crate) fn checked(call: &Call, key: &Key, state: &State) -> Result<Checked, 
         warnings: list_warnings(call, state, stored),
         existed: true,
     })
+}
+
+/// Refuses to delete a Mesh with resources of users, unless the request asks for that.
+pub(crate) fn check_contents(state: &State, key: &Key, cascades: bool) -> Result<(), Problem> {
+    if key.kind != registry::MESH || cascades {
+        return Ok(());
+    }
+    let mut counts = BTreeMap::<_, usize>::new();
+    list_user_contents(state, &key.name).for_each(|it| *counts.entry(it.key.kind.name).or_default() += 1);
+    if counts.is_empty() {
+        return Ok(());
+    }
+    let counts = Vec::from_iter(counts.iter().map(|(kind, count)| format!("{count} {kind}"))).join(", ");
+    let reason = format!(
+        "has resources of users, which would be deleted with it: {counts}. Delete them first, or ask for that with \
+         --cascade in kumactl, or with cascade=true in the API"
+    );
+    Err(Problem::invalid_field(TITLE, "mesh", reason))
+}
+
+/// The resources of users that are deleted with a Mesh; `None` if there are none, or for another kind.
+pub(crate) fn list_contents(call: &Call, state: &State, key: &Key) -> Option<Excerpt<NamedResource>> {
+    if key.kind != registry::MESH {
+        return None;
+    }
+    let all = Vec::from_iter(list_user_contents(state, &key.name));
+    let readable = all.iter().filter(|it| call.permissions.may_read(it)).map(|it| NamedResource::from(&it.key));
+    (!all.is_empty()).then(|| Excerpt { total: all.len(), ..Excerpt::new(Vec::from_iter(readable)) })
 }
 
 /// The warnings name other resources, so only their readers get them.

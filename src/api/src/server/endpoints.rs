@@ -311,6 +311,11 @@ fn write_routes(routes: &mut Routes, kind: Kind, item: &str, settings: &Settings
         if kind.is_policy {
             operation.query::<bool>(SKIP_STAGES, SKIP_STAGES_HELP);
         }
+        if kind == registry::MESH && !is_put {
+            let help =
+                "`true` also deletes the resources that users have written in the mesh. Without it, such a mesh stays.";
+            operation.query::<bool>(delete::CASCADE, help);
+        }
         if kind.read_only {
             operation.always_fails();
         } else if is_put {

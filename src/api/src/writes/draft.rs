@@ -195,6 +195,12 @@ impl<'a> DraftWrites<'a> {
             apply_set::add_label(&mut document, key.kind, set, before.as_deref())?;
         }
         let mut checked = self.check(verb, key, document).await?;
+        let contents = (verb == Verb::Delete).then(|| delete::list_contents(self.call, state, key)).flatten();
+        if verb == Verb::Delete {
+            delete::check_contents(state, key, self.request.cascade)?;
+        } else if self.request.skip_defaults && key.kind == registry::MESH && before.is_none() {
+            checked.txn.ops.retain(|op| op.key() == key || op.key().kind == registry::SECRET);
+        }
         if checked.txn.ops.iter().all(|op| is_unchanged(state, op)) {
             checked.txn = Txn::new();
         } else if let Some(why) = self.request.rollout.as_ref().and(explain_unstageable(key.kind)) {
@@ -206,7 +212,8 @@ impl<'a> DraftWrites<'a> {
         self.ops.extend(txn.ops);
         let is_readable = before.as_ref().is_none_or(|stored| self.call.permissions.may_read(stored));
         let outcome = outcome(&Change { before, after: self.draft.state().get(key).cloned(), key: key.clone() });
-        Ok(WriteOutcome { warnings, fields: if is_readable { outcome.fields } else { Excerpt::new([]) }, ..outcome })
+        let fields = if is_readable { outcome.fields } else { Excerpt::new([]) };
+        Ok(WriteOutcome { fields, warnings, contents, ..outcome })
     }
 
     fn key(&self, document: &Value, named: &NamedResource) -> Result<Option<Key>, Problem> {

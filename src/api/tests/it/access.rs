@@ -359,9 +359,9 @@ async fn secrets_are_not_deleted_through_their_mesh() {
     let secret = json!({"type": "Secret", "mesh": "with", "name": "key", "data": "YQ=="});
     assert_eq!(server.local("PUT /meshes/with/secrets/key", Some(secret)).await.status, 201);
     let john = [("authorization", &*bearer)];
-    assert_eq!(server.remote("DELETE /meshes/with", None, &john).await.status, 403);
+    assert_eq!(server.remote("DELETE /meshes/with?cascade=true", None, &john).await.status, 403);
     assert_eq!(server.remote("DELETE /meshes/without", None, &john).await.status, 200);
-    assert_eq!(server.local("DELETE /meshes/with", None).await.status, 200);
+    assert_eq!(server.local("DELETE /meshes/with?cascade=true", None).await.status, 200);
     server.mesh("m").await;
     let revoked = json!({"type": "Secret", "mesh": "m", "name": "dataplane-token-revocations-m", "data": "YQ=="});
     assert_eq!(server.local("PUT /meshes/m/secrets/dataplane-token-revocations-m", Some(revoked)).await.status, 201);

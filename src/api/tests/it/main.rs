@@ -9,6 +9,7 @@ mod input;
 mod issued_tokens;
 mod joining;
 mod mesh_ca;
+mod mesh_deletion;
 mod mesh_mode;
 mod negotiation;
 mod preview;

@@ -40,7 +40,7 @@ async fn write(server: &Server, method: &str, resource: &Value) -> bool {
 }
 
 /// Runs the controllers on all resources, until they write nothing.
-async fn reconcile(server: &Server) {
+pub(crate) async fn reconcile(server: &Server) {
     loop {
         let (state, settings, mut all) = (server.store.snapshot(), ControllerSettings::default(), WorkSet::default());
         let index = Index::from_state(&state, &settings, &mut all);

@@ -197,7 +197,7 @@ async fn secrets_of_a_mesh_go_with_it() {
     server.mesh("m").await;
     let secret = json!({ "type": "Secret", "mesh": "m", "name": "s", "data": "YQ==" });
     assert_eq!(server.local("PUT /meshes/m/secrets/s", Some(secret)).await.status, 201);
-    server.local("DELETE /meshes/m", None).await;
+    server.local("DELETE /meshes/m?cascade=true", None).await;
     assert!(server.store.snapshot().get(&Key::new(registry::SECRET, "m", "s")).is_none());
 }
 

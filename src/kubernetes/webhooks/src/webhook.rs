@@ -4,9 +4,11 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use kubernetes_convert::admission::{self, AdmissionRequest, AdmissionSettings, Allowance, Refusal};
+use controllers::mesh_defaults::list_user_contents;
+use kubernetes_convert::admission::{self, AdmissionRequest, AdmissionSettings, Allowance, Refusal, WriteOperation};
 use kubernetes_convert::injector::{InjectorSettings, ProxyDefaults};
 use model::Resource;
+use model::registry::MESH;
 use store::{QuotaTracker, Store, Txn};
 
 use crate::author_rights;
@@ -108,7 +110,8 @@ impl Webhooks {
         Self { settings, cluster, observer: None, replicas: Arc::default(), lists: SharedLists::new(), quotas: None }
     }
 
-    /// Enforces the quotas of namespaces for the resources in this store, and warns of policies that select none of them.
+    /// Enforces the quotas of namespaces for the resources in this store, warns of policies that select none of them, and
+    /// keeps a mesh that has resources of users.
     #[must_use]
     pub fn with_store(self, quotas: Option<(QuotaTracker, Arc<dyn Store>)>) -> Self {
         Self { quotas, ..self }
@@ -135,6 +138,7 @@ impl Webhooks {
                     Facts::read_for_resource(cluster, request, settings, &self.lists).await.map_err(unreadable)?;
                 let mut allowance = admission::check_resource(request, settings, &facts.state())?;
                 self.check_quota(request)?;
+                self.check_mesh_deletion(request)?;
                 author_rights::check(cluster, request, settings).await?;
                 if let Some(resource) = admission::written_resource(request) {
                     self.check_replicas(request, &resource).await?;
@@ -160,6 +164,29 @@ impl Webhooks {
         quotas
             .check(&store.snapshot(), &Txn::new().put(key, labels, spec))
             .map_err(|error| Refusal::Denied(error.to_string()))
+    }
+
+    /// Kubernetes deletes the resources of a mesh after the Mesh. The refusal names none, because everybody can send a review.
+    fn check_mesh_deletion(&self, request: &AdmissionRequest) -> Result<(), Refusal> {
+        /// The annotation of a Mesh that allows it.
+        const CASCADE: &str = "kuma.io/cascade-delete";
+        let settings = &self.settings.admission;
+        let mesh = &request.name;
+        let needs_check = request.operation == WriteOperation::Delete
+            && request.kind.kind == MESH.name
+            && request.old_object["metadata"]["annotations"][CASCADE] != "true"
+            && !settings.skips_mesh_owner
+            && !settings.is_privileged(&request.user_info.username);
+        let Some((_, store)) = self.quotas.as_ref().filter(|_| needs_check) else { return Ok(()) };
+        if list_user_contents(&store.snapshot(), mesh).next().is_none() {
+            return Ok(());
+        }
+        let message = format!(
+            "mesh: has policies or other resources of users, which would be deleted with it. \
+             `kumactl delete mesh {mesh} --cascade --dry-run` lists them. To delete them too, first run \
+             `kubectl annotate mesh {mesh} {CASCADE}=true`"
+        );
+        Err(Refusal::Failed { code: 400, message })
     }
 
     async fn check_replicas(&self, request: &AdmissionRequest, resource: &Resource) -> Result<(), Refusal> {

@@ -50,7 +50,7 @@ pub struct HistoryEntry {
     pub via: Option<String>,
     /// The first five fields that an update changed.
     pub fields: Vec<String>,
-    /// The other resources of the same write, such as the policies of a deleted mesh. Their versions are not kept.
+    /// The other resources of the same write, such as the policies of a deleted mesh.
     pub also: Vec<CascadeCount>,
     /// The `revision` for `/propagation`. Absent on Kubernetes, and for a write in a zone.
     pub propagation_revision: Option<u64>,
@@ -127,6 +127,11 @@ pub struct RollbackWrite {
     pub if_match: u64,
     /// Set if the write has to go through Kubernetes.
     pub kubectl: Option<KubectlWrite>,
+    /// The resources that were deleted with a Mesh. Send them after `document` to `POST /apply`, with `skipDefaults`.
+    pub contents: Option<Vec<Value>>,
+    /// What was deleted with a Mesh and does not come back, in sentences.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_restored: Vec<String>,
 }
 
 /// The list of `POST /preview` that takes the write.

@@ -24,6 +24,12 @@ pub struct WriteRequest {
     /// With `rollout`, the calls that the changes are meant to break.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub accept: Vec<CallPair>,
+    /// Deletes a Mesh although users have written resources in it, and deletes these too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub cascade: bool,
+    /// Creates a Mesh without default policies, because `apply` has all that it should have.
+    #[serde(rename = "skipDefaults", skip_serializing_if = "std::ops::Not::not")]
+    pub skip_defaults: bool,
 }
 
 /// Resources that are applied together, such as those of a directory.

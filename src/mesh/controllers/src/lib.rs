@@ -16,7 +16,7 @@
 //!   a hostname that several destinations claim.
 //! - `vips` assigns virtual IP addresses, and `workloads` generates Workloads.
 //! - `identities` creates the CAs and MeshTrusts of MeshIdentities.
-//! - `mesh_defaults` creates the default policies and the signing key of a new mesh.
+//! - `mesh_defaults` creates the default policies and the signing key of a new mesh, and lists what users have added.
 //! - `backend_refs` sets the conditions about OpenTelemetry backends.
 //! - `stale_insights` and `revoked_tokens` delete the dataplanes that are long offline, or were registered with a revoked
 //!   token.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use api_types::{Excerpt, HistoryChange, HistoryEntry, HistoryPage};
+use model::registry::MESH;
 use model::{Key, Meta, Resource, Timestamp};
 use store::{State, Store};
 
@@ -58,8 +59,11 @@ impl HistoryReader {
         let key = entry.resource.key()?;
         let is_last = records[..position].iter().all(|newer| newer.entry.resource != entry.resource);
         let [before, after] = versions.each_ref().map(|version| version.as_ref().map(|it| it.document(&key)));
-        let [undo, restore] =
+        let [mut undo, restore] =
             versions.each_ref().map(|version| rollback::plan(state, &key, version.as_ref(), self.rollback_tool));
+        if let ([Some(mesh), None], Some(write)) = (&versions, undo.write.as_mut().filter(|_| key.kind == MESH)) {
+            rollback::add_contents(state, write, mesh.contents.as_ref());
+        }
         Some(HistoryChange {
             entry,
             others: all.iter().filter(|(at, _)| *at != position).map(|(_, it)| it.entry.resource.clone()).collect(),

@@ -10,12 +10,12 @@ use analysis::preview::field_changes;
 use api_types::{CascadeCount, FieldChange, HistoryAction, HistoryEntry};
 use model::kinds::config::{Config, HISTORY_PREFIX, is_history};
 use model::kinds::secret::is_internal;
-use model::registry::CONFIG;
+use model::registry::{CONFIG, MESH};
 use model::{Change, Key, Kind, Labels, Resource, Spec, Timestamp};
 use server::limits::short_reason;
 use store::{State, Txn};
 
-use crate::version::{KeptVersion, is_same};
+use crate::version::{KeptContents, KeptVersion, is_same};
 
 /// An entry is one line of a list. Further fields are only in the change itself.
 const FIELDS_MAX: usize = 5;
@@ -83,9 +83,18 @@ impl HistoryRecord {
     pub fn new<'a>(changes: impl IntoIterator<Item = &'a Change>, origin: WriteOrigin<'_>) -> Option<Self> {
         let mut changes = changes.into_iter().filter_map(|change| Some((classify(change)?, change)));
         let (action, Change { key, before, after }) = changes.next()?;
+        let others = Vec::from_iter(changes);
         let mut counts = BTreeMap::new();
-        changes.for_each(|(action, change)| *counts.entry((action, change.key.kind.name)).or_default() += 1);
-        let versions = [before, after].map(|version| version.as_deref().map(KeptVersion::new));
+        others.iter().for_each(|(action, change)| *counts.entry((*action, change.key.kind.name)).or_default() += 1);
+        let mut versions = [before, after].map(|version| version.as_deref().map(KeptVersion::new));
+        // On Kubernetes, the webhook sees only the Mesh.
+        if let [Some(mesh), None] = &mut versions
+            && key.kind == MESH
+            && !others.is_empty()
+        {
+            let deleted = others.iter().filter(|(_, it)| it.after.is_none() && it.key.mesh == key.name);
+            mesh.contents = Some(KeptContents::new(deleted.filter_map(|(_, it)| it.before.as_deref())));
+        }
         let entry = HistoryEntry {
             revision: 0,
             zone: None,

@@ -27,8 +27,8 @@ pub enum RecordedCommitError {
     Commit(#[from] CommitError),
 }
 
-/// Commits a transaction of a user, and stores a record for each of the `subjects` that it changes. Its other changes, such as
-/// the policies of a deleted mesh, are only counted. Without subjects, the record is about the first change.
+/// Commits a transaction of a user, and stores a record for each of the `subjects` that it changes. Its other changes are
+/// only counted, except that the record of a deleted mesh keeps its contents. Without subjects, the record is about the first change.
 ///
 /// # Errors
 /// If the transaction fails. The loss of a record that is stored separately is only logged.

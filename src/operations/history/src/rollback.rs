@@ -1,12 +1,13 @@
 //! The write that brings a version back. The client previews and sends it like any other, so it passes the same checks.
 
 use api_types::{KubectlWrite, Rollback, RollbackVerb, RollbackWrite};
+use model::defaults::is_default_policy;
 use model::kinds::mesh_trust::rollout::is_rollout_label;
 use model::{Key, Meta, Resource, Spec, Timestamp, crd, document};
 use serde_json::Value;
 use store::State;
 
-use crate::version::{KeptVersion, Omission};
+use crate::version::{CONTENTS_BYTES_MAX, KeptContents, KeptVersion, Omission};
 
 /// How users write resources at this control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +40,8 @@ pub(crate) fn plan(state: &State, key: &Key, version: Option<&KeptVersion>, tool
         create: stored.is_none(),
         if_match: stored.map_or(0, |stored| stored.meta.version),
         kubectl: None,
+        contents: None,
+        not_restored: Vec::new(),
     };
     if tool == RollbackTool::Kubectl {
         let location = ObjectLocation::new(key);
@@ -50,6 +53,41 @@ pub(crate) fn plan(state: &State, key: &Key, version: Option<&KeptVersion>, tool
         write.kubectl = Some(location.kubectl(write.document.clone(), &current.unwrap_or_default()));
     }
     Rollback { refused: None, write: Some(write) }
+}
+
+/// Adds what was deleted with a Mesh to the write that restores the Mesh. If the mesh exists again, what users have written there
+/// since stays.
+pub(crate) fn add_contents(state: &State, write: &mut RollbackWrite, contents: Option<&KeptContents>) {
+    let Some(KeptContents { resources, left_out }) = contents.filter(|_| write.kubectl.is_none()) else {
+        let remedy = "apply them from your own files, or restore a backup";
+        return write.not_restored.push(format!("the policies and other resources of the mesh: {remedy}"));
+    };
+    let mut documents = Vec::new();
+    let mut secrets = 0;
+    for (resource, version) in resources {
+        let Some(key) = resource.key() else { continue };
+        let name = format!("{} {}", key.kind, key.name);
+        match version.omission {
+            _ if state.get(&key).is_some_and(|stored| !is_default_policy(stored)) => {
+                write.not_restored.push(format!("{name}: it exists again, and stays as it is"));
+            }
+            // Whoever may read a mesh need not be allowed to know the names of its Secrets.
+            Some(Omission::Secret) => secrets += 1,
+            Some(omission) => write.not_restored.push(format!("{name}: {omission}, so apply your own copy")),
+            None => documents.push(without_rotation(version.clone()).document(&key)),
+        }
+    }
+    if secrets > 0 {
+        write.not_restored.push(format!("Secrets ({secrets}): {}, so apply your own copies", Omission::Secret));
+    }
+    if *left_out > 0 {
+        let limit = CONTENTS_BYTES_MAX >> 10;
+        write.not_restored.push(format!(
+            "further resources ({left_out}): the history keeps {limit} KiB of a mesh, so apply your own files, or restore a backup"
+        ));
+    }
+    write.not_restored.push("the signing key and the generated CAs: proxies need new dataplane tokens".to_owned());
+    write.contents = Some(documents);
 }
 
 /// The history shows the labels of a CA rotation, but only the control plane writes them.

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use jiff::SignedDuration;
-use model::registry::{DATAPLANE, MESH_PROXY_PATCH, MESH_TIMEOUT, SECRET};
+use model::registry::{DATAPLANE, MESH_PROXY_PATCH, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION, SECRET};
 use model::{Change, Key, Kind, Labels, Meta, Resource, Spec, Timestamp};
 use serde_json::json;
 use store::{State, Txn};
 
 use crate::record::{HistoryRecord, RecordCache, WriteOrigin};
 use crate::retention::{find_surplus, take_expired};
-use crate::version::{KeptVersion, Omission};
+use crate::version::{KeptContents, KeptVersion, Omission};
 
 fn resource(kind: Kind, name: &str, text: &str) -> Resource {
     let spec = Spec::from_typed(json!({"items": [{"value": text}]})).unwrap();
@@ -86,4 +86,13 @@ fn a_version_has_no_secret_and_a_bounded_size() {
         let version = KeptVersion::new(&resource(kind, "one", &text));
         assert_eq!((version.omission, json!(version).to_string().contains("marker")), (omission, omission.is_none()));
     }
+}
+
+#[test]
+fn a_full_record_of_a_mesh_keeps_its_permissions_and_counts_the_rest() {
+    let timeouts = (0..5).map(|n| resource(MESH_TIMEOUT, &n.to_string(), &"x".repeat(200 << 10)));
+    let deleted = Vec::from_iter(timeouts.chain([resource(MESH_TRAFFIC_PERMISSION, "deny", "")]));
+    let KeptContents { resources, left_out } = KeptContents::new(deleted.iter());
+    assert_eq!(Vec::from_iter(resources.iter().map(|(it, _)| &*it.name)), ["deny", "0", "1", "2"]);
+    assert_eq!(left_out, 2);
 }

@@ -1,5 +1,8 @@
 //! One version of a resource, as the history keeps it: what its author wrote, without secrets.
 
+use api_types::NamedResource;
+use controllers::mesh_defaults::is_user_content;
+use model::defaults::is_default_policy;
 use model::envoy::quotes::REDACTED;
 use model::kinds::mesh_trust::rollout::is_rollout_label;
 use model::kinds::references::{has_private_key, redact_inline_keys};
@@ -9,6 +12,8 @@ use serde_json::{Value, json};
 
 /// Two versions must fit into a ConfigMap. Of a larger spec, only the fact of the change is recorded.
 const SPEC_BYTES_MAX: usize = 256 << 10;
+/// The contents of a deleted mesh must fit into a ConfigMap too.
+pub(crate) const CONTENTS_BYTES_MAX: usize = 768 << 10;
 
 /// The labels and the spec of a resource.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -19,6 +24,39 @@ pub(crate) struct KeptVersion {
     pub(crate) spec: Value,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) omission: Option<Omission>,
+    /// Only for a deleted Mesh.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) contents: Option<KeptContents>,
+}
+
+/// The default policies and the resources of users that were deleted with a Mesh.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct KeptContents {
+    pub(crate) resources: Vec<(NamedResource, KeptVersion)>,
+    /// How many more did not fit into the record.
+    pub(crate) left_out: usize,
+}
+
+impl KeptContents {
+    /// Keeps those of the deleted resources that the control plane would not create again as they were.
+    pub(crate) fn new<'a>(deleted: impl Iterator<Item = &'a Resource>) -> Self {
+        let mut wanted = Vec::from_iter(deleted.filter(|it| is_user_content(it) || is_default_policy(it)));
+        // If the record is full, it should at least have what denies calls.
+        wanted.sort_by_key(|it| !it.key.kind.may_deny);
+        let mut contents = Self::default();
+        let mut bytes = 0;
+        for resource in wanted {
+            let kept = (NamedResource::from(&resource.key), KeptVersion::new(resource));
+            bytes += serde_json::to_string(&kept).map_or(0, |text| text.len());
+            if bytes <= CONTENTS_BYTES_MAX {
+                contents.resources.push(kept);
+            } else {
+                contents.left_out += 1;
+            }
+        }
+        contents
+    }
 }
 
 /// Why a version is incomplete.
@@ -47,7 +85,7 @@ impl KeptVersion {
             redact_pem_keys(&mut spec);
             (spec, has_key.then_some(Omission::PrivateKey))
         };
-        Self { labels, spec, omission }
+        Self { labels, spec, omission, contents: None }
     }
 
     /// The body for `PUT`.
@@ -76,7 +114,7 @@ pub fn render_manifest(resource: &Resource) -> Result<Value, serde_json::Error> 
     let labels = own_labels(resource).filter(|(key, _)| !is_rollout_label(key));
     let labels = labels.map(|(key, value)| (key.clone(), value.clone())).collect();
     let spec = serde_json::from_str(resource.spec.json())?;
-    Ok(KeptVersion { labels, spec, omission: None }.document(&resource.key))
+    Ok(KeptVersion { labels, spec, omission: None, contents: None }.document(&resource.key))
 }
 
 /// Whether two versions are equal in all that users write.

@@ -17,8 +17,8 @@ export function validation(input: () => { text: string; create: boolean; platfor
     signal.throwIfAborted();
     const { fields } = parseManifest(text);
     if (!fields) return { text, errors: [] };
-    const [outcome] = (await requestPreview("apply", toJson(forPlatform(fields, platform)), { signal, effects: false }))
-      .resources;
+    const request = toJson({ apply: [forPlatform(fields, platform)] });
+    const [outcome] = (await requestPreview(request, { signal, effects: false })).resources;
     const isTaken = create && (outcome?.action === "updated" || outcome?.action === "unchanged");
     const errors = isTaken
       ? [{ field: "name", message: "already exists: choose another name" }]

@@ -17,7 +17,7 @@
     onarrived,
     retry,
   }: { previewed: PreviewedWrite; onarrived: (revision: number) => void; retry: () => void } = $props();
-  const { verb, resource, current, body } = $derived(previewed);
+  const { verb, resource, current } = $derived(previewed);
   const { name, namespace } = $derived(objectName(resource.name, current));
   const before = $derived(parseManifest(current.stored?.manifest ?? "").fields);
   const yaml = $derived(forKubectlApply(previewed.yaml, before ? forPlatform(before, current) : {}));
@@ -38,7 +38,7 @@
       lastRecord ??= record;
       const { stored } = await readManifest(resource, signal);
       if (stored?.manifest === current.stored?.manifest) return "waiting";
-      const { resources } = await requestPreview(verb, body, { effects: false, signal });
+      const { resources } = await requestPreview(previewed.request, { effects: false, signal });
       if (verb === "delete" ? stored : resources[0]?.action !== "unchanged") return "overtaken";
       if (record !== lastRecord) onarrived(record);
       return "arrived";
@@ -61,6 +61,9 @@
       {#if verb === "apply" && before}Add the annotations of your own file: the control plane does not know them.{/if}
     </p>
     {#if verb === "apply"}<Code text={yaml} label="the YAML" />{/if}
+    {#if previewed.report?.resources[0]?.contents}
+      <div class="row"><Command command="kubectl annotate mesh {shellWord(name)} kuma.io/cascade-delete=true" /></div>
+    {/if}
     <div class="row">
       {#if verb === "apply"}<a
           class="button primary"

@@ -9,6 +9,7 @@
   import { navigate } from "../routing/route.svelte";
   import Code from "../text/Code.svelte";
   import Diff from "../text/Diff.svelte";
+  import { count } from "../text/format";
   import KubectlSteps from "./KubectlSteps.svelte";
   import PreviewReport from "./PreviewReport.svelte";
   import { sameConsequences } from "./summary";
@@ -50,9 +51,14 @@
   let revised = $state(false);
   /** Counts previews, so that the answer to an earlier one is ignored. */
   let round = 0;
+  const actions = $derived(previewed?.report?.resources.map(({ action }) => action) ?? []);
   const writes = $derived(
-    previewed?.report?.resources.every(({ action }) => ["created", "updated", "deleted"].includes(action)),
+    actions.some((action) => action !== "unchanged") &&
+      actions.every((action) => !["refused", "skipped"].includes(action)),
   );
+  /** The resources of users that would be deleted with a Mesh. */
+  const contents = $derived(previewed?.report?.resources[0]?.contents);
+  let confirmed = $state(false);
 
   $effect(() => {
     void content;
@@ -63,7 +69,7 @@
 
   async function preview() {
     const own = ++round;
-    [previewed, error, revised] = [undefined, undefined, false];
+    [previewed, error, revised, confirmed] = [undefined, undefined, false, false];
     try {
       const answer = await previewWrite(write);
       if (own === round) previewed = answer;
@@ -78,10 +84,10 @@
     [saving, error] = [true, undefined];
     try {
       // Other policies may have changed while the user read the preview.
-      const report = await requestPreview(shown.verb, shown.body);
+      const report = await requestPreview(shown.request);
       if (own !== round) return;
       revised = !sameConsequences(shown.report, report);
-      if (revised) previewed = { ...shown, report };
+      if (revised) [previewed, confirmed] = [{ ...shown, report }, false];
       else if (inStages) {
         const rollout = await stageWrite(shown);
         onstaged?.();
@@ -106,6 +112,18 @@
   {#if previewed?.report}
     {const { verb, body, current } = $derived(previewed)}
     <PreviewReport report={previewed.report} />
+    {#if contents}
+      <Notice tone="bad" title="This also deletes {count(contents.total, 'resource')} that users have written">
+        {#each contents.items as { type, name }}<p>{type} {name}</p>{/each}
+        {#if contents.total > contents.items.length}
+          <p class="muted">{count(contents.total - contents.items.length)} more are not listed.</p>
+        {/if}
+        <p>A rollback cannot restore Secrets.</p>
+      </Notice>
+      {#if !current.kubernetes}
+        <label class="row"><input type="checkbox" bind:checked={confirmed} /> Delete these resources too</label>
+      {/if}
+    {/if}
     {#if writes}
       <details open={!current.stored}>
         <summary>Changes to the resource</summary>
@@ -148,7 +166,11 @@
 
   <div class="row">
     {#if writes && !previewed?.current.kubernetes}
-      <button class={write.verb === "delete" ? "danger" : "primary"} disabled={saving} onclick={() => save()}>
+      <button
+        class={write.verb === "delete" ? "danger" : "primary"}
+        disabled={saving || (Boolean(contents) && !confirmed)}
+        onclick={() => save()}
+      >
         {saveLabel ?? (write.verb === "delete" ? "Delete" : "Save")}
       </button>
       {#if previewed?.current.stageable}

@@ -75,6 +75,7 @@ export function sameConsequences(a: Report, b: Report): boolean {
   const essence = (report: Report) =>
     JSON.stringify([
       report.complete,
+      report.resources.map(({ contents }) => contents),
       changedCalls(report),
       brokenCalls(report)
         .map(({ zone, service, requests, callers }) => [zone, service, requests.items, callers.total].join())

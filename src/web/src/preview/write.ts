@@ -18,6 +18,8 @@ export interface Write extends ResourceName {
   create?: boolean;
   /** The stored manifest must be this one. */
   base?: string;
+  /** The resources that a Mesh is restored with, in place of its default policies. */
+  contents?: unknown[] | null;
 }
 
 export interface PreviewedWrite {
@@ -26,6 +28,10 @@ export interface PreviewedWrite {
   /** The JSON that was previewed, and the same as YAML. */
   body: string;
   yaml: string;
+  /** The body for `/preview` and `/apply`. */
+  request: string;
+  /** Whether other resources are written with this one. */
+  hasContents: boolean;
   current: Schema<"ManifestReport">;
   /** Absent if `current.readOnly` is set. */
   report?: Schema<"PreviewReport">;
@@ -34,22 +40,25 @@ export interface PreviewedWrite {
 /** Somebody else has written the resource. Nothing was saved. */
 export class WriteConflict extends Error {}
 
+/** The body for `/preview` and `/apply`. The user confirms what goes with a Mesh after its preview has listed that. */
+function toRequest({ verb, type, contents }: Write, body: string): string {
+  if (contents) return `{"apply":[${[body, ...contents.map(toJson)].join()}],"skipDefaults":true}`;
+  return `{"${verb}":[${body}]${verb === "delete" && type === "Mesh" ? ',"cascade":true' : ""}}`;
+}
+
 /** With `effects: false`, it only checks the write. */
-export function requestPreview(
-  verb: Write["verb"],
-  body: string,
-  { effects = true, signal = AbortSignal.timeout(TIMEOUT_MS) } = {},
-) {
+export function requestPreview(request: string, { effects = true, signal = AbortSignal.timeout(TIMEOUT_MS) } = {}) {
   return json<Schema<"PreviewReport">>(`/preview?effects=${effects}`, {
     method: "POST",
     headers: JSON_BODY,
-    body: `{"${verb}":[${body}]}`,
+    body: request,
     signal,
   });
 }
 
 /** Throws `WriteConflict` or `ApiError`. */
-export async function previewWrite({ verb, type, mesh, name, document, create, base }: Write): Promise<PreviewedWrite> {
+export async function previewWrite(write: Write): Promise<PreviewedWrite> {
+  const { verb, type, mesh, name, document, create, base } = write;
   let resource = { type, mesh, name };
   let current = await readManifest(resource, AbortSignal.timeout(TIMEOUT_MS));
   let [body, yaml] = [toJson(resource), ""];
@@ -66,23 +75,33 @@ export async function previewWrite({ verb, type, mesh, name, document, create, b
   }
   if (create && current.stored) throw new WriteConflict(`${type} ${resource.name} already exists.`);
   if (base && base !== current.stored?.manifest) throw new WriteConflict(`${type} ${name} was changed meanwhile.`);
+  const request = toRequest(write, body);
   return {
     verb,
     resource,
     body,
     yaml,
+    request,
+    hasContents: Boolean(write.contents),
     current,
-    report: current.readOnly ? undefined : await requestPreview(verb, body),
+    report: current.readOnly ? undefined : await requestPreview(request),
   };
 }
 
 /** Returns the revision of the write. Throws `WriteConflict` or `ApiError`. */
-export async function saveWrite({ verb, resource, body, current }: PreviewedWrite): Promise<number> {
+export async function saveWrite(write: PreviewedWrite): Promise<number> {
+  const { verb, resource, body, current, report } = write;
   const signal = AbortSignal.timeout(TIMEOUT_MS);
+  if (write.hasContents) {
+    await readUnchanged(write, signal);
+    const request = { method: "POST", headers: JSON_BODY, body: write.request, signal };
+    return Number((await send("/apply?skipStages=true", request)).headers.get("kuma-revision"));
+  }
+  const query = report?.resources[0]?.contents ? "?cascade=true" : "";
   const request = verb === "apply" ? { method: "PUT", body, signal } : { method: "DELETE", signal };
   for (let attempt = 1, { stored } = current; ; attempt++) {
     try {
-      const response = await send(resourcePath(resource), {
+      const response = await send(resourcePath(resource) + query, {
         ...request,
         headers: { ...JSON_BODY, "if-match": `"${stored?.revision ?? 0}"` },
       });

@@ -52,7 +52,7 @@ export class TestApi {
   async restore() {
     for (const [path, original] of [...this.#originals].reverse()) {
       if (original) await this.#send("PUT", path, original);
-      else if (await this.#find(path)) await this.#send("DELETE", path);
+      else if (await this.#find(path)) await this.#send("DELETE", `${path}?cascade=true`);
     }
   }
 

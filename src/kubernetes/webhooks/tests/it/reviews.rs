@@ -188,6 +188,32 @@ async fn a_resource_leaves_room_for_its_next_review() {
 }
 
 #[tokio::test]
+async fn a_mesh_with_policies_of_users_is_deleted_only_with_the_annotation() {
+    let settings = crate::serving::settings();
+    let kind = model::registry::MESH_TIMEOUT;
+    let store: Arc<dyn Store> = Arc::new(MemoryStore::new());
+    let spec = kind.codec.admit(timeout("1h")["spec"].clone()).unwrap();
+    store.commit(Txn::new().put(model::Key::new(kind, "shop", "slow.shop"), [].into(), spec)).await.unwrap();
+    let control_plane = settings.admission.allowed_users[0].clone();
+    let quotas = QuotaTracker::new(&settings.admission.site, Quota::default(), Quota::default());
+    let webhooks = webhooks::Webhooks::new(settings, Arc::new(Objects::installed())).with_store(Some((quotas, store)));
+    for (name, annotation, user, is_refused) in [
+        ("shop", "false", "alice", true),
+        ("shop", "true", "alice", false),
+        ("shop", "false", &control_plane, false),
+        ("empty", "false", "alice", false),
+    ] {
+        let metadata = json!({"name": name, "annotations": {"kuma.io/cascade-delete": annotation}});
+        let mesh = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "Mesh", "metadata": metadata});
+        let mut request = review("DELETE", "", mesh)["request"].take();
+        request["userInfo"]["username"] = user.into();
+        let refusal = webhooks.review(Webhook::Validator, &serde_json::from_value(request).unwrap()).await.err();
+        let names_the_way = refusal.map(|refusal| refusal.to_string().contains("kubectl annotate mesh shop"));
+        assert_eq!(names_the_way, is_refused.then_some(true), "{name} {annotation} {user}");
+    }
+}
+
+#[tokio::test]
 async fn a_namespace_at_its_quota_can_change_its_resources_but_add_none() {
     let (settings, kind) = (crate::serving::settings(), model::registry::MESH_TIMEOUT);
     let store: Arc<dyn Store> = Arc::new(MemoryStore::new());

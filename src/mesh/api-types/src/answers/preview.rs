@@ -79,12 +79,15 @@ pub struct WriteOutcome {
     pub warnings: Vec<String>,
     /// Why it would be refused.
     pub errors: Vec<WriteViolation>,
+    /// The resources of users that are deleted with a Mesh. The total includes those that the client may not read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contents: Option<Excerpt<NamedResource>>,
 }
 
 impl WriteOutcome {
     /// An outcome without details.
     pub fn new(resource: NamedResource, action: WriteAction) -> Self {
-        Self { resource, action, fields: Excerpt::new([]), warnings: Vec::new(), errors: Vec::new() }
+        Self { resource, action, fields: Excerpt::new([]), warnings: Vec::new(), errors: Vec::new(), contents: None }
     }
 }
 

@@ -57,6 +57,9 @@ pub(crate) struct RollbackFlags {
     /// go back to the version before this change; if it created the resource, delete the resource
     #[arg(long, value_name = "REVISION", conflicts_with = "to")]
     pub(crate) before: Option<u64>,
+    /// when a Mesh is deleted, also delete the policies, Secrets and other resources that users have written in it
+    #[arg(long)]
+    pub(crate) cascade: bool,
     /// write nothing, and only show the preview
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "server", value_parser = ["server"])]
     pub(crate) dry_run: Option<String>,

@@ -93,6 +93,9 @@ pub(crate) struct DiffFlags {
     /// file, directory or URL with resources to delete
     #[arg(long, value_name = "FILE")]
     pub(crate) delete: Option<String>,
+    /// when a Mesh is deleted, also delete the policies, Secrets and other resources that users have written in it
+    #[arg(long, requires = "delete")]
+    pub(crate) cascade: bool,
     /// variable to replace in the files, as key=value
     #[arg(short = 'v', long = "var", action = ArgAction::Append)]
     pub(crate) vars: Vec<String>,
@@ -117,6 +120,9 @@ pub(crate) struct DeleteFlags {
     /// mesh to use
     #[arg(short = 'm', long, default_value = "default")]
     pub(crate) mesh: String,
+    /// when a Mesh is deleted, also delete the policies, Secrets and other resources that users have written in it
+    #[arg(long)]
+    pub(crate) cascade: bool,
     /// delete nothing, and show what the deletion would change
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "server", value_parser = ["server"])]
     pub(crate) dry_run: Option<String>,

@@ -8,6 +8,7 @@
   import { links } from "../../routing/links";
   import { navigate } from "../../routing/route.svelte";
   import Command from "../../text/Command.svelte";
+  import { count } from "../../text/format";
   import { kumactl } from "../../text/kumactl";
 
   let { change, restore, onclose }: { change: Schema<"HistoryChange">; restore: boolean; onclose: () => void } =
@@ -32,6 +33,14 @@
 <Dialog title="{restore ? 'Restore' : 'Roll back'} revision {revision} of {type} {name}" wide {onclose}>
   {#if write}
     {#if !change.current}<Notice title="This also rolls back all later changes of this resource" />{/if}
+    {#if write.contents?.length}
+      <p>This also restores {count(write.contents.length, "resource")} of the mesh.</p>
+    {/if}
+    {#if write.notRestored?.length}
+      <Notice title="This does not restore">
+        {#each write.notRestored as what}<p>{what}</p>{/each}
+      </Notice>
+    {/if}
     <p><Command command={write.kubectl?.manifest ? `${command} | ${write.kubectl.command}` : command} /></p>
     <PreviewAndSave
       {write}

@@ -70,7 +70,7 @@ async fn the_history_is_bounded_and_states_cascades_and_restores() -> Result<()>
 
     let backup = sandbox.dir().join("backup").display().to_string();
     run(kumactl, &format!("backup create {backup}"), 0, "").await?;
-    control_plane.delete("/meshes/default").await?;
+    control_plane.delete("/meshes/default?cascade=true").await?;
     run(
         kumactl,
         &format!("{ROLLBACK} --to {}", control_plane.get("/history").await?["items"][1]["revision"]),
@@ -83,6 +83,30 @@ async fn the_history_is_bounded_and_states_cascades_and_restores() -> Result<()>
     assert_eq!(items[0]["via"], "/raft/restore");
     run(kumactl, &format!("history --revision {}", items[1]["revision"]), 0, "deleted 1 of type MeshTrafficPermission")
         .await
+}
+
+#[tokio::test]
+async fn a_mesh_takes_its_policies_along_only_on_request_and_a_rollback_restores_them() -> Result<()> {
+    let sandbox = Sandbox::for_control_planes()?;
+    let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
+    let kumactl = &Kumactl::for_control_plane(&sandbox, &control_plane).await?;
+    let created = control_plane.write(&json!({"type": "Mesh", "name": "shop"})).await?;
+    let mut permission = allow_all();
+    permission["mesh"] = "shop".into();
+    control_plane.apply(&permission).await?;
+    control_plane.apply(&json!({"type": "Secret", "mesh": "shop", "name": "bank", "data": "YQ=="})).await?;
+    let undo_creation = format!("rollback mesh shop --before {created}");
+    for line in ["delete mesh shop", "delete mesh shop --wait", &undo_creation] {
+        run(kumactl, line, 1, "1 MeshTrafficPermission, 1 Secret. Delete them first").await?;
+    }
+    run(kumactl, "delete mesh shop --cascade --dry-run", 0, "Secret shop/bank would be deleted with it").await?;
+    run(kumactl, "delete mesh shop --cascade", 0, "deleted Mesh").await?;
+
+    run(kumactl, "rollback mesh shop", 0, "this does not restore Secrets (1)").await?;
+    ensure!(control_plane.get("/meshes/shop/meshtrafficpermissions/allow").await?["spec"] == permission["spec"]);
+    run(kumactl, &format!("{undo_creation} --cascade"), 0, "is rolled back").await?;
+    ensure!(control_plane.get("/meshes/shop").await.is_err());
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

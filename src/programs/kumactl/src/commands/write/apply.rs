@@ -54,7 +54,7 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
     }
     let client = client?;
     crate::version::check(&client).await;
-    let request = WriteRequest { apply: diff::documents(&resources)?, delete: Vec::new(), set, rollout, accept };
+    let request = WriteRequest { apply: diff::documents(&resources)?, set, rollout, accept, ..WriteRequest::default() };
     if flags.dry_run == DryRun::Server {
         return diff::dry_run(&request, &client).await;
     }

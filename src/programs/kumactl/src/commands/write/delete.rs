@@ -1,7 +1,7 @@
 //! `kumactl delete`.
 
 use anyhow::{Context, Result, bail};
-use model::registry::KINDS;
+use model::registry::{KINDS, MESH};
 use reqwest::Method;
 
 use super::{apply, diff, send};
@@ -33,6 +33,7 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
     let mut request = diff::request_delete(&model::Key::new(kind, &flags.mesh, &flags.name))?;
     request.rollout = flags.staging.to_strategy()?;
     request.accept.clone_from(&flags.staging.accept);
+    request.cascade = flags.cascade && kind == MESH;
     let query = flags.staging.to_query();
     if flags.dry_run.is_some() {
         return diff::dry_run(&request, client).await;
@@ -53,6 +54,7 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
         let revision = report.revision.context("nothing was deleted")?;
         return wait::for_revision(revision, apply::WAIT_TIMEOUT, client).await;
     }
+    let query = if request.cascade { "?cascade=true" } else { query };
     let answer = client.send(Method::DELETE, &(item_path(kind, &flags.mesh, &flags.name) + query), None).await?;
     let is_error_body = || serde_json::from_str::<ApiError>(&answer.body).is_ok();
     if answer.status.as_u16() == 404 && is_error_body() {

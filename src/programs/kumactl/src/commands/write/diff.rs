@@ -43,6 +43,7 @@ pub(crate) async fn run(flags: &DiffFlags, client: &Client) -> Result<()> {
             apply: apply?.unwrap_or_default(),
             delete: delete?.unwrap_or_default(),
             set: flags.directory.to_set(),
+            cascade: flags.cascade,
             ..WriteRequest::default()
         })
     };

@@ -1,8 +1,8 @@
 //! The response of `POST /preview` as text.
 
 use api_types::{
-    AffectedCaller, BrokenCalls, ClosedConnections, Excerpt, FieldChange, MeshPreview, PreviewReport, SeenCall,
-    WriteAction, WriteOutcome,
+    AffectedCaller, BrokenCalls, ClosedConnections, Excerpt, FieldChange, MeshPreview, NamedResource, PreviewReport,
+    SeenCall, WriteAction, WriteOutcome,
 };
 
 use crate::output::faults::{format_faults, format_resource, in_zone};
@@ -43,6 +43,8 @@ fn write_lines(outcome: &WriteOutcome, by: &str) -> Vec<String> {
     details.extend(
         outcome.errors.iter().map(|it| clean(format!("{}: {}", it.field, it.message).trim_start_matches(": "))),
     );
+    let deleted = |it: &NamedResource| vec![format!("{} would be deleted with it", format_resource(it))];
+    details.extend(outcome.contents.iter().flat_map(|contents| each(contents, deleted)));
     details.extend(outcome.warnings.iter().map(|warning| format!("warning: {warning}")));
     titled(format!("{} {verb} {}{by}", format_resource(&outcome.resource), variant_name(outcome.action)), details)
 }

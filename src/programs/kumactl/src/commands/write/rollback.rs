@@ -4,7 +4,8 @@ use std::io::IsTerminal;
 
 use anyhow::{Context, Result, bail, ensure};
 use api_types::{
-    HistoryChange, HistoryPage, KubectlWrite, PreviewReport, RollbackVerb, RollbackWrite, WriteAction, WriteRequest,
+    ApplyReport, HistoryChange, HistoryPage, KubectlWrite, PreviewReport, RollbackVerb, RollbackWrite, WriteAction,
+    WriteRequest,
 };
 use model::registry;
 use reqwest::{Method, StatusCode};
@@ -67,7 +68,9 @@ pub(crate) async fn run(flags: &RollbackFlags, client: &Client) -> Result<()> {
         write.kubectl.is_none() || !flags.wait,
         "--wait: on Kubernetes kubectl makes the write; run `kumactl wait -f FILE` after it"
     );
-    let body = diff::preview(&preview_request(&write)?, client).await?;
+    write.not_restored.iter().for_each(|what| eprintln!("Warning: this does not restore {}", clean(what)));
+    let request = WriteRequest { cascade: flags.cascade && write.verb == RollbackVerb::Delete, ..to_request(&write)? };
+    let body = diff::preview(&request, client).await?;
     let preview: PreviewReport = body.decode()?;
     match write.kubectl {
         // Standard output is for kubectl.
@@ -76,16 +79,15 @@ pub(crate) async fn run(flags: &RollbackFlags, client: &Client) -> Result<()> {
         _ => {}
     }
     let subject = format_resource(&write.resource);
-    let is_refused =
-        preview.resources.first().context("the control plane's preview does not include the rollback")?.action
-            == WriteAction::Refused;
+    ensure!(!preview.resources.is_empty(), "the control plane's preview does not include the rollback");
+    let is_refused = preview.resources.iter().any(|it| it.action == WriteAction::Refused);
     let (outcome, revision) = match &write.kubectl {
         _ if is_refused => ("Nothing was written.".to_owned(), None),
         _ if flags.dry_run.is_some() => ("Nothing was written (dry run).".to_owned(), None),
         Some(kubectl) if is_text => return hand_over(kubectl),
         Some(_) => (String::new(), None),
         None => {
-            let revision = send(&write, client).await?;
+            let revision = send(&write, &request, client).await?;
             (format!("{subject} is rolled back to {target}, as revision {revision}"), Some(revision))
         }
     };
@@ -123,7 +125,8 @@ async fn plan(flags: &RollbackFlags, client: &Client) -> Result<Plan> {
         );
         ensure!(!deletes, "the last change created {resource}: to delete it, add --before {revision}");
     }
-    if flags.to.is_none() && (!change.others.is_empty() || !change.entry.also.is_empty() && !deletes) {
+    let covers_the_rest = deletes || !write.not_restored.is_empty();
+    if flags.to.is_none() && (!change.others.is_empty() || !change.entry.also.is_empty() && !covers_the_rest) {
         eprintln!(
             "Warning: the other resources of that write are not rolled back: see `kumactl history --revision {revision}`"
         );
@@ -152,9 +155,13 @@ async fn last_revision(subject: Subject, mesh: &str, name: &str, client: &Client
     bail!(Vec::from_iter(std::iter::once(missing).chain(history::notes(&page))).join("\n"))
 }
 
-fn preview_request(write: &RollbackWrite) -> Result<WriteRequest> {
+fn to_request(write: &RollbackWrite) -> Result<WriteRequest> {
     Ok(match (write.verb, write.document.clone()) {
-        (RollbackVerb::Apply, Some(document)) => WriteRequest { apply: vec![document], ..WriteRequest::default() },
+        (RollbackVerb::Apply, Some(document)) => WriteRequest {
+            apply: std::iter::once(document).chain(write.contents.iter().flatten().cloned()).collect(),
+            skip_defaults: write.contents.is_some(),
+            ..WriteRequest::default()
+        },
         (RollbackVerb::Delete, document) => {
             let document = document.map_or_else(|| serde_json::to_value(&write.resource), Ok)?;
             WriteRequest { delete: vec![document], ..WriteRequest::default() }
@@ -168,7 +175,11 @@ fn preview_request(write: &RollbackWrite) -> Result<WriteRequest> {
 }
 
 /// Makes the write, and returns its revision.
-async fn send(write: &RollbackWrite, client: &Client) -> Result<u64> {
+async fn send(write: &RollbackWrite, request: &WriteRequest, client: &Client) -> Result<u64> {
+    if write.contents.is_some() {
+        let report: ApplyReport = client.post(&format!("/apply{SKIP_STAGES_QUERY}"), request).await?.decode()?;
+        return report.revision.context("nothing was written: the mesh already has these resources");
+    }
     let resource = &write.resource;
     let kind = registry::by_name(&resource.kind).with_context(|| format!("unknown type {}", resource.kind))?;
     let (method, body) = match write.verb {
@@ -177,6 +188,7 @@ async fn send(write: &RollbackWrite, client: &Client) -> Result<u64> {
     };
     // A rollback is urgent, and its version has run before.
     let path = item_path(kind, &resource.mesh, &resource.name) + SKIP_STAGES_QUERY;
+    let path = if request.cascade { path + "&cascade=true" } else { path };
     let (answer, revision) = client.send_if_match(method, &path, body, Some(write.if_match)).await?;
     if answer.status == StatusCode::PRECONDITION_FAILED {
         let key = model::Key::new(kind, &resource.mesh, &resource.name);
