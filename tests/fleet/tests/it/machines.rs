@@ -13,6 +13,7 @@ mod platform_tokens;
 mod readiness;
 mod redirection;
 mod reload;
+mod repeated_join;
 mod replacement;
 mod service_file;
 mod source_address;

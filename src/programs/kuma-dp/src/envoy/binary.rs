@@ -10,6 +10,8 @@ use serde::Serialize;
 
 use crate::machine::own_path;
 
+/// The default of `--binary-path`.
+pub(crate) const DEFAULT_PATH: &str = "envoy";
 /// The versions of Envoy that this kuma-dp was made for. Earlier ones have CVE-2026-73548.
 const MADE_FOR: Range<[u32; 3]> = [1, 39, 1]..[1, 41, 0];
 
@@ -43,7 +45,7 @@ pub(crate) fn find(configured: &str) -> Result<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let beside = own_path().ok().and_then(|exe| Some(exe.parent()?.join("envoy")));
     let candidates = candidates(configured, &path, beside.clone());
-    let prefix = own_path().ok().and_then(|exe| exe.ancestors().nth(2)).filter(|_| configured == "envoy");
+    let prefix = own_path().ok().and_then(|exe| exe.ancestors().nth(2)).filter(|_| configured == DEFAULT_PATH);
     let packaged = prefix.map(|prefix| prefix.join("libexec/kuma/envoy")).filter(|envoy| has_our_owner(envoy));
     match packaged.iter().chain(&candidates).find(|path| is_executable(path)) {
         Some(path) => Ok(path.clone()),

@@ -81,7 +81,7 @@ async fn run_generation(state: &StateDir, mut proxy: JoinedProxy, flags: RunFlag
     let membership = state.membership()?.context(INCOMPLETE)?;
     if !is_own_address(proxy.address) {
         let former = proxy.address;
-        let remedy = "repeat `kuma-dp join` with another --address, or without it";
+        let remedy = "repeat `kuma-dp join` with another --address, or with `--unset address`";
         ensure!(proxy.flags.address.is_none(), "this machine does not have the address {former}: {remedy}");
         proxy.address = network::own_address(&membership.addresses).await?;
         tracing::info!(%former, address = %proxy.address, "the address of this machine has changed");

@@ -1,5 +1,6 @@
 //! `kuma-dp join`. Each step can be repeated, so the same command completes a join that was interrupted.
 
+use std::mem::discriminant;
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use super::rules::inputs::{ProxyWishes, RuleInputs};
 use super::rules::watcher;
 use super::state::{StateDir, path_or_default};
 use super::systemd::{self, SystemdUnit, WatcherUnit};
-use super::{agent, report};
+use super::{agent, kept_flags, report};
 use crate::credentials::command_line::take_token;
 use crate::machine::WorkDir;
 use crate::settings::flags::RunFlags;
@@ -31,16 +32,20 @@ const RENEW_TIMEOUT: Duration = Duration::from_secs(3);
 ///
 /// # Errors
 /// A failed precondition, a refused token, or a proxy that does not become ready.
-pub(crate) async fn run(flags: JoinFlags, log_level: &str) -> Result<()> {
+pub(crate) async fn run(mut flags: JoinFlags, log_level: &str) -> Result<()> {
     let token = read_token(&flags)?;
     let as_unit = !flags.foreground && !flags.background && systemd::is_available();
     let existing = StateDir::find(flags.state.state_dir.as_deref())?;
+    let early_lock = existing.as_ref().filter(|_| !flags.dry_run).map(StateDir::lock_setup).transpose()?;
+    if let Some(state) = &existing {
+        keep_previous_flags(&mut flags, &token, state)?;
+    }
     let user = preflight::find_user(&flags, existing.as_ref())?;
     if flags.dry_run {
         return print_plan(&flags, &token, existing.as_ref(), user.as_ref(), as_unit).await;
     }
     let state = StateDir::create(flags.state.state_dir.as_deref())?;
-    let setup_lock = state.lock_setup()?;
+    let setup_lock = early_lock.map_or_else(|| state.lock_setup(), Ok)?;
     let (plan, user, keeps_running) = match set_up(&flags, &token, &state, user, as_unit).await {
         Ok(set_up) => set_up,
         Err(error) => {
@@ -75,6 +80,17 @@ pub(crate) async fn run(flags: JoinFlags, log_level: &str) -> Result<()> {
     };
     let Err(error) = started else { return Ok(()) };
     bail!("{error:#}\n{}", undo_or_advise(&state, &plan.proxy).await?)
+}
+
+fn keep_previous_flags(flags: &mut JoinFlags, token: &JoinToken, state: &StateDir) -> Result<()> {
+    // A token for another kind of proxy is refused later, with a better reason than a flag that does not fit it.
+    let has_same_kind = |previous: &JoinedProxy| discriminant(&previous.grant) == discriminant(&token.grant);
+    let Some(previous) = state.proxy()?.filter(has_same_kind) else { return Ok(()) };
+    let kept = kept_flags::restore(flags, &previous)?;
+    if !kept.is_empty() {
+        println!("Keeping {} from the previous join; --unset removes a flag.", report::join_all(kept));
+    }
+    Ok(())
 }
 
 /// Checks the machine, joins, stores the settings, and starts the unit if there is one. Returns the plan, the user of the proxy,

@@ -4,6 +4,7 @@ mod account;
 pub(crate) mod agent;
 pub(crate) mod drain_command;
 pub(crate) mod join_command;
+mod kept_flags;
 pub(crate) mod leave_command;
 mod network;
 mod preflight;

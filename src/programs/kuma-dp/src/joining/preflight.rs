@@ -107,7 +107,8 @@ async fn discover(
     former: Option<&JoinedProxy>,
     user: Option<&User>,
 ) -> Result<JoinedProxy> {
-    let envoy = binary::find(&flags.binary_path).context("install Envoy, or name it with --binary-path")?;
+    let envoy = binary::find(flags.binary_path.as_deref().unwrap_or(binary::DEFAULT_PATH))
+        .context("install Envoy, or name it with --binary-path")?;
     let found_before = former.filter(|former| former.flags.address.is_none()).map(|former| former.address);
     let address = match flags.proxy.address.or(found_before.filter(|address| is_own_address(*address))) {
         Some(address) => address,

@@ -137,6 +137,20 @@ impl JoinedProxy {
                 "{flag} needs a join token for {role}: remove the flag, or use such a token"
             );
         }
+        let service_port = ("--service-port", !flags.service_port.is_empty());
+        let transparent_proxy = ("--transparent-proxy", flags.transparent_proxy);
+        for (flag, is_given, (needed, has_needed)) in [
+            ("--protocol", flags.protocol.is_some(), service_port),
+            ("--probe", flags.probe.is_some(), service_port),
+            ("--role", !flags.role.is_empty(), service_port),
+            ("--redirect-all", flags.redirect_all, transparent_proxy),
+            ("--redirect-mesh-only", flags.redirect_mesh_only, transparent_proxy),
+            ("--exclude-inbound-ports", !flags.exclude_inbound_ports.is_empty(), transparent_proxy),
+            ("--exclude-outbound-ports", !flags.exclude_outbound_ports.is_empty(), transparent_proxy),
+            ("--preserve-source-address", flags.preserve_source_address, transparent_proxy),
+        ] {
+            ensure!(has_needed || !is_given, "{flag} needs {needed}");
+        }
         if flags.port.is_some() {
             ensure!(self.grant.gateway().is_none(), "--port: a gateway gets its ports from its MeshGateway");
             ensure!(

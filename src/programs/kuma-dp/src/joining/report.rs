@@ -185,11 +185,8 @@ fn describe_redirection(proxy: &JoinedProxy, status: &RulesStatus) {
         }
     }
     if proxy.mode == RedirectMode::Original {
-        let change = if proxy.flags.redirect_mesh_only { "leave out" } else { "add" };
-        line(
-            "Mode",
-            &format!("that of release 0.2.0; to redirect only the service ports, {change} --redirect-mesh-only"),
-        );
+        let change = if proxy.flags.redirect_mesh_only { "--unset redirect-mesh-only" } else { "--redirect-mesh-only" };
+        line("Mode", &format!("that of release 0.2.0; to redirect only the service ports, add {change}"));
     }
     if !status.direct_clients.is_empty() {
         let clients = join_all(&status.direct_clients);

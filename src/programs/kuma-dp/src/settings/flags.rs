@@ -53,6 +53,8 @@ pub(crate) enum Command {
     /// with their defaults.
     Run(Box<RunFlags>),
     /// Add this machine to a mesh with a join token, and start its proxy
+    ///
+    /// A repeated join keeps the flags that it is not given. --label, --role and --outbound add to the previous ones.
     Join(Box<JoinFlags>),
     /// Replace a running proxy by the kuma-dp and Envoy that are installed now, without failed calls
     ///

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use model::kinds::dataplane::{InboundRole, ServiceProbe};
 use model::names::{check_name, split_host_port};
 use serde::{Deserialize, Serialize};
@@ -29,6 +29,9 @@ pub(crate) struct JoinFlags {
     pub(crate) platform_token_file: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) proxy: ProxyFlags,
+    /// Remove these flags of the previous join, such as label,probe. With all, only the flags of this command describe the proxy
+    #[arg(long, value_name = "FLAGS", value_delimiter = ',', hide_possible_values = true)]
+    pub(crate) unset: Vec<StoredFlag>,
     /// Name of the Dataplane, unique in the mesh [default: the host name]
     #[arg(long)]
     pub(crate) name: Option<String>,
@@ -43,9 +46,9 @@ pub(crate) struct JoinFlags {
     /// Existing user that runs the proxy and nothing else [default: a new system user, if one is needed]
     #[arg(long)]
     pub(crate) user: Option<String>,
-    /// Path of the Envoy executable
-    #[arg(long, env = "KUMA_DATAPLANE_RUNTIME_BINARY_PATH", default_value = "envoy")]
-    pub(crate) binary_path: String,
+    /// Path of the Envoy executable [default: envoy]
+    #[arg(long, env = "KUMA_DATAPLANE_RUNTIME_BINARY_PATH")]
+    pub(crate) binary_path: Option<String>,
     /// Local port of /ready [default: 9902, or the next free one]
     #[arg(long, env = "KUMA_READINESS_PORT")]
     pub(crate) readiness_port: Option<NonZeroU16>,
@@ -57,7 +60,7 @@ pub(crate) struct JoinFlags {
     pub(crate) dry_run: bool,
 }
 
-/// The flags of `join` that describe the proxy. They are stored as they were given.
+/// The flags of `join` that describe the proxy. They are stored, so a flag that another one needs may come from an earlier join.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ProxyFlags {
@@ -71,15 +74,15 @@ pub(crate) struct ProxyFlags {
     #[arg(long)]
     pub(crate) port: Option<NonZeroU16>,
     /// Protocol of the application [default: tcp]
-    #[arg(long, requires = "service_port", value_parser = ServicePortFlag::PROTOCOLS)]
+    #[arg(long, value_parser = ServicePortFlag::PROTOCOLS)]
     pub(crate) protocol: Option<String>,
     /// How to check the application: listening, tcp[:PORT], http:[PORT]/PATH, grpc[:PORT][/SERVICE] or exec:COMMAND. Without a
     /// port, it checks the first service port [default: listening, which does not connect]
-    #[arg(long, requires = "service_port", value_parser = parse_probe)]
+    #[arg(long, value_parser = parse_probe)]
     pub(crate) probe: Option<ServiceProbe>,
     /// A role that the first service port has while a probe passes, such as primary=http:8008/primary; repeatable. A MeshService
     /// with the name as its targetPort follows the role
-    #[arg(long, value_name = "NAME=PROBE", requires = "service_port", value_parser = parse_role)]
+    #[arg(long, value_name = "NAME=PROBE", value_parser = parse_role)]
     pub(crate) role: Vec<InboundRole>,
     /// Label of the Dataplane; repeatable. The join token must allow it
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_label)]
@@ -101,19 +104,19 @@ pub(crate) struct ProxyFlags {
     #[arg(long)]
     pub(crate) transparent_proxy: bool,
     /// Redirect all TCP traffic of this machine, except connections to its SSH server. A MeshPassthrough needs this
-    #[arg(long, requires = "transparent_proxy")]
+    #[arg(long)]
     pub(crate) redirect_all: bool,
     /// Redirect only the service ports and calls to the mesh. This is the default, unless the machine joined with release 0.2.0
-    #[arg(long, requires = "transparent_proxy", conflicts_with = "redirect_all")]
+    #[arg(long, conflicts_with = "redirect_all")]
     pub(crate) redirect_mesh_only: bool,
     /// With --redirect-all, more ports of this machine that stay reachable without the proxy
-    #[arg(long, value_name = "PORTS", value_delimiter = ',', requires = "transparent_proxy")]
+    #[arg(long, value_name = "PORTS", value_delimiter = ',')]
     pub(crate) exclude_inbound_ports: Vec<NonZeroU16>,
     /// Ports of other machines that are called without the proxy
-    #[arg(long, value_name = "PORTS", value_delimiter = ',', requires = "transparent_proxy")]
+    #[arg(long, value_name = "PORTS", value_delimiter = ',')]
     pub(crate) exclude_outbound_ports: Vec<NonZeroU16>,
     /// Let the application see the addresses of its callers instead of 127.0.0.6. Gives the proxy `CAP_NET_RAW`
-    #[arg(long, requires = "transparent_proxy")]
+    #[arg(long)]
     pub(crate) preserve_source_address: bool,
     /// Serve this zone ingress from an ingress replica on this machine. This is the default in a zone with Raft
     #[arg(long)]
@@ -121,6 +124,37 @@ pub(crate) struct ProxyFlags {
     /// Serve this zone ingress directly from the control plane, without an ingress replica
     #[arg(long, conflicts_with = "replica")]
     pub(crate) no_replica: bool,
+}
+
+/// A value of `--unset`: a flag that a repeated join keeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum StoredFlag {
+    All,
+    ServicePort,
+    Port,
+    Protocol,
+    Probe,
+    Role,
+    Label,
+    DataplaneFile,
+    Address,
+    AdvertisedAddress,
+    Outbound,
+    TransparentProxy,
+    RedirectAll,
+    RedirectMeshOnly,
+    ExcludeInboundPorts,
+    ExcludeOutboundPorts,
+    PreserveSourceAddress,
+    Replica,
+    NoReplica,
+    BinaryPath,
+}
+
+impl std::fmt::Display for StoredFlag {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.to_possible_value().map_or(Ok(()), |value| write!(formatter, "--{}", value.get_name()))
+    }
 }
 
 /// Which proxy of the machine is meant.

@@ -96,7 +96,7 @@ fn check_source_addresses(server: &str) {
     join(&vm, &web, &flags);
     assert_eq!(vm.sh(ROUTING).matches("15006").count(), 4, "one rule and one route for each family");
     vm.kill("dp");
-    join(&vm, &web, server);
+    join(&vm, &web, "--unset preserve-source-address");
     assert_eq!(get(&plain, "vm.example:8082"), "127.0.0.6");
     assert!(!vm.sh(ROUTING).contains("15006"));
     vm.kill("dp");

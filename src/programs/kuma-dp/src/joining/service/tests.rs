@@ -71,6 +71,8 @@ fn the_ports_follow_from_the_token_and_the_flags() {
 fn contradictions_are_refused() {
     for (role, flags, error) in [
         ("web", "--port 80", "--port needs --service-port"),
+        ("web", "--probe tcp", "--probe needs --service-port"),
+        ("web", "--redirect-all", "--redirect-all needs --transparent-proxy"),
         ("web", "--service-port 1,2 --port 80", "fits only one"),
         ("web", "--service-port 81,81 --transparent-proxy", "81 is declared twice"),
         ("web", "--service-port 22 --transparent-proxy", "belongs to SSH"),

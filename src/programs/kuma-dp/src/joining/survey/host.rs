@@ -72,7 +72,7 @@ impl HostSurvey {
         if !proxy.redirects_declared() {
             let router = self.find_routers().first().copied().filter(|_| previous_mode != Some(proxy.mode));
             return router.map_or(Ok(()), |router| {
-                bail!("--redirect-all would cut off the network of {router} on this machine: leave the flag out")
+                bail!("--redirect-all would cut off the network of {router} on this machine: use --redirect-mesh-only")
             });
         }
         check_kernel()?;
