@@ -47,7 +47,7 @@ fn calls_survive_jumps_and_recover_from_a_boot_with_a_wrong_clock() {
     until("the server certificate is valid", || {
         cp.run("curl --cacert .kuma/kuma-cp.crt https://localhost:5682").code == 0
     });
-    vm.serve("0.0.0.0:8081");
+    vm.serve("127.0.0.1:8081");
     join(&vm, &token(&cp, "--workload orders"), "--port 8080 --service-port 8081 --protocol http");
     join(&caller, &token(&cp, "--workload client"), "--outbound 20001=orders:8080");
     let traffic = caller.traffic(CallKind::Get, 20001);

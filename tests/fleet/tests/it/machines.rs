@@ -95,7 +95,9 @@ fn a_machine_joins_returns_with_another_address_and_leaves() {
     assert!(report.contains("closed until the service orders:8080 exists"), "{report}");
     vm.serve("0.0.0.0:8081");
     let orders = token(&cp, "--workload orders");
-    let report = join(&vm, &orders, SERVER);
+    let refused = format!("kuma-dp join {orders} {SERVER}");
+    assert_refused(&vm, &refused, "listens on 0.0.0.0:8081, so other machines could call it without mTLS");
+    let report = join(&vm, &orders, &format!("{SERVER} --allow-direct-access"));
     for expected in ["mesh.local/workload/orders", "127.0.0.1:8081 is reachable", "open without mTLS", "\nReady."] {
         assert!(report.contains(expected), "{expected}: {report}");
     }
@@ -129,8 +131,12 @@ fn bad_input_is_explained_and_does_not_use_up_the_token() {
     let (issued, good) = (Instant::now(), token(&cp, "--workload orders --address cp.example"));
     let command = format!("kuma-dp join {good}");
     vm.serve("0.0.0.0:7000");
+    vm.serve("127.0.0.1:7001");
+    vm.serve(format!("{}:7001", vm.ip()).leak());
     for (flags, reason) in [
         ("--service-port 8081 --port 7000", "--port: the proxy cannot listen"),
+        ("--service-port 7000 --address 127.0.0.1", "add --allow-direct-access"),
+        ("--service-port 7001 --dry-run", "add --allow-direct-access"),
         ("--binary-path /missing", "--binary-path"),
         ("--address 10.1.2.3", "--address"),
         ("--name Not_Valid", "--name"),

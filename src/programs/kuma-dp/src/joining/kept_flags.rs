@@ -38,6 +38,7 @@ impl FlagMerge {
             role,
             label,
             dataplane_file,
+            allow_direct_access,
             address,
             advertised_address,
             outbound,
@@ -61,6 +62,8 @@ impl FlagMerge {
             self.keep(Flag::ExcludeInboundPorts, &mut given.exclude_inbound_ports, exclude_inbound_ports);
             self.keep(Flag::ExcludeOutboundPorts, &mut given.exclude_outbound_ports, exclude_outbound_ports);
             self.keep(Flag::PreserveSourceAddress, &mut given.preserve_source_address, preserve_source_address);
+        } else {
+            self.keep(Flag::AllowDirectAccess, &mut given.allow_direct_access, allow_direct_access);
         }
         let loses_service = !service_port.is_empty() && self.is_dropped(Flag::ServicePort);
         self.keep_service_ports(given, service_port)?;
@@ -205,6 +208,8 @@ mod tests {
             (outbounds, "--outbound 3=c:80 --outbound 1=d:80", "--outbound 1=d:80 --outbound 2=b:80 --outbound 3=c:80"),
             (outbounds, "--outbound 2=a:80", "--outbound 2=a:80"),
             ("--transparent-proxy --redirect-all", "--redirect-mesh-only", "--transparent-proxy --redirect-mesh-only"),
+            ("--allow-direct-access", "--label a=1", "--allow-direct-access --label a=1"),
+            ("--allow-direct-access", "--transparent-proxy", "--transparent-proxy"),
             ("--no-replica --port 1", "--replica", "--replica --port 1"),
         ] {
             assert_eq!(repeat(previous, given).unwrap(), parse(expected).proxy, "{previous}, then {given}");

@@ -1,5 +1,6 @@
 //! Finds the address of the machine, its application and free ports.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{self as unix, UnixDatagram};
@@ -40,6 +41,20 @@ pub(super) async fn is_listening(address: SocketAddr) -> bool {
         Some(listeners) => listeners.iter().any(|listener| listener.accepts(address)),
         None => accepts(address).await,
     }
+}
+
+/// The sockets at which other machines can reach the port of a local application. `own_address` is that of this machine.
+pub(super) async fn list_exposed(application: SocketAddr, own_address: IpAddr) -> BTreeSet<SocketAddr> {
+    if !is_own_address(application.ip()) {
+        return BTreeSet::new();
+    }
+    let direct = SocketAddr::new(own_address, application.port());
+    let mut sockets = match list_listeners() {
+        Ok(listeners) => listeners.iter().map(|listener| listener.local).collect(),
+        Err(_) => BTreeSet::from_iter(accepts(direct).await.then_some(direct)),
+    };
+    sockets.retain(|socket| socket.port() == application.port() && !socket.ip().is_loopback());
+    sockets
 }
 
 /// Whether something accepts connections there.

@@ -6,7 +6,7 @@ use std::os::unix::net::UnixDatagram;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use join_client::JoinToken;
 use nix::unistd::{User, geteuid};
 
@@ -95,6 +95,9 @@ pub(super) async fn plan(
     // A unit gets the capability for ports below 1024.
     let reservations = account::act_as(user.filter(|_| !as_unit), claim).await?;
     let dataplane = LocalDataplane::build(&proxy, file.as_ref())?;
+    if !proxy.flags.transparent_proxy && !proxy.flags.allow_direct_access {
+        check_no_direct_access(&proxy, &dataplane, running).await?;
+    }
     check_programs(&proxy, user).await?;
     survey.iter().try_for_each(|survey| survey.check(&proxy, &dataplane, previous_proxy))?;
     Ok(JoinPlan { proxy, file, dataplane, survey, _reservations: reservations })
@@ -208,6 +211,26 @@ fn claim_ports(
     proxy.readiness_port = flags.readiness_port.map_or_else(|| choose(proxy.readiness_port), |port| Ok(port.get()))?;
     proxy.admin_port = choose(proxy.admin_port)?;
     Ok(reservations)
+}
+
+/// Checks that other machines can reach the application only through the proxy. The sockets of `running` are not the
+/// application's.
+async fn check_no_direct_access(
+    proxy: &JoinedProxy,
+    dataplane: &LocalDataplane,
+    running: Option<&PreviousJoin>,
+) -> Result<()> {
+    for (_, application) in dataplane.list_inbounds() {
+        let exposed = network::list_exposed(application, proxy.address).await;
+        if let Some(socket) = exposed.iter().find(|it| running.is_none_or(|running| !running.sockets.contains(it))) {
+            bail!(
+                "the application listens on {socket}, so other machines could call it without mTLS and permissions. Let it \
+                 listen only on 127.0.0.1, or add --transparent-proxy, which protects that port. If a firewall closes the \
+                 port, or it has to stay open, add --allow-direct-access"
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Checks that the programs which the proxy needs work, and that its user can run them.

@@ -128,6 +128,7 @@ impl JoinedProxy {
             ("--label", !flags.label.is_empty(), is_workload, "a workload"),
             ("--outbound", !flags.outbound.is_empty(), is_workload, "a workload"),
             ("--transparent-proxy", flags.transparent_proxy, is_workload, "a workload"),
+            ("--allow-direct-access", flags.allow_direct_access, is_workload, "a workload"),
             ("--advertised-address", flags.advertised_address.is_some(), self.is_ingress(), "a zone ingress"),
             ("--replica", flags.replica, self.is_ingress(), "a zone ingress"),
             ("--no-replica", flags.no_replica, self.is_ingress(), "a zone ingress"),

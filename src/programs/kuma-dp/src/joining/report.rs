@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::network::is_listening;
+use super::network::{is_listening, list_exposed};
 use super::preflight::JoinPlan;
 use super::proxy::{JoinedProxy, RedirectMode, local};
 use super::requests;
@@ -140,12 +140,12 @@ async fn describe_application(proxy: &JoinedProxy, dataplane: &LocalDataplane, c
         let hint = if is_default { "; HTTP policies need --protocol" } else { "" };
         let state = if closed.contains(&application) { "NOT reachable" } else { "reachable" };
         line("Application", &format!("{application} is {state} ({protocol}{hint})"));
-        let direct = SocketAddr::new(proxy.address, application.port());
-        let is_other_port = inbound.port != u32::from(direct.port());
-        if !proxy.flags.transparent_proxy && !proxy.address.is_loopback() && is_other_port && is_listening(direct).await
-        {
-            let remedy = "let the application listen only on 127.0.0.1, and repeat this command";
-            line("Warning", &format!("{direct} is open without mTLS and permissions; {remedy}"));
+        if !proxy.flags.transparent_proxy {
+            let own = dataplane.list_sockets(proxy).into_iter().map(|(socket, _)| socket).collect();
+            for socket in list_exposed(application, proxy.address).await.difference(&own) {
+                let remedy = "let the application listen only on 127.0.0.1, or close that port in the firewall";
+                line("Warning", &format!("{socket} is open without mTLS and permissions; {remedy}"));
+            }
         }
     }
     let (workload, port) = (proxy.workload(), dataplane.spec.inbounds().first().map_or(0, |inbound| inbound.port));

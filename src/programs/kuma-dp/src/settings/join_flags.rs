@@ -90,6 +90,10 @@ pub(crate) struct ProxyFlags {
     /// File with the labels, inbounds and outbounds in the format of a Dataplane, instead of these flags. A reload reads it again
     #[arg(long, value_name = "FILE", conflicts_with_all = ["service_port", "port", "label", "outbound"])]
     pub(crate) dataplane_file: Option<PathBuf>,
+    /// Join without --transparent-proxy although the application listens on more than loopback. Whoever reaches that port needs
+    /// neither mTLS nor a permission
+    #[arg(long)]
+    pub(crate) allow_direct_access: bool,
     /// IP address at which other proxies reach this machine [default: the one that reaches the control plane]
     #[arg(long)]
     pub(crate) address: Option<IpAddr>,
@@ -137,6 +141,7 @@ pub(crate) enum StoredFlag {
     Role,
     Label,
     DataplaneFile,
+    AllowDirectAccess,
     Address,
     AdvertisedAddress,
     Outbound,

@@ -74,7 +74,7 @@ fn a_websocket_outlives_the_drain_time_after_a_reload() {
     server.start("web", "python3 server.py http 8081");
     // With 15 seconds or less, Envoy resets no stream.
     server.export("KUMA_DATAPLANE_DRAIN_TIME", "16s");
-    join(&server, &token(&fleet.machine("cp"), "--workload orders"), "--service-port 8081 --protocol http");
+    join(&server, &token(&fleet.machine("cp"), "--workload orders"), "--service-port 8081/http --allow-direct-access");
     fleet.client("cp", "client", &[orders_in("default")]);
     start_holder(&client);
     let websocket = HeldConnection::open(&client, "websocket/127.0.0.1:20001", "open");

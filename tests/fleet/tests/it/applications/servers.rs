@@ -46,7 +46,7 @@ impl Applications {
         }
         for (name, protocol, _) in SERVERS {
             wait_for_server(&fleet.machine(name));
-            let flags = format!("--service-port 7001 --port 8080 --protocol {protocol}");
+            let flags = format!("--service-port 7001 --port 8080 --protocol {protocol} --allow-direct-access");
             join(&fleet.machine(name), &token(&cp, &format!("--workload {name}")), &flags);
         }
         let (direct, meshed) = (fleet.machine("direct"), fleet.machine("meshed"));

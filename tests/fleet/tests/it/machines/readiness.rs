@@ -15,7 +15,7 @@ fn a_ready_proxy_is_in_service_unless_its_application_is_missing() {
     assert!(vm.sh("curl -s 127.0.0.1:9902/in-service").starts_with("the application does not listen"));
 
     vm.stop("dp");
-    vm.serve("0.0.0.0:8081");
+    vm.serve("127.0.0.1:8081");
     assert!(join(&vm, &join_token, SERVER).contains("\nReady.") && is_in_service());
 
     vm.stop("dp");

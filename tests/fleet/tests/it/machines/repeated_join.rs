@@ -24,6 +24,7 @@ fn a_join_with_only_a_new_label_keeps_the_application_protected() {
     assert!(!is_open());
 
     assert_refused(&vm, &format!("kuma-dp join {web} --service-port 8082"), "the previous join has port 8081");
+    assert_refused(&vm, &format!("kuma-dp join {web} --unset transparent-proxy"), "--allow-direct-access");
     vm.stop("dp");
     join(&vm, &web, "--unset service-port");
     until("the port has left the mesh", is_open);
