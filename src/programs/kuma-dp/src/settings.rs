@@ -113,6 +113,7 @@ pub(crate) struct Runtime {
     pub(crate) ipv6_enabled: bool,
     pub(crate) spire_supported: bool,
     pub(crate) spire_socket_path: String,
+    pub(crate) spire_agent_user: String,
 }
 
 impl Default for Settings {
@@ -163,6 +164,7 @@ impl Default for Settings {
                 ipv6_enabled: true,
                 spire_supported: false,
                 spire_socket_path: String::new(),
+                spire_agent_user: "spire".to_owned(),
             },
             dns: Dns::default(),
             application_probe_proxy_port: 0,

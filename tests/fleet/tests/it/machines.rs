@@ -17,6 +17,7 @@ mod repeated_join;
 mod replacement;
 mod service_file;
 mod source_address;
+mod spire;
 mod stolen;
 
 use std::time::Instant;

@@ -16,5 +16,6 @@ mod log_paths;
 pub(crate) mod ruleset;
 mod setup;
 
+pub(crate) use allow_list::ResolvedPath;
 pub(crate) use log_files::LogFiles;
 pub(crate) use setup::{Confinement, ProtectedFiles};

@@ -17,6 +17,7 @@ use super::address_table::AddressTableReader;
 use super::call_reports::CallReporter;
 use super::reloads::ListenerEdits;
 use super::socket::AdsCall;
+use super::spire::SpireRelay;
 use super::upstream::{XdsConnection, XdsDialer};
 use crate::cache::{CacheUpdates, CacheUse, ConfigRecorder, DiscoveryRequest, DiscoveryResponse};
 use crate::confinement::LogFiles;
@@ -49,6 +50,7 @@ pub(super) struct AdsRelay {
     pub(super) addresses: AddressTableReader,
     pub(super) edits: ListenerEdits,
     pub(super) logs: LogFiles,
+    pub(super) spire: SpireRelay,
     pub(super) reporter: CallReporter,
     pub(super) cache: CacheUpdates,
     /// `None` once Envoy has a configuration, or was refused.
@@ -164,6 +166,7 @@ impl AdsRelay {
                         self.recorder.record_response(decoded);
                     }
                     let response = self.logs.edit_response(response);
+                    let response = if is_delta { self.spire.edit_response(response) } else { response };
                     call.send(Ok(if is_delta { self.edits.apply(response, Generation::current().phase()) } else { response }));
                 }
                 report = self.reporter.next_report() => drop(requests.unbounded_send(report)),
@@ -224,7 +227,7 @@ impl AdsRelay {
         {
             self.note_request(&request);
             for response in replay.answer(&request) {
-                let encoded = self.logs.edit_response(response.encode_to_vec().into());
+                let encoded = self.spire.edit_response(self.logs.edit_response(response.encode_to_vec().into()));
                 call.send(Ok(self.edits.apply(encoded, Generation::current().phase())));
                 self.recorder.record_response(response);
             }

@@ -1,8 +1,8 @@
 //! Envoy's streams to the control plane pass through kuma-dp, on a Unix socket.
 //!
 //! So Envoy needs no token, CA or addresses of the control plane, and kuma-dp can cache its configuration. Messages are
-//! forwarded unchanged (except in `reloads.rs` and `filtered_streams.rs`), and each stream of Envoy is one stream to the control plane. Reports about
-//! calls travel on it too.
+//! forwarded unchanged (except in `reloads.rs`, `spire.rs` and `filtered_streams.rs`), and each stream of Envoy is one stream
+//! to the control plane. Reports about calls travel on it too.
 
 mod address_table;
 mod ads;
@@ -14,6 +14,7 @@ mod reloads;
 mod service_check;
 mod setup;
 mod socket;
+mod spire;
 mod upstream;
 
 pub(crate) use address_table::AddressTableReader;

@@ -14,6 +14,7 @@ use super::call_reports::CallReporter;
 use super::filtered_streams::filter_streams;
 use super::reloads::ListenerEdits;
 use super::socket::RelaySocket;
+use super::spire::SpireRelay;
 use super::upstream::{XdsConnection, XdsDialer};
 use crate::bootstrap::Bootstrap;
 use crate::cache::{ConfigCache, ConfigRecorder};
@@ -38,7 +39,7 @@ pub(crate) struct XdsSource {
 }
 
 enum LocalServer {
-    Relay(RelaySocket, Box<XdsDialer>),
+    Relay(RelaySocket, Box<XdsDialer>, SpireRelay),
     Replica(LocalReplica),
 }
 
@@ -64,13 +65,14 @@ impl XdsSource {
         let socket = RelaySocket::bind(work_dir)?;
         use_socket(&mut bootstrap.value, &socket.path, Some(&socket.password));
         let dialer = XdsDialer::new(settings.control_plane.clone(), credentials.clone(), bootstrap.server.clone());
-        Ok(Self { cache, server: LocalServer::Relay(socket, Box::new(dialer)), connection, on_demand: None })
+        let spire = SpireRelay::new(work_dir, &settings.dataplane_runtime.spire_agent_user);
+        Ok(Self { cache, server: LocalServer::Relay(socket, Box::new(dialer), spire), connection, on_demand: None })
     }
 
     /// Lets Envoy load services at their first use, if the bootstrap has the runtime layer by which a control plane allows that.
     pub(crate) fn load_on_demand(&mut self, bootstrap: &mut Value, loader: ServiceLoader, work_dir: &Path) {
         let mut layers = bootstrap["layeredRuntime"]["layers"].as_array().into_iter().flatten();
-        if let LocalServer::Relay(socket, _) = &self.server
+        if let LocalServer::Relay(socket, ..) = &self.server
             && layers.any(|layer| layer.get("rtdsLayer").is_some())
         {
             add_reentry_listener(bootstrap, &socket.reentry_path);
@@ -93,7 +95,7 @@ impl XdsSource {
         components.add_serving("cache-writer", |stop| writer.run(stop));
         readiness.set_cached(None);
         match self.server {
-            LocalServer::Relay(socket, dialer) => {
+            LocalServer::Relay(socket, dialer, spire) => {
                 let (mut sender, calls) = unbounded();
                 let loader = self.on_demand.as_ref().map(|(loader, _)| loader.clone()).unwrap_or_default();
                 if let Some((loader, work_dir)) = self.on_demand {
@@ -119,6 +121,7 @@ impl XdsSource {
                     addresses,
                     edits: ListenerEdits::default(),
                     logs,
+                    spire,
                     reporter,
                     cache,
                     fallback,

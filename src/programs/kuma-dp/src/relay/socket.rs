@@ -71,6 +71,11 @@ struct Routes {
     reentry_path: PathBuf,
 }
 
+/// A new path for a socket. If this process crashes, the next one deletes it.
+pub(super) fn choose_path(work_dir: &Path) -> PathBuf {
+    work_dir.join(format!("{PREFIX}{:08x}{SUFFIX}", uuid::Uuid::new_v4().as_fields().0))
+}
+
 impl RelaySocket {
     /// Listens on a new socket, and deletes those of processes that have crashed.
     pub(super) fn bind(work_dir: &Path) -> Result<Self> {
@@ -81,9 +86,8 @@ impl RelaySocket {
                 drop(std::fs::remove_file(entry.path()));
             }
         }
-        let choose_path = || work_dir.join(format!("{PREFIX}{:08x}{SUFFIX}", uuid::Uuid::new_v4().as_fields().0));
-        let path = choose_path();
-        let reentry_path = TempPath::try_from_path(choose_path())?;
+        let path = choose_path(work_dir);
+        let reentry_path = TempPath::try_from_path(choose_path(work_dir))?;
         let (listener, password) = (private_files::listen(&path)?, uuid::Uuid::new_v4().to_string());
         Ok(Self { listener, path: TempPath::try_from_path(path)?, password, reentry_path })
     }

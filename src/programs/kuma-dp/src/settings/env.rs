@@ -99,6 +99,8 @@ const VARIABLES: &[(&str, Target, &str)] = &[
         "Tells the control plane that this proxy can reach a SPIRE agent."),
     ("KUMA_DATAPLANE_RUNTIME_SPIRE_SOCKET_PATH", Text(|s| &mut s.dataplane_runtime.spire_socket_path),
         "Socket of the SPIRE agent. If empty, `runtime.universal.spire.socketPath` of the control plane."),
+    ("KUMA_DATAPLANE_RUNTIME_SPIRE_AGENT_USER", Text(|s| &mut s.dataplane_runtime.spire_agent_user),
+        "Name or ID of the user that may own that socket below a directory such as `/tmp`, besides root and the user of the proxy."),
     ("KUMA_DNS_ENABLED", Switch(|s| &mut s.dns.enabled),
         "Runs the DNS server that resolves the names of the mesh."),
     ("KUMA_DNS_PROXY_PORT", Number(|s| &mut s.dns.proxy_port),
