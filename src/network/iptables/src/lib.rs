@@ -4,10 +4,12 @@
 //! - `rules` generates the rules in the format of `iptables-restore`, and `exclusions` decides which traffic they skip.
 //! - `machine` reads the facts about the network namespace that the rules depend on.
 //! - `installation` installs the rules. `removal` removes or replaces them, and keeps the rules of other programs.
+//! - `guard` keeps the protected traffic closed while another program has deleted the rules.
 //! - `reply_route` sets up the routing that `preserveSourceAddress` needs.
 //! - `programs` finds and runs the iptables programs.
 
 mod exclusions;
+mod guard;
 mod installation;
 mod machine;
 mod programs;
@@ -16,6 +18,7 @@ mod reply_route;
 mod rules;
 
 pub use exclusions::{BadExclusion, BadRange, Family};
+pub use guard::RuleGuard;
 pub use installation::{MachineRules, remove_passthrough_address};
 pub use machine::{has_ipv6, name_servers};
 pub use programs::{Programs, ProgramsError, ProgramsOfFamilies, find};

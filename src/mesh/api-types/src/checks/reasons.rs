@@ -73,7 +73,7 @@ reasons! {
         "join the machine with `--redirect-all`, or give it a MeshPassthrough with the mode `All`",
         "reference/machines.md#redirect-all-traffic";
     RedirectionMissing:
-        "the iptables rules of a machine are missing, so its application is reachable without mTLS and gets no calls from the mesh",
+        "the iptables rules of a machine are missing, so its application gets no calls from the mesh; before Linux 5.13 it is also open",
         "run `curl 127.0.0.1:9902/ready` on the machine, and fix the cause that it names",
         "reference/machines.md#when-the-rules-are-deleted";
     RedirectionBypassed:
@@ -81,7 +81,7 @@ reasons! {
         "restart the application or its clients, one instance at a time",
         "tasks/machines/existing-fleet.md";
     RedirectionRepaired:
-        "another program has deleted the iptables rules of a machine, so its application was open without mTLS until their repair",
+        "another program has deleted the iptables rules of a machine, so calls waited or failed until their repair",
         "let the firewall keep the rules of other programs when it reloads",
         "reference/machines.md#when-the-rules-are-deleted";
     InstanceDrained:

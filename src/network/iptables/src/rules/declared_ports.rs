@@ -33,6 +33,8 @@ pub struct DeclaredTraffic {
     pub ports: BTreeSet<u16>,
     /// Those of `ports` that the proxy serves at the moment. Connections to the others are refused.
     pub open_ports: BTreeSet<u16>,
+    /// Those of `ports` at which a server listens on one address of the machine, other than loopback.
+    pub bound_ports: BTreeSet<u16>,
     /// The ranges of virtual IP addresses.
     pub ranges: Vec<IpNet>,
     /// The ports of instances that accept mTLS.
@@ -50,7 +52,7 @@ impl Maker<'_> {
     /// The table `filter` comes last, because it refuses what the table `mangle` has not given to Envoy.
     pub(super) fn redirect_declared(&self, traffic: &DeclaredTraffic) -> String {
         self.join_tables([
-            ("raw", self.separate_own_queries()),
+            ("raw", [self.separate_own_queries(), self.drop_cookies(&traffic.bound_ports, "")].concat()),
             ("mangle", self.deliver_declared_ports(traffic)),
             ("nat", self.translate_declared(traffic)),
             ("filter", self.guard_declared_ports(traffic)),
@@ -69,6 +71,20 @@ impl Maker<'_> {
             let (uid, zone) = (&self.machine.uid, self.config.redirect.dns.port);
             let rule = format!("-p udp --dport {DNS_PORT} -m owner --uid-owner {uid} -j CT --zone-orig {zone}");
             self.chain("OUTPUT", &mut lines).append(&rule, "track DNS queries of kuma-dp apart");
+        }
+        lines
+    }
+
+    /// `TPROXY` changes no address, so a SYN cookie of Envoy is valid for the application too. Where the end of the handshake would
+    /// reach the application, Envoy must not send one; the caller then repeats its SYN. That is so for `bound_ports`, because
+    /// `-m socket` takes their listeners for open connections. Only a SYN-ACK with a cookie has no socket.
+    fn drop_cookies(&self, ports: &BTreeSet<u16>, condition: &str) -> Vec<String> {
+        let mut lines = Vec::new();
+        let mut output = self.chain("OUTPUT", &mut lines);
+        for port in ports {
+            let answer = format!("! -o {} -p tcp --sport {port} --tcp-flags SYN,ACK SYN,ACK", self.machine.loopback);
+            let rule = format!("{answer} {condition}-m owner ! --socket-exists -j DROP");
+            output.insert(&rule, "the application would accept this SYN cookie");
         }
         lines
     }
@@ -109,6 +125,10 @@ impl Maker<'_> {
                 &format!("{routed} -m conntrack ! --ctstate DNAT -j DROP"),
                 "neighbors must not route around the proxy",
             );
+        }
+        if self.config.preserve_source_address {
+            // These connections skip `TPROXY` after their SYN.
+            lines.extend(self.drop_cookies(&traffic.ports, "-m conntrack --ctstate SNAT "));
         }
         self.require_port_owner(&mut lines);
         let mut input = self.chain("INPUT", &mut lines);

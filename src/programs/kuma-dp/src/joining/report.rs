@@ -188,6 +188,9 @@ fn describe_redirection(proxy: &JoinedProxy, status: &RulesStatus) {
         let change = if proxy.flags.redirect_mesh_only { "--unset redirect-mesh-only" } else { "--redirect-mesh-only" };
         line("Mode", &format!("that of release 0.2.0; to redirect only the service ports, add {change}"));
     }
+    if let Some(problem) = &status.guard_problem {
+        line("Warning", problem);
+    }
     if !status.direct_clients.is_empty() {
         let clients = join_all(&status.direct_clients);
         line(

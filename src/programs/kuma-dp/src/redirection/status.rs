@@ -29,6 +29,8 @@ pub(crate) struct RulesStatus {
     pub(crate) watcher: Option<i32>,
     /// Why the rules are not in place.
     pub(crate) problem: Option<String>,
+    /// Why nothing protects the application while the rules are deleted.
+    pub(crate) guard_problem: Option<String>,
     /// The redirected name servers.
     pub(crate) name_servers: BTreeSet<IpAddr>,
     /// The redirected virtual IP ranges; `None` if all destinations are redirected.

@@ -1,5 +1,7 @@
 //! Transparent proxying on machines with firewalls, containers and other servers.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
 use fleet::{Fleet, FleetMachine, until};
 
 use super::{TRANSPARENT, assert_prints, assert_refused, build_mesh_tls, join, share_programs, standalone, token};
@@ -127,15 +129,81 @@ fn an_instance_is_not_ready_while_its_rules_cannot_be_repaired() {
     assert_prints(&vm, "curl -si 127.0.0.1:9902/ready", &["503", "iptables rules cannot be verified or repaired"]);
     assert_prints(&cp, "kumactl check || echo failed with $?", &["RedirectionMissing", "vm.example", "failed with 1"]);
 
-    // The rule of the manual, which closes the gap.
-    assert_eq!(get(&stranger, "vm.example:8081"), "vm");
+    assert_eq!(get(&stranger, "vm.example:8081"), "");
+    // The rule of the manual for older kernels.
     vm.sh("sed -i 's/tcp dport { 8081 }/& socket transparent 1/' /etc/nftables.conf");
     Firewall::Nftables.reload(&vm);
-    assert_eq!(get(&stranger, "vm.example:8081"), "");
     cp.apply(&[build_mesh_tls("Permissive")]);
     vm.sh("umount /usr/sbin/xtables-nft-multi");
     until("calls arrive through the proxy", || vm.is_ready() && get(&stranger, "vm.example:8081") == "vm");
     until("check passes", || cp.run("kumactl check").code == 0);
+}
+
+/// Deletes all rules, and keeps the watcher from restoring them until `act` has returned.
+fn run_without_rules(machine: &FleetMachine, act: impl FnOnce()) {
+    let watcher = machine.sh("pgrep --ns $$ --nslist net -f '^kuma-dp redirect'");
+    machine.sh(&format!("kill -STOP {watcher}; nft flush ruleset"));
+    let outcome = catch_unwind(AssertUnwindSafe(act));
+    machine.sh(&format!("kill -CONT {watcher}"));
+    outcome.unwrap_or_else(|panic| resume_unwind(panic));
+}
+
+#[test]
+fn nothing_bypasses_the_proxy_while_its_rules_are_deleted() {
+    let Some(fleet) = create_fleet("") else { return };
+    let cp = standalone(&fleet);
+    let [vm, db, stranger] = ["vm", "db", "stranger"].map(|name| fleet.machine(name));
+    // A permissive port would answer a call that has left in plaintext.
+    cp.apply(&[build_mesh_tls("Permissive")]);
+    for (machine, flags) in [(&db, "--redirect-all"), (&vm, "")] {
+        machine.serve("0.0.0.0:8081");
+        machine.serve("0.0.0.0:9100");
+        share_programs(machine);
+        let grant = token(&cp, &format!("--workload {}", machine.name()));
+        join(machine, &grant, &format!("{TRANSPARENT} --service-port 8081/http {flags}"));
+    }
+    let list_guard = || vm.run("nft list table inet kuma_mesh");
+    until("the instance is guarded", || list_guard().stdout.contains(&format!("{} . 8081", db.ip())));
+    // Envoy closes this connection first, so its socket stays in TIME_WAIT.
+    let from_same_port = "curl -sfm2 --local-port 20000 --ignore-content-length -H connection:close vm.example:8081";
+    until("the port answers", || stranger.run(from_same_port).code == 0);
+
+    run_without_rules(&vm, || {
+        assert_eq!(stranger.run(from_same_port).code, 28, "expected a timeout");
+        assert_eq!([8081, 9100].map(|port| get(&stranger, &format!("vm.example:{port}"))), ["", "vm"]);
+        assert_eq!(get(&vm, &format!("{}:8081", db.ip())), "");
+        assert_eq!(get(&vm, "127.0.0.1:8081"), "vm");
+        stranger.start("waiting", "curl -sf vm.example:8081");
+        until("the caller waits", || !stranger.sh("ss -Htn state syn-sent").is_empty());
+    });
+    until("the waiting call succeeds", || stranger.log("waiting") == "vm");
+    until("calls work again", || get(&vm, "db.example:8081") == "db");
+    run_without_rules(&db, || assert_eq!(get(&stranger, "db.example:8081"), ""));
+
+    vm.sh("kuma-dp leave");
+    assert_ne!(list_guard().code, 0);
+}
+
+#[test]
+fn a_syn_cookie_of_envoy_does_not_reach_the_application() {
+    let Some(fleet) = create_fleet("") else { return };
+    let cp = standalone(&fleet);
+    let [vm, stranger] = ["vm", "stranger"].map(|name| fleet.machine(name));
+    vm.serve(format!("{}:8081", vm.ip()).leak());
+    vm.serve("0.0.0.0:8082");
+    share_programs(&vm);
+    join(&vm, &token(&cp, "--workload web"), &format!("{TRANSPARENT} --service-port 8081/http,8082/http"));
+
+    // Each listener now acts as with a full queue. It accepts cookies once it has sent one.
+    vm.sh("echo 2 >/proc/sys/net/ipv4/tcp_syncookies");
+    let call_both = |caller: &FleetMachine| [8081, 8082].map(|port| get(caller, &format!("{}:{port}", vm.ip())));
+    assert_eq!(call_both(&vm), ["vm", "vm"]);
+    assert_eq!(call_both(&stranger), ["", ""]);
+
+    cp.apply(&[build_mesh_tls("Permissive")]);
+    until("cookies work for a listener on all addresses", || get(&stranger, "vm.example:8082") == "vm");
+    vm.sh("echo 1 >/proc/sys/net/ipv4/tcp_syncookies");
+    until("both ports answer", || call_both(&stranger) == ["vm", "vm"]);
 }
 
 #[test]
@@ -194,6 +262,10 @@ fn containers_keep_their_network_and_a_published_port_is_protected() {
     until("the container listens", || vm.run("curl -sf 172.17.0.2").code == 0);
     fleet.router().sh(&format!("ip route add 172.17.0.2 via {} dev v{} onlink", vm.ip(), vm.ip().octets()[2]));
     assert_eq!(get(&stranger, "172.17.0.2"), "", "a route to the container bypasses the proxy");
+    run_without_rules(&vm, || {
+        vm.sh("iptables -t nat -A PREROUTING -p tcp --dport 8081 -j DNAT --to-destination 172.17.0.2:80");
+        assert_eq!(["172.17.0.2", "vm.example:8081"].map(|url| get(&stranger, url)), ["", ""]);
+    });
     vm.sh("kuma-dp leave");
     assert_ne!(get(&stranger, "172.17.0.2"), "");
     vm.kill("server");

@@ -116,9 +116,12 @@ impl RuleInputs {
                     |listeners: &[SocketEntry]| listeners.iter().any(|listener| listener.accepts(it.application));
                 listeners.is_some_and(|listeners| accepts(listeners) || !is_own_address(it.application.ip()))
             };
-            let ports = declared.iter().map(|it| it.port).collect();
+            let ports: BTreeSet<_> = declared.iter().map(|it| it.port).collect();
+            let sockets = listeners.into_iter().flatten().map(|listener| listener.local);
+            let bound = sockets.filter(|socket| !socket.ip().is_unspecified() && !socket.ip().is_loopback());
             DeclaredTraffic {
                 containers: if proxy.has_docker { find_containers(other_rules, &ports) } else { Default::default() },
+                bound_ports: bound.map(|socket| socket.port()).filter(|port| ports.contains(port)).collect(),
                 ports,
                 open_ports: declared.iter().filter(is_served).map(|it| it.port).collect(),
                 ranges: wishes.ranges.clone(),
@@ -133,6 +136,15 @@ impl RuleInputs {
             declared,
             has_docker_output: other_rules.contains(":DOCKER_OUTPUT"),
         }
+    }
+
+    /// What must not bypass the proxy while the rules are deleted. With all ports redirected, that is those of the application.
+    pub(super) fn select_guarded(&self, wishes: &ProxyWishes) -> DeclaredTraffic {
+        let Some(DeclaredTraffic { ports, ranges, instances, containers, .. }) = self.declared.clone() else {
+            let ports = wishes.request.ports.iter().map(|declared| declared.port).collect();
+            return DeclaredTraffic { ports, ..DeclaredTraffic::default() };
+        };
+        DeclaredTraffic { ports, ranges, instances, containers, ..DeclaredTraffic::default() }
     }
 
     /// The rules, and the settings with which they are installed.

@@ -1,5 +1,5 @@
 //! The watcher: the process that installs the rules as root, keeps them current, and restores them when another program, such as
-//! a firewall that reloads, changes them.
+//! a firewall that reloads, changes them. Until then, its [`RuleGuard`] keeps connections from bypassing the proxy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use iptables::{KernelRules, ProgramsOfFamilies, SOURCE_PORTS};
+use iptables::{DeclaredTraffic, KernelRules, ProgramsOfFamilies, RuleGuard, SOURCE_PORTS};
 use logging::SystemdState;
 use nix::unistd::{Pid, User, getppid};
 use server::socket_table::{list_connections, list_listeners};
@@ -31,6 +31,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const FAILURE_TOLERANCE: Duration = Duration::from_secs(1);
 /// How often connections that bypass the proxy are looked for, as long as there are some.
 const CONNECTION_SCAN_INTERVAL: Duration = Duration::from_secs(2);
+/// How long to wait after the kernel has refused the guard.
+const GUARD_RETRY_PAUSE: Duration = Duration::from_secs(10);
 
 /// `kuma-dp redirect`: installs the rules of a state directory if its proxy is transparent, or watches them.
 ///
@@ -125,6 +127,9 @@ struct Watcher<'a> {
     kernel: Option<KernelRules>,
     /// The inputs of the last installation, and our rules as the kernel had them afterwards.
     installed: Option<(RuleInputs, Vec<String>)>,
+    guard: RuleGuard,
+    /// What the guard was last told, and when.
+    guarded: Option<(DeclaredTraffic, Instant)>,
     failing_since: Option<Instant>,
     next_connection_scan: Option<Instant>,
     status: RulesStatus,
@@ -147,6 +152,8 @@ impl<'a> Watcher<'a> {
             is_proxy_gone: false,
             kernel: None,
             installed: None,
+            guard: RuleGuard::default(),
+            guarded: None,
             failing_since: None,
             next_connection_scan: Some(Instant::now()),
             status: RulesStatus {
@@ -207,7 +214,11 @@ impl<'a> Watcher<'a> {
         }
         let is_damaged = self.installed.as_ref().is_some_and(|(_, rules)| *rules != kernel.own);
         let is_current = !is_damaged && self.installed.as_ref().is_some_and(|(installed, _)| *installed == inputs);
-        self.kernel = Some(if is_current { kernel } else { self.apply(inputs)? });
+        let guarded = inputs.select_guarded(&self.wishes);
+        let applied = if is_current { Ok(kernel) } else { self.apply(inputs) };
+        // After the rules, so that a new port or instance loses no SYN.
+        self.update_guard(guarded);
+        self.kernel = Some(applied?);
         if is_damaged {
             tracing::warn!("another program has changed or deleted the iptables rules of the proxy; they are restored");
             self.status.repairs += 1;
@@ -219,6 +230,28 @@ impl<'a> Watcher<'a> {
         self.status.open_ports = declared.filter(|_| is_listening).map(|declared| declared.open_ports.clone());
         self.scan_connections();
         wishes
+    }
+
+    /// The guard ends with its process, so a single installation has none.
+    fn update_guard(&mut self, traffic: DeclaredTraffic) {
+        let is_current = self.guarded.as_ref().is_some_and(|(previous, time)| {
+            *previous == traffic && (self.status.guard_problem.is_none() || time.elapsed() < GUARD_RETRY_PAUSE)
+        });
+        if is_current || self.status.watcher.is_none() {
+            return;
+        }
+        let excluded_ports: Vec<_> = self.proxy.flags.exclude_outbound_ports.iter().map(|port| port.get()).collect();
+        let problem = self.guard.update(&traffic, self.user.uid.as_raw(), &excluded_ports).err().map(|error| {
+            format!(
+                "a firewall that deletes the iptables rules opens the application until their repair; preventing that needs \
+                 Linux 5.13 or later with the module nft_socket ({error})"
+            )
+        });
+        if let Some(problem) = problem.as_ref().filter(|_| self.status.guard_problem.is_none()) {
+            tracing::warn!("{problem}");
+        }
+        self.status.guard_problem = problem;
+        self.guarded = Some((traffic, Instant::now()));
     }
 
     /// Installs the rules, and returns what the kernel has then.

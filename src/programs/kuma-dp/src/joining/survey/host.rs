@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
-use iptables::KernelRules;
+use iptables::{KernelRules, RuleGuard};
 use nix::unistd::User;
 use server::interfaces::host_addresses;
 use server::socket_table::{SocketEntry, list_listeners};
@@ -179,8 +179,8 @@ impl HostSurvey {
         let has_input_rules = rules.contains(":INPUT DROP") || rules.lines().any(|line| line.starts_with("-A INPUT "));
         let chains = run_program(Command::new("nft").args(["list", "chains"])).unwrap_or_default();
         // The chains of iptables are in nftables too, with these names.
-        let has_nft_input =
-            chains.split("chain ").any(|chain| !chain.starts_with("INPUT ") && chain.contains("hook input"));
+        let is_other = |chain: &&str| !chain.starts_with("INPUT ") && !chain.starts_with(RuleGuard::CHAIN_PREFIX);
+        let has_nft_input = chains.split("chain ").filter(is_other).any(|chain| chain.contains("hook input"));
         [
             ("ufw", rules.contains("-A ufw-")),
             ("firewalld", Path::new("/run/firewalld").exists() && (has_nft_input || has_input_rules)),
