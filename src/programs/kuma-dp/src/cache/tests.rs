@@ -182,3 +182,26 @@ async fn a_file_does_not_outlive_a_partial_change() {
         test_support::eventually("the file is deleted", async || !path.exists()).await.unwrap();
     }
 }
+
+/// A cache in a new work directory, with these bytes.
+fn place_file(bytes: &[u8]) -> (tempfile::TempDir, CacheFile) {
+    let directory = tempfile::tempdir().unwrap();
+    let file = CacheFile::new(directory.path());
+    private_files::create_dir(file.path().parent().unwrap()).unwrap();
+    std::fs::write(file.path(), bytes).unwrap();
+    (directory, file)
+}
+
+#[test]
+fn the_cache_of_release_0_3_is_replayed() {
+    let (_directory, file) = place_file(include_bytes!("../../tests/releases/0.3.0/config.gz"));
+    let content = file.read().unwrap().unwrap();
+    let CacheManifest { origin, .. } = serde_json::from_slice(&content.manifest).unwrap();
+    let (bootstrap, expiry) = origin.check(&content, Timestamp::MIN).unwrap();
+    assert_eq!(bootstrap.value["node"]["id"], "default.web-1");
+    assert_eq!(bootstrap.dataplane_address, "198.51.100.1");
+    assert!(expiry.is_some());
+    let request = DiscoveryRequest { type_url: LISTENERS.to_owned(), ..Default::default() };
+    let listeners = ids(&CacheReplay::new(content.types).answer(&request)[0].resources);
+    assert!(listeners.contains("self_inbound_dp_8081"), "{listeners}");
+}

@@ -381,3 +381,36 @@ pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
     let damaged = || format!("{} is damaged; run `kuma-dp leave --force`, and join again", path.display());
     read(path)?.map(|bytes| serde_json::from_slice(&bytes).with_context(damaged)).transpose()
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    const RELEASE_0_3: &str = include_str!("../../tests/releases/0.3.0/proxy.json");
+
+    fn place_settings(text: &str) -> (tempfile::TempDir, StateDir) {
+        let directory = tempfile::tempdir().unwrap();
+        let state = StateDir { path: directory.path().to_owned() };
+        std::fs::write(state.path.join(SETTINGS), text).unwrap();
+        (directory, state)
+    }
+
+    /// Whether `new` has each field of `old`, with the same value.
+    fn includes(new: &Value, old: &Value) -> bool {
+        old.as_object().map_or(new == old, |fields| fields.iter().all(|(key, value)| includes(&new[key], value)))
+    }
+
+    #[test]
+    fn the_settings_of_release_0_3_are_read_and_written_in_a_form_that_it_reads() {
+        let (_directory, state) = place_settings(RELEASE_0_3);
+        let proxy = state.proxy().unwrap().unwrap();
+        assert!(proxy.redirects_declared());
+        assert_eq!(LocalDataplane::build(&proxy, None).unwrap().list_declared_ports(), [8081].into());
+
+        state.save_proxy(&proxy).unwrap();
+        let written: Value = read_json(&state.path.join(SETTINGS)).unwrap().unwrap();
+        assert!(includes(&written, &serde_json::from_str(RELEASE_0_3).unwrap()), "{written}");
+    }
+}
