@@ -10,7 +10,7 @@ use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::file::CacheContent;
+use super::file::{CacheContent, FORMAT_VERSION};
 use super::messages::{SECRETS, identity_expiry};
 use crate::bootstrap::Bootstrap;
 use crate::control_plane::addresses;
@@ -43,6 +43,11 @@ pub(super) struct CacheOrigin {
 pub(super) enum UnusableCache {
     #[error("it is damaged: {0}")]
     Damaged(#[from] std::io::Error),
+    #[error(
+        "it was written by a newer kuma-dp, in format {0} instead of {FORMAT_VERSION}; install that release to start without a \
+         control plane"
+    )]
+    Newer(u32),
     #[error("it was written for another {0}")]
     Foreign(String),
     #[error("its certificate expired at {0}")]
@@ -56,6 +61,9 @@ impl CacheOrigin {
         content: &CacheContent,
         now: Timestamp,
     ) -> Result<(Bootstrap, Option<Timestamp>), UnusableCache> {
+        if content.version > FORMAT_VERSION {
+            return Err(UnusableCache::Newer(content.version));
+        }
         let CacheManifest { origin, bootstrap } =
             serde_json::from_slice(&content.manifest).map_err(std::io::Error::from)?;
         let is_same = |what: &str, value: &Value| match origin.settings.get(what) {

@@ -1,5 +1,6 @@
 //! What is recorded, replayed, written and refused.
 
+use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use prost::Message;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use super::file::{CacheContent, CacheFile, Section, TypeResources};
+use super::file::{CacheContent, CacheFile, FORMAT_VERSION, Section, TypeResources};
 use super::messages::{CLUSTERS, ENDPOINTS, Fields, LISTENERS, ResourceId, SECRETS};
 use super::origin::{CacheManifest, CacheOrigin, OriginSource};
 use super::recorder::{RecordedChange, SaveUrgency};
@@ -142,7 +143,8 @@ fn a_foreign_or_expired_cache_is_refused() {
         let chain = Fields { first: within(certificate.clone().into_bytes()), ..Fields::default() };
         let accepted = vec![within(within(within(chain.encode_to_vec()))).into()];
         let types = vec![TypeResources { type_url: SECRETS.to_owned(), accepted, unconfirmed: Vec::new() }];
-        let checked = own.check(&CacheContent { types, manifest: manifest(origin("web", "cp,cp2", &ca)) }, now);
+        let content = CacheContent { types, manifest: manifest(origin("web", "cp,cp2", &ca)), version: FORMAT_VERSION };
+        let checked = own.check(&content, now);
         let outcome = checked.map_or_else(|why| why.to_string(), |_| "usable".to_owned());
         assert!(outcome.contains(expected), "{expected}: {outcome}");
     }
@@ -204,4 +206,27 @@ fn the_cache_of_release_0_3_is_replayed() {
     let request = DiscoveryRequest { type_url: LISTENERS.to_owned(), ..Default::default() };
     let listeners = ids(&CacheReplay::new(content.types).answer(&request)[0].resources);
     assert!(listeners.contains("self_inbound_dp_8081"), "{listeners}");
+}
+
+#[test]
+fn a_cache_of_a_newer_format_is_named_and_kept() {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    // Field 1 has another type, and the version is 2.
+    encoder.write_all(&[1 << 3, 7, 3 << 3, 2]).unwrap();
+    let newer = encoder.finish().unwrap();
+    let own = origin("web", "cp", "");
+    for deletes_first in [false, true] {
+        let (_directory, file) = place_file(&newer);
+        let why = own.check(&file.read().unwrap().unwrap(), Timestamp::MIN).unwrap_err().to_string();
+        assert!(why.contains("written by a newer kuma-dp, in format 2"), "{why}");
+        assert_eq!(std::fs::read(file.path()).unwrap(), newer);
+        if deletes_first {
+            file.delete().unwrap();
+        }
+        for _ in 0..2 {
+            file.write(&[], manifest(own.clone())).unwrap();
+        }
+        assert_eq!(file.read().unwrap().unwrap().version, FORMAT_VERSION);
+        assert_eq!(std::fs::read(file.path().with_file_name("config.newer.gz")).unwrap(), newer);
+    }
 }

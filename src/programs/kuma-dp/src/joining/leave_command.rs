@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 
 use super::proxy::JoinedProxy;
 use super::rules::watcher;
-use super::state::StateDir;
+use super::state::{NewerSettings, StateDir};
 use super::systemd::{SystemdUnit, WatcherUnit};
 use super::{account, agent};
 use crate::settings::join_flags::LeaveFlags;
@@ -22,7 +22,7 @@ pub(crate) async fn run(flags: &LeaveFlags) -> Result<()> {
     let state = StateDir::open(flags.state.state_dir.as_deref())?;
     let _lock = state.lock_setup()?;
     let proxy = match state.proxy() {
-        Err(_) if flags.force => {
+        Err(error) if flags.force && !error.is::<NewerSettings>() => {
             eprintln!(
                 "Warning: the settings are damaged; `kumactl uninstall transparent-proxy` removes iptables rules."
             );

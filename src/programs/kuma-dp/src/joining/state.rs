@@ -18,6 +18,7 @@ use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, User, geteuid};
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use super::proxy::JoinedProxy;
 use super::service::{DataplaneFile, LocalDataplane};
@@ -30,6 +31,8 @@ pub(super) const INCOMPLETE: &str = "the join was not completed: run `kuma-dp jo
 
 const DIRECTORY_OF_ROOT: &str = "/var/lib/kuma-dp";
 const SETTINGS: &str = "proxy.json";
+/// The format of the settings. It increases with each change that an older program would misread.
+const SETTINGS_VERSION: u32 = 1;
 /// The state of the iptables rules.
 const RULES_STATUS: &str = "rules.json";
 /// Locked while the watcher of the iptables rules runs.
@@ -50,6 +53,32 @@ const FILE_LEN_MAX: usize = 16 << 20;
 /// Three times the default drain time, as in systemd. After it, a command fails and names the process.
 const STOP_TIMEOUT: Duration = Duration::from_secs(90);
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The settings have a format that this program does not know.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{} was written by a newer kuma-dp, in format {version} instead of {SETTINGS_VERSION}, and is unchanged. Install that \
+     release again; to use this one, run `kuma-dp leave` with the newer one first",
+    .path.display()
+)]
+pub(super) struct NewerSettings {
+    path: PathBuf,
+    version: u32,
+}
+
+/// The part of the settings that all formats have.
+#[derive(Deserialize)]
+struct SettingsHeader {
+    /// Release 0.3.0 writes version 1 without this field.
+    version: Option<u32>,
+}
+
+#[derive(Serialize)]
+struct VersionedSettings<'a> {
+    version: u32,
+    #[serde(flatten)]
+    proxy: &'a JoinedProxy,
+}
 
 /// A state directory that other users cannot change.
 #[derive(Clone, Debug)]
@@ -194,8 +223,16 @@ impl StateDir {
         }
     }
 
+    /// # Errors
+    /// If the settings are damaged, or are [`NewerSettings`].
     pub(super) fn proxy(&self) -> Result<Option<JoinedProxy>> {
-        read_json(&self.path.join(SETTINGS))
+        let path = self.path.join(SETTINGS);
+        match read_json(&path)? {
+            Some(SettingsHeader { version: Some(version) }) if version > SETTINGS_VERSION => {
+                Err(NewerSettings { path, version }.into())
+            }
+            _ => read_json(&path),
+        }
     }
 
     /// The last Dataplane file with which the proxy has run. Root must read it as the user of the proxy.
@@ -205,7 +242,8 @@ impl StateDir {
     }
 
     pub(super) fn save_proxy(&self, proxy: &JoinedProxy) -> Result<()> {
-        write_public(&self.path.join(SETTINGS), &serde_json::to_vec_pretty(proxy)?)
+        let settings = VersionedSettings { version: SETTINGS_VERSION, proxy };
+        write_public(&self.path.join(SETTINGS), &serde_json::to_vec_pretty(&settings)?)
     }
 
     /// Replaces the ports in the request of the previous proxy. Root must do this as the user of the proxy.
@@ -412,5 +450,7 @@ mod tests {
         state.save_proxy(&proxy).unwrap();
         let written: Value = read_json(&state.path.join(SETTINGS)).unwrap().unwrap();
         assert!(includes(&written, &serde_json::from_str(RELEASE_0_3).unwrap()), "{written}");
+        assert_eq!(written["version"], SETTINGS_VERSION);
+        assert_eq!(state.proxy().unwrap(), Some(proxy));
     }
 }

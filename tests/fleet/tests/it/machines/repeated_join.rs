@@ -30,3 +30,19 @@ fn a_join_with_only_a_new_label_keeps_the_application_protected() {
     until("the port has left the mesh", is_open);
     assert_eq!(read_dataplane()["labels"]["version"], "v2");
 }
+
+#[test]
+fn no_command_uses_or_changes_the_settings_of_a_newer_release() {
+    let Some(fleet) = Fleet::new() else { return };
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
+    let web = token(&cp, "--workload web");
+    join(&vm, &web, "");
+    vm.stop("dp");
+    let newer = vm.read("lib/kuma-dp/proxy.json").replace(r#""version": 1"#, r#""version": 2"#);
+    vm.write("lib/kuma-dp/proxy.json", &newer);
+    for command in [&format!("join {web} --unset all"), "run --state-dir /var/lib/kuma-dp", "leave --force"] {
+        assert_refused(&vm, &format!("kuma-dp {command}"), "written by a newer kuma-dp, in format 2");
+        assert_eq!(vm.read("lib/kuma-dp/proxy.json"), newer);
+    }
+}
