@@ -17,6 +17,7 @@ use super::proxy::{JoinedProxy, RedirectMode, local};
 use super::requests;
 use super::service::LocalDataplane;
 use super::state::{StateDir, read_json};
+use super::survey::resolver;
 use crate::envoy::admin::{AdminAddress, AdminClient};
 use crate::health::readiness::bind_address;
 use crate::redirection::RulesStatus;
@@ -108,6 +109,7 @@ pub(super) async fn when_ready(state: &StateDir, plan: &JoinPlan, timeout: Durat
     if proxy.flags.transparent_proxy {
         let status = RulesStatus::read(&state.rules_status_file()).unwrap_or_default();
         describe_redirection(proxy, &status);
+        limits.extend(resolver::find_problem());
         if envoy.is_strict {
             line("mTLS", "strict, so callers that have not joined are refused");
             let clients = join_all(&status.direct_clients);

@@ -2,7 +2,7 @@
 
 use fleet::{Fleet, until};
 
-use super::{SERVER, join, standalone, token};
+use super::{SERVER, TRANSPARENT, join, share_programs, standalone, token};
 
 #[test]
 fn a_ready_proxy_is_in_service_unless_its_application_is_missing() {
@@ -24,4 +24,16 @@ fn a_ready_proxy_is_in_service_unless_its_application_is_missing() {
     println!("ready after {:?}", until("the proxy is ready", || vm.is_ready()));
     assert!(is_in_service());
     vm.sh("curl -f 127.0.0.1:9902/in-service");
+}
+
+#[test]
+fn join_says_that_names_do_not_resolve_if_applications_ask_systemd_resolved() {
+    let Some(fleet) = Fleet::new() else { return };
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
+    vm.sh("sed -i 's/^hosts:.*/hosts: files resolve dns/' /etc/nsswitch.conf
+        mkdir -p /run/systemd/resolve; touch /run/systemd/resolve/io.systemd.Resolve");
+    share_programs(&vm);
+    let report = join(&vm, &token(&cp, "--workload web"), TRANSPARENT);
+    assert!(report.contains("Ready, but names of the mesh do not resolve"), "{report}");
 }
