@@ -56,7 +56,8 @@ pub(crate) struct LogStore {
 }
 
 impl LogStore {
-    /// Opens the log and reads it completely, to verify that every entry is present and readable.
+    /// Opens the log and reads it completely, to verify that every entry is present and readable. Then syncs it, because
+    /// openraft acknowledges the entries that it finds at the start without writing them again.
     ///
     /// # Errors
     /// Returns the errors of the [`LogBackend`]. The first damaged record is reported as
@@ -103,6 +104,7 @@ impl LogStore {
             return Err(corrupted(format!("log ends at entry {last} in term {term}, but it previously reached {was}")));
         }
         log.read_value::<Option<LogIdRecord>>(COMMITTED)?;
+        log.backend.sync()?;
         log.end.store(last + 1, Ordering::Release);
         Ok(log)
     }

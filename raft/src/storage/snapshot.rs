@@ -54,6 +54,8 @@ impl SnapshotDir {
                 std::fs::remove_file(path)?;
             }
         }
+        // A process may have been killed right after it renamed the snapshot that allows the next purge.
+        sync_dir(&dir)?;
         Ok(Self { dir })
     }
 

@@ -113,7 +113,10 @@ impl Wal {
             reached,
             segment_bytes,
         };
-        log.entries = RwLock::new(log.read_files()?);
+        let entries = log.read_files()?;
+        // What a killed process has written may be only in the page cache.
+        log.unsynced = Mutex::new(Unsynced { files: entries.segments.iter().map(Segment::file).collect(), dir: true });
+        log.entries = RwLock::new(entries);
         Ok(log)
     }
 

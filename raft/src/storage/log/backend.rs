@@ -25,7 +25,7 @@ pub(crate) trait LogBackend: Debug + Send + Sync + 'static {
     /// hint may have an old value from before the last sync. A hint may also be newer than the last surviving log entry.
     fn hint(&self, name: &str, value: &[u8]) -> io::Result<()>;
     fn get(&self, name: &str) -> io::Result<Option<Vec<u8>>>;
-    /// Makes all earlier writes durable.
+    /// Makes all earlier writes durable, also those of a previous process.
     fn sync(&self) -> io::Result<()>;
     /// Makes the latest hints durable, which [`LogBackend::sync`] does not guarantee. Called when nothing has been
     /// written for a while.

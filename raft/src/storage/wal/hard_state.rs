@@ -42,6 +42,7 @@ impl HardState {
     /// # Errors
     /// Returns sled's errors as [`io::Error`], with the kind [`io::ErrorKind::InvalidData`] if a file is damaged.
     pub(super) fn open(dir: &Path) -> io::Result<Self> {
+        remove_unfinished_snapshots(dir)?;
         let db = open_db(dir)?;
         let values = db.open_tree("hard").map_err(io_error)?;
         let file = File::options().read(true).write(true).open(dir.join("db"))?;
@@ -93,6 +94,19 @@ impl HardState {
         self.db.flush().map_err(io_error)?;
         self.file.sync_data()
     }
+}
+
+/// sled writes a snapshot of its page table at each start. If a full disk or a crash interrupts that, sled would later read
+/// the temporary file, and report corruption. The previous snapshot is deleted only after the rename, so nothing is lost.
+fn remove_unfinished_snapshots(dir: &Path) -> io::Result<()> {
+    std::fs::create_dir_all(dir)?;
+    for entry in std::fs::read_dir(dir)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "generating") {
+            std::fs::remove_file(path)?;
+        }
+    }
+    Ok(())
 }
 
 fn open_db(dir: &Path) -> io::Result<Db> {

@@ -10,6 +10,8 @@ use rand::{Rng, SeedableRng};
 use tempfile::TempDir;
 
 use super::*;
+use crate::storage::flusher::Flusher;
+use crate::storage::log::LogStore;
 
 fn value(index: u64, bytes: usize) -> (u64, Vec<u8>) {
     (index, (0..bytes).map(|i| (i as u64 * 31 + index) as u8).collect())
@@ -40,6 +42,33 @@ fn filled(count: u64) -> (TempDir, Wal) {
 fn reopened(dir: &TempDir, log: Wal) -> io::Result<Wal> {
     drop(log);
     Wal::with_segments(dir.path(), 1000)
+}
+
+#[test]
+fn a_start_on_a_full_disk_does_not_prevent_the_next_one() {
+    let (dir, log) = filled(3);
+    log.put("name", b"value").unwrap();
+    log.sync().unwrap();
+    drop(reopened(&dir, log).unwrap());
+    let unfinished = dir.path().join("snap.00000000FFFFFFFF.generating");
+    fs::write(&unfinished, b"").unwrap();
+    let log = Wal::open(dir.path()).unwrap();
+    assert_eq!(log.get("name").unwrap().unwrap(), b"value");
+    assert_eq!(indexes(&log), [1, 2, 3]);
+    assert!(!unfinished.exists());
+}
+
+#[test]
+fn opening_the_log_syncs_what_a_killed_process_has_written() {
+    let (dir, log) = filled(30);
+    let log = reopened(&dir, log).unwrap();
+    assert_eq!(log.unsynced().files.len(), files(dir.path()).len());
+
+    let dir = tempfile::tempdir().unwrap();
+    let log = Arc::new(Wal::open(dir.path()).unwrap());
+    assert!(log.unsynced().dir);
+    LogStore::open(Arc::<Wal>::clone(&log), Flusher::to(|_| Ok(()))).unwrap();
+    assert!(!log.unsynced().dir);
 }
 
 #[test]
