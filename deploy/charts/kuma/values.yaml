@@ -213,8 +213,8 @@ controlPlane:
 postgres:
   port: "5432"
   tls:
-    # disable, verifyNone, verifyCa or verifyFull.
-    mode: disable
+    # prefer (TLS if the server offers it), disable, verifyNone, verifyCa or verifyFull.
+    mode: prefer
     disableSSLSNI: false
     # A Secret with the CA of the server in ca.crt.
     caSecretName: ""

@@ -56,7 +56,7 @@ KUMA_MULTIZONE_ZONE_KDS_AUTH_TOKEN_PATH: /var/run/secrets/kuma.io/zone-token/{{ 
 KUMA_MULTIZONE_ZONE_KDS_TLS_SKIP_VERIFY: "true"
 {{- end }}
 {{- if include "kuma.usesPostgres" . }}
-{{ include "kuma.controlPlane.postgresEnv" .Values.postgres }}
+{{ include "kuma.controlPlane.postgresEnv" . }}
 {{- else if include "kuma.usesRaft" . }}
 {{ include "kuma.controlPlane.raftEnv" . }}
 {{- else }}
@@ -66,9 +66,12 @@ KUMA_MULTIZONE_ZONE_KDS_TLS_SKIP_VERIFY: "true"
 
 {{- define "kuma.controlPlane.postgresEnv" -}}
 KUMA_STORE_TYPE: postgres
+{{- $store := index (.Values.controlPlane.config | default "{}" | fromYaml | default dict) "store" | default dict }}
+{{- $configured := index (index $store "postgres" | default dict) "tls" | default dict }}
+{{- with .Values.postgres }}
 KUMA_STORE_POSTGRES_PORT: {{ .port | quote }}
-{{- /* A default must not turn off TLS that controlPlane.config has turned on. */}}
-{{- if ne .tls.mode "disable" }}
+{{- /* A default, also that of Kuma's chart, must not weaken the mode in controlPlane.config. */}}
+{{- if not (and (has .tls.mode (list "prefer" "disable")) (index $configured "mode")) }}
 KUMA_STORE_POSTGRES_TLS_MODE: {{ .tls.mode | quote }}
 {{- end }}
 {{- if .tls.disableSSLSNI }}
@@ -80,6 +83,7 @@ KUMA_STORE_POSTGRES_TLS_CA_PATH: /var/run/secrets/kuma.io/postgres-ca/ca.crt
 {{- if .tls.secretName }}
 KUMA_STORE_POSTGRES_TLS_CERT_PATH: /var/run/secrets/kuma.io/postgres-tls-cert/tls.crt
 KUMA_STORE_POSTGRES_TLS_KEY_PATH: /var/run/secrets/kuma.io/postgres-tls-cert/tls.key
+{{- end }}
 {{- end }}
 {{- end }}
 

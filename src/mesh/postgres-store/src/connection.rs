@@ -56,6 +56,11 @@ impl Connection {
         host: &str,
         wanted: TargetSessionAttrs,
     ) -> Result<Self, PostgresError> {
+        let ssl_mode = match settings.tls {
+            PostgresTls::Disable => SslMode::Disable,
+            PostgresTls::Prefer => SslMode::Prefer,
+            PostgresTls::VerifyNone | PostgresTls::VerifyCa(_) | PostgresTls::VerifyFull(_) => SslMode::Require,
+        };
         let (client, mut socket) = Config::new()
             .host(host)
             .port(settings.port)
@@ -64,7 +69,7 @@ impl Connection {
             .dbname(&settings.database)
             .application_name("kuma-cp")
             .target_session_attrs(wanted)
-            .ssl_mode(if settings.tls == PostgresTls::Disable { SslMode::Disable } else { SslMode::Require })
+            .ssl_mode(ssl_mode)
             .connect(settings.tls_connector()?)
             .await?;
         let (wake, own_process) = (Arc::new(Notify::new()), Arc::new(std::sync::OnceLock::new()));

@@ -42,7 +42,10 @@ impl From<tokio_postgres::Error> for PostgresError {
             let cause = error.source().and_then(|source| source.downcast_ref::<io::Error>()).map(io::Error::kind);
             // This is how rustls reports a failed handshake.
             return match cause {
-                Some(io::ErrorKind::InvalidData) => Self::Setup(format!("{text} (store.postgres.tls)")),
+                Some(io::ErrorKind::InvalidData) => Self::Setup(format!(
+                    "{text}: the server needs TLS 1.2 or later, and a certificate of X.509 version 3 that \
+                     store.postgres.tls accepts; the mode disable connects without TLS"
+                )),
                 _ => Self::Connection(text),
             };
         };

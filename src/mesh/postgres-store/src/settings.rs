@@ -34,6 +34,8 @@ pub struct PostgresSettings {
 pub enum PostgresTls {
     /// No encryption.
     Disable,
+    /// Encryption with any certificate, unless the server has no TLS.
+    Prefer,
     /// Encryption with any certificate.
     VerifyNone,
     /// The certificate must come from one of the CAs.
@@ -46,7 +48,7 @@ impl PostgresSettings {
     /// Reads the files, so each connection uses their current content.
     pub(crate) fn tls_connector(&self) -> Result<MakeRustlsConnect, PostgresError> {
         let trust = match &self.tls {
-            PostgresTls::Disable | PostgresTls::VerifyNone => Trust::InsecureSkipVerify,
+            PostgresTls::Disable | PostgresTls::Prefer | PostgresTls::VerifyNone => Trust::InsecureSkipVerify,
             PostgresTls::VerifyCa(path) => Trust::PemForAnyName(read(path, "caPath")?),
             PostgresTls::VerifyFull(path) => Trust::Pem(read(path, "caPath")?),
         };

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use identity::x509::{Authority, CertificateSubject, Purpose, generate_authority, issue_for_hosts};
 use model::Timestamp;
-use postgres_store::PostgresTls::{Disable, VerifyCa, VerifyFull, VerifyNone};
+use postgres_store::PostgresTls::{Disable, Prefer, VerifyCa, VerifyFull, VerifyNone};
 use postgres_store::{PostgresError, PostgresSettings, read_rows};
 
 use crate::fixture::migrated;
@@ -16,6 +16,7 @@ async fn each_mode_checks_what_it_promises() -> Result<()> {
     let (server, settings) = migrated().await?;
     let without_tls = read_rows(&PostgresSettings { tls: VerifyNone, ..settings.clone() }).await;
     assert!(without_tls.is_err(), "there is no fallback to plaintext");
+    read_rows(&PostgresSettings { tls: Prefer, ..settings.clone() }).await?;
 
     let new_ca = || generate_authority(CertificateSubject::Named("test"), Timestamp::now());
     let authority = new_ca()?;
@@ -31,6 +32,7 @@ async fn each_mode_checks_what_it_promises() -> Result<()> {
 
     for (tls, hosts, has_certificate, connects) in [
         (Disable, "localhost", true, false),
+        (Prefer, "127.0.0.1", true, true),
         (VerifyNone, "127.0.0.1", true, true),
         (VerifyNone, "127.0.0.1", false, false),
         (VerifyCa(ca.clone()), "127.0.0.1", true, true),

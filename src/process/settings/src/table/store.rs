@@ -64,13 +64,13 @@ settings! {
     POSTGRES_MAX_OPEN_CONNECTIONS: u32 = 50, "store.postgres.maxOpenConnections", "STORE_POSTGRES_MAX_OPEN_CONNECTIONS";
     POSTGRES_MAX_IDLE_CONNECTIONS: u32 = 50, "store.postgres.maxIdleConnections", "STORE_POSTGRES_MAX_IDLE_CONNECTIONS";
     POSTGRES_MAX_LIST_QUERY_ELEMENTS: u32 = 0, "store.postgres.maxListQueryElements", "STORE_POSTGRES_MAX_LIST_QUERY_ELEMENTS";
-    /// `disable`, `verifyNone` (only encrypts), `verifyCa` (also checks the CA) or `verifyFull` (also checks the host name).
-    POSTGRES_TLS_MODE: str = "disable", "store.postgres.tls.mode", "STORE_POSTGRES_TLS_MODE";
-    /// PEM file with a client certificate. It is read for each new connection.
+    /// `prefer` (encrypts if the server offers TLS), `disable`, `verifyNone` (always encrypts), `verifyCa` (also checks the CA) or `verifyFull` (also checks the host name).
+    POSTGRES_TLS_MODE: str = "prefer", "store.postgres.tls.mode", "STORE_POSTGRES_TLS_MODE";
+    /// PEM file with a client certificate. It is read for each new connection. With it, `prefer` works like `verifyNone`.
     POSTGRES_TLS_CERT_PATH: str = "", "store.postgres.tls.certPath", "STORE_POSTGRES_TLS_CERT_PATH";
     /// PEM file with the key of the client certificate.
     POSTGRES_TLS_KEY_PATH: str = "", "store.postgres.tls.keyPath", "STORE_POSTGRES_TLS_KEY_PATH";
-    /// PEM file with the CAs of the server. With it, `verifyNone` works like `verifyCa`.
+    /// PEM file with the CAs of the server. With it, `prefer` and `verifyNone` work like `verifyCa`.
     POSTGRES_TLS_CA_PATH: str = "", "store.postgres.tls.caPath", "STORE_POSTGRES_TLS_CA_PATH";
     /// Do not send the host name in the TLS handshake.
     POSTGRES_TLS_DISABLE_SSL_SNI: bool = false, "store.postgres.tls.disableSSLSNI", "STORE_POSTGRES_TLS_DISABLE_SSLSNI";

@@ -18,9 +18,10 @@ pub(crate) fn postgres(tree: &SettingsTree) -> Result<PostgresSettings, Settings
     let path = |key: Setting<str>| text(key).map(PathBuf::from);
     let tls = match (tree.get(keys::POSTGRES_TLS_MODE), path(keys::POSTGRES_TLS_CA_PATH)) {
         ("disable", _) => PostgresTls::Disable,
-        ("verifyNone", None) => PostgresTls::VerifyNone,
-        // As in PostgreSQL's own clients, a configured CA is always checked.
-        ("verifyNone" | "verifyCa", Some(ca)) => PostgresTls::VerifyCa(ca),
+        ("prefer", None) if path(keys::POSTGRES_TLS_CERT_PATH).is_none() => PostgresTls::Prefer,
+        ("prefer" | "verifyNone", None) => PostgresTls::VerifyNone,
+        // A configured CA is always checked.
+        ("prefer" | "verifyNone" | "verifyCa", Some(ca)) => PostgresTls::VerifyCa(ca),
         ("verifyFull", Some(ca)) => PostgresTls::VerifyFull(ca),
         ("verifyCa" | "verifyFull", None) => {
             return Err(invalid(&keys::POSTGRES_TLS_CA_PATH, "this tls.mode needs the CA of the server"));
@@ -28,7 +29,7 @@ pub(crate) fn postgres(tree: &SettingsTree) -> Result<PostgresSettings, Settings
         (other, _) => {
             return Err(invalid(
                 &keys::POSTGRES_TLS_MODE,
-                &format!("expected disable, verifyNone, verifyCa or verifyFull, got {other:?}"),
+                &format!("expected prefer, disable, verifyNone, verifyCa or verifyFull, got {other:?}"),
             ));
         }
     };
@@ -53,4 +54,26 @@ pub(crate) fn postgres(tree: &SettingsTree) -> Result<PostgresSettings, Settings
         sends_sni: !tree.get(keys::POSTGRES_TLS_DISABLE_SSL_SNI),
         tolerates_newer_schema: tree.get(keys::POSTGRES_TOLERATE_NEWER_DB_VERSIONS),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::load;
+
+    #[test]
+    fn tls_is_used_by_default_and_required_when_files_are_named() {
+        for (variables, expected) in [
+            (&[][..], PostgresTls::Prefer),
+            (&[("CA_PATH", "ca")], PostgresTls::VerifyCa("ca".into())),
+            (&[("CERT_PATH", "certificate"), ("KEY_PATH", "key")], PostgresTls::VerifyNone),
+            (&[("MODE", "disable")], PostgresTls::Disable),
+        ] {
+            let variable = |name: &str| {
+                let name = name.strip_prefix("KUMA_STORE_POSTGRES_TLS_")?;
+                variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned())
+            };
+            assert_eq!(postgres(&load(None, &variable).unwrap().settings.tree).unwrap().tls, expected);
+        }
+    }
 }

@@ -117,6 +117,25 @@ fn values_add_what_they_ask_for() {
     }
 }
 
+#[test]
+fn the_tls_mode_of_postgres_applies_unless_it_would_weaken_the_configuration() {
+    let config = "controlPlane.config=store:\n  postgres:\n    tls:\n      mode: verifyNone";
+    for (values, expected) in [
+        (&[][..], Some("prefer")),
+        (&["postgres.tls.mode=disable"], Some("disable")),
+        (&[config], None),
+        (&[config, "postgres.tls.mode=disable"], None),
+    ] {
+        let postgres = "controlPlane.environment=universal,controlPlane.envVars.KUMA_STORE_POSTGRES_HOST=db";
+        let args: Vec<_> = [postgres].iter().chain(values).flat_map(|value| ["--set", *value]).collect();
+        let manifests = render(&args).unwrap();
+        let pod = &named(&manifests, "Deployment", "kuma-control-plane")["spec"]["template"]["spec"];
+        let variables = pod["containers"][0]["env"].as_array().unwrap();
+        let mode = variables.iter().find(|variable| variable["name"] == "KUMA_STORE_POSTGRES_TLS_MODE");
+        assert_eq!(mode.and_then(|variable| variable["value"].as_str()), expected, "{values:?}");
+    }
+}
+
 /// The control plane reads resources of all namespaces. One that nobody checked could say that it is another's.
 #[test]
 fn resources_are_checked_in_all_namespaces() {
