@@ -141,6 +141,8 @@ impl Session<'_> {
             // A restored database may have an older term than the tasks of this process.
             if lease == Ok(Lease::Free) || !self.leads_in(&head) {
                 head.term = head.term.max(self.shared.leadership.borrow().term) + 1;
+                // The previous leader may have run release 0.3.
+                self.tables.sweep_log().await?;
             }
             self.tables.hold_lease(&head, self.own).await?;
         }
@@ -173,6 +175,9 @@ impl Session<'_> {
         let replaced = || PostgresError::Failed("another program has changed the database".to_owned());
         let (newest, _, mirror) = self.tables.load(self.known()).await?.ok_or_else(replaced)?;
         tracing::info!(resources = mirror.state.len(), revision = newest.revision, "read the whole database");
+        if self.known() == 0 {
+            self.tables.sweep_log().await?;
+        }
         self.publish(&newest, mirror, leads && newest.term == head.term);
         Ok(())
     }

@@ -11,6 +11,7 @@ use tokio_postgres::Statement;
 use crate::connection::Connection;
 use crate::error::PostgresError;
 use crate::head::{Head, LEASE_DURATION};
+use crate::log_secrets;
 use crate::mirror::{Mirror, RowChanges};
 use crate::row::{self, ResourceRow, row_key};
 use crate::schema;
@@ -57,6 +58,7 @@ pub(crate) struct Tables {
     upsert: Statement,
     delete: Statement,
     append: Statement,
+    delete_entries: Statement,
     hold_lease: Statement,
 }
 
@@ -88,6 +90,7 @@ impl Tables {
             upsert: connection.prepare(UPSERT).await?,
             delete: connection.prepare(DELETE).await?,
             append: connection.prepare(&append).await?,
+            delete_entries: connection.prepare(log_secrets::DELETE_ENTRIES).await?,
             hold_lease: connection.prepare(HOLD_LEASE).await?,
             connection,
         })
@@ -119,15 +122,24 @@ impl Tables {
         let rows = RowChanges::from_batches(batches);
         let (written, deleted) = (to_string(&rows.written)?, to_string(&rows.deleted)?);
         let before = first.revision.0.cast_signed() - 1;
-        let (upsert, delete, append, commit) = futures::join!(
+        let outdated = log_secrets::list_outdated_entries(batches);
+        let delete_entries = async {
+            if outdated.is_empty() {
+                return Ok(Vec::new());
+            }
+            connection.query(&self.delete_entries, &[&outdated]).await
+        };
+        let (upsert, delete, append, delete_entries, commit) = futures::join!(
             // First, so that a row with a new owner is not deleted together with its former one.
             async { connection.query(&self.upsert, &[&written]).await },
             async { connection.query(&self.delete, &[&deleted]).await },
             async { connection.query(&self.append, &[&before, &entries]).await },
+            // After the append, because a secret may be written and deleted in these batches.
+            delete_entries,
             // After an error, this rolls back.
             connection.run("COMMIT"),
         );
-        upsert.and(delete).and(append).and(commit)
+        upsert.and(delete).and(append).and(delete_entries).and(commit)
     }
 
     /// Does the same as [`Tables::read`], and reads the whole table without blocking writers; `None` if a reset is needed first.
@@ -144,6 +156,11 @@ impl Tables {
         let (head, rows) = (head.clone(), row::select(&self.connection, "store_meta").await?);
         let loaded = tokio::task::spawn_blocking(move || Mirror::load(&head, rows)).await;
         loaded.map_err(|error| PostgresError::Failed(error.to_string()))?
+    }
+
+    /// Deletes the entries of the log that may have a secret.
+    pub(crate) async fn sweep_log(&self) -> Result<(), PostgresError> {
+        self.connection.run(log_secrets::SWEEP).await
     }
 
     /// Sets [`Head::has_moved`].

@@ -7,7 +7,7 @@ use model::{Key, Labels, Timestamp};
 use postgres_store::{PostgresSettings, import, migrate, read_rows};
 use sandbox::Postgres;
 use store::{CommitError, State, Store, Txn};
-use store_conformance::fixture::{canonical, commit, config, global, number, number_in, put, stored, text};
+use store_conformance::fixture::{canonical, commit, config, global, number, number_in, put, secret, stored, text};
 use test_support::eventually;
 
 use crate::fixture::{agree, migrated, open, settings};
@@ -55,6 +55,32 @@ async fn kuma_and_this_store_take_turns() -> Result<()> {
     assert_eq!(store.ignored(), []);
     assert_eq!(server.sql("SELECT name FROM resources WHERE mesh = 'default'").await?, "old");
     Ok(())
+}
+
+#[tokio::test]
+async fn the_database_keeps_no_value_of_a_replaced_or_deleted_secret() -> Result<()> {
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
+    let (server, settings) = migrated().await?;
+    let writer = open(&settings).await?;
+    let follower = open(&settings).await?;
+    let write = |name: &str, value: &str| put(secret("m", name), text(value));
+    commit(&writer, write("replaced", "Replaced").put(secret("m", "kept"), Labels::new(), text("KeptKept"))).await;
+    commit(&follower, write("replaced", "Current0")).await;
+    commit(&writer, put(config("owner"), number(1))).await;
+    commit(&writer, Txn::new().put_owned(global("owned"), Labels::new(), text("Cascaded"), config("owner"))).await;
+    commit(&writer, Txn::new().delete(config("owner"))).await;
+    // Both are in one SQL transaction.
+    tokio::join!(
+        biased;
+        commit(&writer, write("brief", "Fleeting")),
+        commit(&writer, Txn::new().delete(secret("m", "brief")))
+    );
+    let dump = server.run("pg_dump", &[]).await?;
+    let found = ["Replaced", "Cascaded", "Fleeting", "KeptKept", "Current0"].map(|value| dump.contains(value));
+    assert_eq!(found, [false, false, false, true, true]);
+    agree(&settings, &[&writer, &follower]).await
 }
 
 #[tokio::test]
