@@ -75,8 +75,9 @@ mod storage;
 mod store;
 
 pub use crate::store::RaftStore;
+pub use admin::backup_file::BackupLosses;
 pub use admin::membership_change::ChangeError;
-pub use admin::offline_recovery::{import, recover_alone, restore};
+pub use admin::offline_recovery::{RestoredDirectory, import, recover_alone, restore};
 pub use admin::restore::{RestoreError, Restored};
 pub use errors::{BackupError, OpenError};
 pub use format::raft_types::ReplicaId;

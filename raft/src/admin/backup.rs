@@ -6,11 +6,9 @@ use std::path::PathBuf;
 use store::{Revision, State, Store};
 
 use crate::RaftStore;
+use crate::admin::backup_file;
 use crate::errors::{BackupError, OpenError};
-use crate::format::raft_types::SnapshotMeta;
-use crate::format::snapshot_file::SnapshotFile;
 use crate::open::blocking;
-use crate::storage::snapshot;
 
 impl RaftStore {
     /// Writes all resources to a file, from a state that includes every acknowledged write. Secrets in the backup are
@@ -23,8 +21,7 @@ impl RaftStore {
         let path = path.into();
         let keys = self.keys();
         let work = move || {
-            let meta = SnapshotMeta { snapshot_id: "backup".to_owned(), ..SnapshotMeta::default() };
-            snapshot::write_file(&path, &meta, &state, &keys)?;
+            backup_file::write(&path, &state, &keys)?;
             Ok(state.revision())
         };
         tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
@@ -38,11 +35,6 @@ impl RaftStore {
         let path = path.into();
         let keys = self.keys();
         let dir = self.dir().path().to_owned();
-        blocking(move || {
-            let failed = |error| OpenError::from_io(&dir, &path, error);
-            let file = SnapshotFile::open(&path).map_err(failed)?;
-            Ok(snapshot::read(&file, &keys).map_err(failed)?.state)
-        })
-        .await
+        blocking(move || backup_file::read(&path, &keys).map_err(|error| OpenError::from_io(&dir, &path, error))).await
     }
 }

@@ -8,32 +8,40 @@ use openraft::RaftLogReader;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use store::{Revision, State, Txn};
 
+use crate::admin::backup_file::{self, BackupLosses};
 use crate::errors::OpenError;
 use crate::format::raft_types::{LogId, Membership, Replica, ReplicaId, SnapshotMeta, Vote, log_id};
 use crate::format::record::LogIdRecord;
-use crate::format::snapshot_file::SnapshotFile;
 use crate::open::{GroupEntry, OpenedDir, blocking, read_disk};
-use crate::security::key_check::load_matching_keys;
+use crate::security::key_check::{load_keys, load_matching_keys};
 use crate::security::trust::Pki;
 use crate::settings::RaftSettings;
 use crate::storage::data_dir::{DataDir, random_id};
-use crate::storage::snapshot;
 
 /// A restore advances the revision counter by at least this much. Writes made after the backup are lost, but clients may
 /// still remember their revisions and resource versions. The gap keeps the restored group from reusing those numbers.
 const REVISIONS_SKIPPED: u64 = 1 << 24;
 
-/// Creates a data directory from a backup. The result is a single-replica group that other replicas can join. The key file
-/// must exist, either at `settings.key_file` or as `cluster.keys` in the directory. `amend` receives the backup's state and
-/// returns a transaction that is applied on top of that state.
+/// The result of [`restore`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RestoredDirectory {
+    /// The first revision of the new group.
+    pub revision: Revision,
+    /// `None` if the backup was read with its key.
+    pub losses: Option<BackupLosses>,
+}
+
+/// Creates a data directory from a backup. The result is a single-replica group that other replicas can join. If there is
+/// neither `settings.key_file` nor `cluster.keys` in the directory, the secrets are left out, and a new key is generated.
+/// `amend` receives what was read, and returns a transaction that is applied on top of that state.
 ///
 /// # Errors
-/// If the directory is in use or not new, the key is missing, or the backup cannot be read.
+/// If the directory is in use or not new, the key file is that of another group, or the backup cannot be read.
 pub async fn restore(
     settings: &RaftSettings,
     backup: &Path,
-    amend: impl FnOnce(&State) -> Txn + Send + 'static,
-) -> Result<Revision, OpenError> {
+    amend: impl FnOnce(&State, Option<&BackupLosses>) -> Txn + Send + 'static,
+) -> Result<RestoredDirectory, OpenError> {
     let data_dir = settings.data_dir.clone();
     let key_file = settings.key_file.clone();
     let backup = backup.to_owned();
@@ -45,24 +53,40 @@ pub async fn restore(
                 data_dir.display()
             )));
         }
-        let key_path = dir.keys(key_file.as_deref());
-        if !key_path.exists() {
-            let detail = format!("the backup needs the key file {}", key_path.display());
-            return Err(OpenError::KeyLost { path: data_dir, detail });
-        }
-        let failed = |error| OpenError::from_io(&data_dir, &backup, error);
-        let file = SnapshotFile::open(&backup).map_err(failed)?;
-        let keys = crate::open::read_keys(&dir, &key_path, None)?;
-        let contents = snapshot::read(&file, &keys.current()).map_err(failed)?;
+        let (saved, losses) = read_backup(&dir, key_file.as_deref(), &backup)?;
         // Derive the revision from the clock, so that two restores of the same backup do not use the same revisions.
         let by_clock = model::Timestamp::now().as_microsecond().unsigned_abs();
-        let revision = Revision(by_clock.max(contents.state.revision().0 + REVISIONS_SKIPPED));
-        let mut state = State::restore(revision, contents.state.iter().map(|resource| (**resource).clone()));
-        state.apply(&amend(&state), model::Timestamp::now(), 0).map_err(|e| OpenError::Start(e.to_string()))?;
+        let revision = Revision(by_clock.max(saved.revision().0 + REVISIONS_SKIPPED));
+        let mut state = State::restore(revision, saved.iter().map(|resource| (**resource).clone()));
+        let txn = amend(&state, losses.as_ref());
+        state.apply(&txn, model::Timestamp::now(), 0).map_err(|e| OpenError::Start(e.to_string()))?;
         create(dir, key_file.as_deref(), &state)?;
-        Ok(state.revision())
+        Ok(RestoredDirectory { revision: state.revision(), losses })
     })
     .await
+}
+
+/// A key file that is configured, or that exists, must fit: a wrong path or copy is more likely than a lost key.
+fn read_backup(
+    dir: &DataDir,
+    key_file: Option<&Path>,
+    backup: &Path,
+) -> Result<(State, Option<BackupLosses>), OpenError> {
+    let failed = |error| OpenError::from_io(dir.path(), backup, error);
+    let file = dir.keys(key_file);
+    let remedy = if key_file.is_some() { "remove the setting" } else { "move it away" };
+    let unusable = |problem: &str| OpenError::KeyUnusable {
+        file: file.clone(),
+        detail: format!("{problem}: use the keys of this backup, or {remedy} to restore everything but the Secrets"),
+    };
+    match load_keys(&file)? {
+        None if key_file.is_some() => Err(unusable("is missing")),
+        None => backup_file::read_without_key(backup).map(|(state, losses)| (state, Some(losses))).map_err(failed),
+        Some(keys) => match backup_file::read(backup, &keys.current()).map_err(failed) {
+            Err(OpenError::KeyLost { .. }) => Err(unusable("does not decrypt the backup")),
+            read => Ok((read?, None)),
+        },
+    }
 }
 
 /// Creates a data directory that contains `state`. The result is a single-replica group that other replicas can join. An

@@ -246,19 +246,44 @@ impl ResourceRecord {
     /// Converts a resource into its stored form. The spec and status are encrypted if the resource kind can contain
     /// secrets.
     pub(crate) fn from_resource(resource: &Resource, keys: &Keyring) -> Result<Self, CodecError> {
-        Ok(Self {
+        let record = |spec: &Spec| SpecRecord::from_spec(&resource.key, spec, keys);
+        Ok(Self::new(resource, record(&resource.spec)?, resource.status.as_ref().map(record).transpose()?))
+    }
+
+    /// Converts a resource without encrypting it, whatever its kind. The caller has removed its secrets.
+    pub(crate) fn from_redacted(resource: &Resource) -> Self {
+        let record = |spec: &Spec| SpecRecord::Plain(spec.json().as_bytes().to_vec().into());
+        Self::new(resource, record(&resource.spec), resource.status.as_ref().map(record))
+    }
+
+    fn new(resource: &Resource, spec: SpecRecord, status: Option<SpecRecord>) -> Self {
+        Self {
             key: KeyRecord::from_key(&resource.key),
             labels: pairs(&resource.meta.labels),
             created: resource.meta.creation_time.into(),
             modified: resource.meta.modification_time.into(),
             version: resource.meta.version,
             owner: resource.meta.owner.as_ref().map(KeyRecord::from_key),
-            spec: SpecRecord::from_spec(&resource.key, &resource.spec, keys)?,
-            status: match &resource.status {
-                None => None,
-                Some(status) => Some(SpecRecord::from_spec(&resource.key, status, keys)?),
-            },
-        })
+            spec,
+            status,
+        }
+    }
+
+    pub(crate) fn key(&self) -> Result<Key, CodecError> {
+        self.key.key()
+    }
+
+    /// The ID of the key that has encrypted the resource; `None` if it is not encrypted.
+    pub(crate) fn sealing_key(&self) -> Option<u32> {
+        match &self.spec {
+            SpecRecord::Plain(_) => None,
+            SpecRecord::Sealed(sealed) => Some(sealed.key_id),
+        }
+    }
+
+    /// The same resource with this JSON as its spec, and without a status.
+    pub(crate) fn with_spec(self, json: &str) -> Self {
+        Self { spec: SpecRecord::Plain(json.as_bytes().to_vec().into()), status: None, ..self }
     }
 
     pub(crate) fn resource(self, keys: &Keyring) -> Result<Resource, CodecError> {

@@ -2,7 +2,8 @@
 //!
 //! A file is `magic | frames | xxh3-64 of all preceding bytes`, and a frame is
 //! `length (4 bytes, little endian) | record`. The first record is the header. The remaining records are the resources,
-//! ordered by key. A file is written under a temporary name, synced and renamed, and then its directory is synced. Only
+//! ordered by key. In a backup, unencrypted copies of some of them come first; the later record of a key replaces the
+//! earlier one. A file is written under a temporary name, synced and renamed, and then its directory is synced. Only
 //! then may the log be purged.
 
 use std::io::{self, BufWriter, Write};
@@ -119,11 +120,12 @@ impl SnapshotDir {
     }
 }
 
-/// Writes a snapshot to any path, atomically.
-pub(crate) fn write_file(path: &Path, meta: &SnapshotMeta, state: &State, keys: &Keyring) -> io::Result<()> {
+/// Writes a backup to any path, atomically.
+pub(crate) fn write_backup(path: &Path, copies: &[ResourceRecord], state: &State, keys: &Keyring) -> io::Result<()> {
+    let meta = SnapshotMeta { snapshot_id: "backup".to_owned(), ..SnapshotMeta::default() };
     let temporary = path.with_extension(TEMPORARY);
     let file = private_files::create(&temporary, private_files::OWNER_ONLY)?;
-    write_contents(&file, meta, state, keys)?;
+    write_contents(&file, &meta, copies, state, keys)?;
     file.sync_all()?;
     std::fs::rename(&temporary, path)?;
     match path.parent() {
@@ -151,10 +153,16 @@ impl<W: Write> Write for Hashing<W> {
 }
 
 fn write_throttled(disk: impl ThrottledDisk, meta: &SnapshotMeta, state: &State, keys: &Keyring) -> io::Result<()> {
-    write_contents(ThrottledWriter::new(disk), meta, state, keys)
+    write_contents(ThrottledWriter::new(disk), meta, &[], state, keys)
 }
 
-fn write_contents(to: impl Write, meta: &SnapshotMeta, state: &State, keys: &Keyring) -> io::Result<()> {
+fn write_contents(
+    to: impl Write,
+    meta: &SnapshotMeta,
+    copies: &[ResourceRecord],
+    state: &State,
+    keys: &Keyring,
+) -> io::Result<()> {
     let mut out = Hashing { inner: BufWriter::with_capacity(1 << 18, to), hash: Xxh3::new() };
     out.write_all(MAGIC)?;
     let header = Header {
@@ -162,9 +170,10 @@ fn write_contents(to: impl Write, meta: &SnapshotMeta, state: &State, keys: &Key
         membership: membership_record(&meta.last_membership),
         id: meta.snapshot_id.clone(),
         revision: state.revision().0,
-        resources: state.len() as u64,
+        resources: (copies.len() + state.len()) as u64,
     };
     write_frame(&mut out, &header)?;
+    copies.iter().try_for_each(|copy| write_frame(&mut out, copy))?;
     for resource in state.iter() {
         write_frame(&mut out, &ResourceRecord::from_resource(resource, keys).map_err(invalid)?)?;
     }
@@ -185,9 +194,24 @@ fn write_frame<T: Serialize>(out: &mut impl Write, value: &T) -> io::Result<()> 
 /// # Errors
 /// Returns disk I/O errors, or [`io::ErrorKind::InvalidData`] wrapping a [`CodecError`] if the file cannot be decoded.
 pub(crate) fn read_on(file: &SnapshotFile, keys: &Keyring, threads: usize) -> io::Result<Contents> {
+    read_with(file, |bytes| parse(bytes, keys, threads))
+}
+
+/// Reads and verifies a backup, and decrypts nothing.
+///
+/// # Errors
+/// See [`read_on`].
+pub(crate) fn read_records(path: &Path) -> io::Result<(Revision, Vec<ResourceRecord>)> {
+    read_with(&SnapshotFile::open(path)?, |bytes| {
+        let (header, records) = split(bytes)?;
+        Ok((Revision(header.revision), records.into_iter().map(codec::decode).collect::<Result<_, _>>()?))
+    })
+}
+
+fn read_with<T>(file: &SnapshotFile, parse: impl FnOnce(&[u8]) -> Result<T, CodecError>) -> io::Result<T> {
     let length = usize::try_from(file.len()?).map_err(|_| invalid(CodecError::TooLarge))?;
     let bytes = file.read_chunk(0, length)?;
-    parse(&bytes, keys, threads).map_err(|error| {
+    parse(&bytes).map_err(|error| {
         let error = match error {
             CodecError::Corrupted(what) => CodecError::Corrupted(format!("{}: {what}", file.path().display())),
             error => error,
@@ -196,7 +220,8 @@ pub(crate) fn read_on(file: &SnapshotFile, keys: &Keyring, threads: usize) -> io
     })
 }
 
-fn parse(bytes: &[u8], keys: &Keyring, threads: usize) -> Result<Contents, CodecError> {
+/// Verifies a file, and returns its header and the records of its resources.
+fn split(bytes: &[u8]) -> Result<(Header, Vec<&[u8]>), CodecError> {
     let short = || CodecError::Corrupted("snapshot is incomplete".to_owned());
     let (bytes, digest) = bytes.split_last_chunk::<8>().ok_or_else(short)?;
     let mut frames =
@@ -220,12 +245,17 @@ fn parse(bytes: &[u8], keys: &Keyring, threads: usize) -> Result<Contents, Codec
     while let Some(frame) = next()? {
         records.push(frame);
     }
-    let resources = resources(&records, keys, threads)?;
-    if resources.len() as u64 != header.resources {
+    if records.len() as u64 != header.resources {
         return Err(CodecError::Corrupted(
             "the snapshot does not have the number of resources that its header states".to_owned(),
         ));
     }
+    Ok((header, records))
+}
+
+fn parse(bytes: &[u8], keys: &Keyring, threads: usize) -> Result<Contents, CodecError> {
+    let (header, records) = split(bytes)?;
+    let resources = resources(&records, keys, threads)?;
     Ok(Contents {
         meta: SnapshotMeta {
             last_log_id: header.last.map(log_id),

@@ -23,13 +23,17 @@ async fn a_backup_restores_everything_into_a_new_group() {
     assert!(!bytes.windows(13).any(|w| w == br#"{"data":"0019"#), "secrets are sealed");
     let place = tempfile::tempdir().unwrap();
     let settings = alone(place.path());
-    let lost = raft::restore(&settings, &file, |_| store::Txn::new()).await.unwrap_err();
-    assert!(matches!(lost, OpenError::KeyLost { .. }), "{lost}");
-    let told = lost.to_string();
-    let key_file = place.path().join("cluster.keys").display().to_string();
-    assert!(told.contains(&key_file) && told.matches("put the key").count() == 1, "{told}");
+    let restore = async |settings: &RaftSettings| raft::restore(settings, &file, |_, _| store::Txn::new()).await;
+    let keyless = tempfile::tempdir().unwrap();
+    let named = RaftSettings { key_file: Some(keyless.path().join("typo")), ..alone(keyless.path()) };
+    assert!(restore(&named).await.unwrap_err().to_string().contains("is missing"));
+    assert_eq!(restore(&alone(keyless.path())).await.unwrap().losses.unwrap().missing, [secret("m", "s")]);
+    assert_eq!(RaftStore::open(alone(keyless.path())).await.unwrap().snapshot().len(), 20);
+    fs::copy(keyless.path().join("cluster.keys"), place.path().join("cluster.keys")).unwrap();
+    let wrong = restore(&settings).await.unwrap_err().to_string();
+    assert!(wrong.contains("does not decrypt the backup") && wrong.contains("move it away"), "{wrong}");
     fs::copy(dir.path().join("cluster.keys"), place.path().join("cluster.keys")).unwrap();
-    let revision = raft::restore(&settings, &file, |_| store::Txn::new()).await.unwrap();
+    let revision = restore(&settings).await.unwrap().revision;
     assert!(revision > store.snapshot().revision(), "no revision is used twice");
     let restored = RaftStore::open(settings.clone()).await.unwrap();
     assert_eq!(restored.snapshot().len(), 21);
@@ -43,12 +47,10 @@ async fn a_backup_restores_everything_into_a_new_group() {
     let written = commit(&restored, put(config("new"), number(1))).await.revision;
     let second = tempfile::tempdir().unwrap();
     fs::copy(dir.path().join("cluster.keys"), second.path().join("cluster.keys")).unwrap();
-    assert!(
-        saved < written && written < raft::restore(&alone(second.path()), &file, |_| store::Txn::new()).await.unwrap()
-    );
+    assert!(saved < written && written < restore(&alone(second.path())).await.unwrap().revision);
     restored.shutdown().await;
     drop(restored);
-    let error = raft::restore(&settings, &file, |_| store::Txn::new()).await.unwrap_err();
+    let error = restore(&settings).await.unwrap_err();
     assert!(matches!(error, OpenError::Settings(_)), "{error}");
 }
 

@@ -121,7 +121,7 @@ async fn a_group_runs_with_a_read_only_key_file() {
     let backup = place.path().join("backup");
     leader.backup(&backup).await.unwrap();
     let restored = key.add_to(alone(&place.path().join("data")));
-    raft::restore(&restored, &backup, |_| Txn::new()).await.unwrap();
+    raft::restore(&restored, &backup, |_, _| Txn::new()).await.unwrap();
     assert_eq!(write_secret(restored, "u").await, 3);
 }
 

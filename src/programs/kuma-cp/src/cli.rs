@@ -143,7 +143,7 @@ pub(crate) struct RestoreFlags {
     pub(crate) config: ConfigFlag,
     /// The backup file from `kumactl backup create`.
     pub(crate) file: PathBuf,
-    /// Revoke all tokens that this control plane has issued, as after a theft. Machines and zones must join again.
+    /// Also revoke the tokens of machines and zones, as after a theft. They must join again.
     #[arg(long)]
     pub(crate) strict: bool,
 }

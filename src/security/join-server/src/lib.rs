@@ -42,7 +42,7 @@ pub use addresses::JoinAddressError;
 pub use ledger::MemberLedger;
 pub use listing::list_members;
 pub use new_token::{JoinTokenDraft, JoinTokenError, NewJoinToken};
-pub use records::{belongs_to_joining, delete_expired, gateway_members, ingress_members, members};
+pub use records::{belongs_to_joining, delete_expired, gateway_members, ingress_members, is_join_token_key, members};
 pub use refusals::RefusedJoins;
 pub use revoke::user::{list_known_users, plan_user_revocation};
 pub use revoke::{RevokeError, plan_revocation};

@@ -86,6 +86,11 @@ pub fn belongs_to_joining(key: &Key) -> bool {
     key.kind == CONFIG && (JoinedMember::is_key(key) || has_prefix || *key == MemberLedger::key())
 }
 
+/// Whether it is the key of the record without which a join token is invalid.
+pub fn is_join_token_key(key: &Key) -> bool {
+    key.kind == CONFIG && key.name.starts_with(PREFIX)
+}
+
 /// All machines and zones that have joined and were not revoked, including those whose tokens have expired.
 pub fn members(state: &State) -> impl Iterator<Item = JoinedMember> {
     state.list_kind(CONFIG).filter_map(|record| JoinedMember::read(record))

@@ -32,7 +32,7 @@ const GENERATED: [&str; 4] = [
 async fn the_data_directory_and_the_backup_of_each_release_open() -> Result<()> {
     let releases = Path::new(PACKAGE).join("releases");
     let current = releases.join(concat!(env!("CARGO_PKG_VERSION"), ".tar.gz"));
-    if !current.exists() {
+    if !current.exists() && env!("CARGO_PKG_VERSION_PRE").is_empty() {
         ensure!(
             std::env::var_os("UPDATE_EXPECT").is_some(),
             "record this version: UPDATE_EXPECT=1 ./test.sh releases::"
@@ -52,21 +52,69 @@ async fn open(archive: &Path) -> Result<()> {
 
     let mut upgraded = ControlPlaneProcess::start(&sandbox, WORK_DIR, ControlPlaneSettings::default()).await?;
     check(&upgraded, &expected).await.context("after the upgrade")?;
+    ensure!(accepts_user(&upgraded, &expected).await?, "the user token is no longer valid");
     call_with_mtls(&sandbox, &upgraded, "new").await?;
     upgraded.process().kill().await?;
     upgraded.start_again().await?;
     check(&upgraded, &expected).await.context("after new writes and a restart")?;
+    ensure!(accepts_user(&upgraded, &expected).await?, "the user token is no longer valid after a restart");
 
-    let (work_dir, data) = (sandbox.dir().join("restored"), sandbox.dir().join("restored/data"));
+    let data = sandbox.dir().join("restored/data");
     std::fs::create_dir_all(&data)?;
     std::fs::copy(upgraded.work_dir().join("data/cluster.keys"), data.join("cluster.keys"))?;
-    let variables = [("KUMA_GENERAL_WORK_DIR", work_dir), ("KUMA_STORE_RAFT_DATA_DIR", data)];
+    let (restored, _) = restore(&sandbox, "restored").await?;
+    check(&restored, &expected).await.context("after a restore")?;
+    ensure!(!accepts_user(&restored, &expected).await?, "the user token has survived a restore");
+
+    let (keyless, _) = restore(&sandbox, "keyless").await?;
+    call_with_mtls(&sandbox, &keyless, "rejoined").await.map(drop).context("after a restore without the key")
+}
+
+#[tokio::test]
+async fn a_restore_ends_user_and_join_tokens_and_without_the_key_loses_only_secrets() -> Result<()> {
+    let sandbox = Sandbox::new().await?;
+    let original = ControlPlaneProcess::start(&sandbox, WORK_DIR, ControlPlaneSettings::default()).await?;
+    let kumactl = Kumactl::for_control_plane(&sandbox, &original).await?;
+    let secret = json!({"type": "Secret", "mesh": "default", "name": "bank", "data": "aHVzaA=="});
+    for resource in [identity("7h"), allow_all(), secret] {
+        original.apply(&resource).await?;
+    }
+    let _proxies = call_with_mtls(&sandbox, &original, "old").await?;
+    kumactl.run(&["generate", "join-token", "--workload=unused", "--address=127.0.0.1"], "").await?;
+    kumactl.ok(&["backup", "create", &sandbox.dir().join("backup.bin").to_string_lossy()], "").await?;
+    let lists = async |control_plane: &ControlPlaneProcess, path: &str, name: &str| {
+        anyhow::Ok(control_plane.get(path).await?.to_string().contains(name))
+    };
+    ensure!(lists(&original, "/tokens/join", "unused").await?);
+
+    let data = sandbox.dir().join("restored/data");
+    std::fs::create_dir_all(&data)?;
+    std::fs::copy(original.work_dir().join("data/cluster.keys"), data.join("cluster.keys"))?;
+    let (restored, output) = restore(&sandbox, "restored").await?;
+    ensure!(output.contains("Machines and zones keep their tokens"), output);
+    ensure!(!lists(&restored, "/tokens/join", "unused").await?);
+    ensure!(lists(&restored, "/members", "old-client").await?);
+    let admin_token = "/global-secrets/admin-user-token";
+    ensure!(restored.get(admin_token).await?["data"] != original.get(admin_token).await?["data"]);
+
+    let (keyless, output) = restore(&sandbox, "keyless").await?;
+    ensure!(output.contains("bank") && output.contains("no Secret was restored"), output);
+    let path = "/meshes/default/meshidentities/identity";
+    ensure!(keyless.get(path).await?["spec"] == original.get(path).await?["spec"]);
+    ensure!(!lists(&keyless, "/members", "old-client").await?);
+    call_with_mtls(&sandbox, &keyless, "old-again").await.map(drop)
+}
+
+/// Restores `backup.bin` and starts the control plane `name` with it. Also returns the output of the restore.
+async fn restore(sandbox: &Sandbox, name: &str) -> Result<(ControlPlaneProcess, String)> {
+    let work_dir = sandbox.dir().join(name);
+    let variables = [("KUMA_STORE_RAFT_DATA_DIR", work_dir.join("data")), ("KUMA_GENERAL_WORK_DIR", work_dir)];
     let variables = variables.map(|(name, path)| (name, path.display().to_string()));
-    let (arguments, log) = (["restore".into(), sandbox.dir().join("backup.bin")], sandbox.dir().join("restore.log"));
+    let arguments = ["restore".into(), sandbox.dir().join("backup.bin")];
+    let log = sandbox.dir().join(format!("restore-{name}.log"));
     let mut restore = Process::start("restore", &sandbox.bin("kuma-cp"), &arguments, &variables, log)?;
     ensure!(restore.ended(SOON).await?.success(), restore.log());
-    let restored = ControlPlaneProcess::start(&sandbox, "restored", ControlPlaneSettings::default()).await?;
-    check(&restored, &expected).await.context("after a restore")
+    Ok((ControlPlaneProcess::start(sandbox, name, ControlPlaneSettings::default()).await?, restore.log()))
 }
 
 async fn check(control_plane: &ControlPlaneProcess, expected: &Value) -> Result<()> {
@@ -83,12 +131,20 @@ async fn check(control_plane: &ControlPlaneProcess, expected: &Value) -> Result<
     let ca = reqwest::Certificate::from_pem_bundle(expected["ca"].as_str().context("no CA")?.as_bytes())?;
     let http = sandbox::http_client().tls_certs_only(ca).build()?;
     http.get(control_plane.dp_server()).send().await.context("proxies no longer trust its certificate")?;
-    let request = http.get(format!("{}/who-am-i", control_plane.api()));
+    Ok(())
+}
+
+async fn accepts_user(control_plane: &ControlPlaneProcess, expected: &Value) -> Result<bool> {
+    let request = sandbox::http_client().build()?.get(format!("{}/who-am-i", control_plane.api()));
     // A request from localhost would be that of the administrator, whatever its token.
     let request = request.header("x-forwarded-for", "192.0.2.1");
-    let user: Value = request.bearer_auth(expected["token"].as_str().context("no token")?).send().await?.json().await?;
-    ensure!(user["name"] == "ada", "the user token is no longer valid: {user}");
-    Ok(())
+    let response = request.bearer_auth(expected["token"].as_str().context("no token")?).send().await?;
+    if response.status() == reqwest::StatusCode::UNAUTHORIZED {
+        return Ok(false);
+    }
+    let user: Value = response.json().await?;
+    ensure!(user["name"] == "ada", "{user}");
+    Ok(true)
 }
 
 /// The current spec of a default policy. No release has recorded an edited one.

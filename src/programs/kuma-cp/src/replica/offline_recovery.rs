@@ -3,40 +3,73 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
+use model::Key;
+use raft::{BackupLosses, RestoredDirectory};
 use store::{ReconnectPeriod, State};
 
-use super::restored_state::{revoke_all_tokens, start_period};
+use super::restored_state::{forget_secrets, revoke_all_tokens, revoke_user_and_join_tokens, start_period};
 use crate::settings::StoreSettings;
 
-/// Creates the configured data directory from a backup. With `is_strict`, no token from before stays valid.
+const AFTER_RESTORE: &str = "\
+All user tokens and join tokens have ended, because the backup cannot know which were revoked. Issue new ones as the local \
+administrator.
+Machines and zones keep their tokens, also those that were revoked after the backup: revoke these again. After a theft, use --strict.";
+
+const AFTER_STRICT_RESTORE: &str = "\
+All tokens that this control plane has issued are revoked. Machines and zones must join again.
+Then run `kumactl rotate mesh-ca` and restart the proxies: until then, stolen certificates still work.";
+
+const AFTER_RESTORE_WITHOUT_KEY: &str = "\
+At its start, the control plane generates new keys for all tokens, its own CA, and a new CA for each MeshIdentity that generates one.
+So all tokens that it has issued have ended, and its lists of revoked tokens are empty.
+First apply your own Secrets and the resources above again. Then join each machine and zone again.
+If this is a zone, run `kumactl revoke zone` on its global control plane, and start it with `kuma-cp join`.";
+
+/// Creates the configured data directory from a backup. No user token or join token from before stays valid, and with `is_strict`
+/// no other token either.
 ///
 /// # Errors
 /// If the directory is not new or is in use, or the backup cannot be read.
 pub(crate) async fn restore(store: &StoreSettings, backup: &Path, is_strict: bool) -> Result<()> {
-    let (settings, txn) = (offline(store)?, start_period(ReconnectPeriod::AfterRestore)?);
-    let amend = move |state: &State| {
-        if !is_strict {
-            return txn;
+    let settings = offline(store)?;
+    let txn = start_period(ReconnectPeriod::AfterRestore)?;
+    let amend = move |state: &State, losses: Option<&BackupLosses>| {
+        if !is_strict && losses.is_none() {
+            return revoke_user_and_join_tokens(txn, state);
         }
         join_server::members(state).for_each(|member| println!("revoking {}: {}", member.name, member.grant));
-        revoke_all_tokens(txn, state)
+        if losses.is_some() { forget_secrets(txn, state) } else { revoke_all_tokens(txn, state) }
     };
-    let revision = raft::restore(&settings, backup, amend)
+    let RestoredDirectory { revision, losses } = raft::restore(&settings, backup, amend)
         .await
         .with_context(|| format!("could not restore {}", backup.display()))?;
     let dir = settings.data_dir.display();
     println!("restored {} into {dir}: a group of one replica at revision {revision}", backup.display());
-    if is_strict {
-        println!("All tokens that this control plane has issued are revoked. Machines and zones must join again.");
-        println!(
-            "Then run `kumactl rotate mesh-ca` and restart the proxies: until then, stolen certificates still work."
-        );
-    } else {
-        eprintln!(
-            "Warning: tokens and machines that were revoked after the backup are valid again. After a theft, use --strict."
-        );
+    match losses {
+        Some(losses) => {
+            print_losses(&losses);
+            println!("{AFTER_RESTORE_WITHOUT_KEY}");
+            eprintln!(
+                "Warning: {dir} had no cluster.keys, so no Secret was restored. If you have that file, do not start the control \
+                 plane: empty the directory, copy the file into it, and restore again."
+            );
+        }
+        None if is_strict => println!("{AFTER_STRICT_RESTORE}"),
+        None => println!("{AFTER_RESTORE}"),
     }
     Ok(())
+}
+
+fn print_losses(BackupLosses { missing, redacted, replaced_identities }: &BackupLosses) {
+    let print = |heading: &str, keys: &[Key]| {
+        if !keys.is_empty() {
+            println!("{heading}:");
+            keys.iter().for_each(|key| println!("  {key}"));
+        }
+    };
+    print("Not restored, because they are encrypted", missing);
+    print("Restored without their inline keys, so they do not work yet", redacted);
+    print("Encrypted, and replaced by identities for all proxies with a generated CA", replaced_identities);
 }
 
 /// Turns the configured data directory into a group of one replica.

@@ -237,11 +237,14 @@ fn belongs_to_others(resource: &Resource, backup: &State, site: &Site) -> bool {
 
 fn to_group_error(error: RestoreError, file: &Path) -> GroupError {
     match error {
+        RestoreError::Unreadable(OpenError::KeyLost { .. }) => GroupError::Refused(
+            "this control plane lacks the key of the backup: if it is the right backup, restore it into an empty data \
+             directory with `kuma-cp restore`"
+                .to_owned(),
+        ),
         RestoreError::Unreadable(why) => {
             let why = match why {
-                OpenError::Corrupted { detail, .. }
-                | OpenError::Newer { detail, .. }
-                | OpenError::KeyLost { detail, .. } => detail,
+                OpenError::Corrupted { detail, .. } | OpenError::Newer { detail, .. } => detail,
                 other => other.to_string(),
             };
             // The client does not know the temporary file.

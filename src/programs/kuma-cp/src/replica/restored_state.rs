@@ -10,6 +10,7 @@ use model::kinds::secret::ADMIN_USER_TOKEN;
 use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET};
 use model::{Key, Labels, Spec, Timestamp};
 use store::{ReconnectPeriod, State, Store, Txn};
+use zones::link::Position;
 
 /// After a shorter time without writes, a start counts as an ordinary restart.
 const OUTAGE_MIN: Duration = Duration::from_mins(5);
@@ -58,16 +59,34 @@ fn is_outdated(state: &State, timeout: Duration, now: Timestamp) -> bool {
         && ReconnectPeriod::find(state).is_none()
 }
 
+/// Adds the deletion of what makes user tokens and join tokens valid. The control plane generates a new key for user tokens.
+pub(super) fn revoke_user_and_join_tokens(txn: Txn, state: &State) -> Txn {
+    let keys = state.iter().map(|resource| &resource.key);
+    keys.filter(|key| admits_users(key) || join_server::is_join_token_key(key)).cloned().fold(txn, Txn::delete)
+}
+
 /// Adds the deletion of all signing keys, join tokens and members, and of the Dataplanes that tokens have registered. The control
 /// plane generates new keys.
 pub(super) fn revoke_all_tokens(txn: Txn, state: &State) -> Txn {
     let is_credential = |key: &Key| {
-        [KeyRing::User, KeyRing::Zone, KeyRing::dataplane(&key.mesh)].iter().any(|ring| ring.has(key))
+        [KeyRing::Zone, KeyRing::dataplane(&key.mesh)].iter().any(|ring| ring.has(key))
             || join_server::belongs_to_joining(key)
-            || *key == Key::global(GLOBAL_SECRET, ADMIN_USER_TOKEN)
+            || admits_users(key)
     };
     let revoked = state.iter().filter(|it| is_credential(&it.key) || registering_token(it).is_some());
     revoked.map(|resource| resource.key.clone()).fold(txn, Txn::delete)
+}
+
+fn admits_users(key: &Key) -> bool {
+    KeyRing::User.has(key) || *key == Key::global(GLOBAL_SECRET, ADMIN_USER_TOKEN)
+}
+
+/// Adds what a state needs that has lost its Secrets.
+pub(super) fn forget_secrets(txn: Txn, state: &State) -> Txn {
+    // Without a position, the other control planes send everything again, including their Secrets.
+    let keys = state.list_kind(CONFIG).map(|resource| &resource.key);
+    let outdated = keys.filter(|key| Position::is_key(key) || status::control_plane_ca::is_key(key));
+    outdated.cloned().fold(revoke_all_tokens(txn, state), Txn::delete)
 }
 
 #[cfg(test)]

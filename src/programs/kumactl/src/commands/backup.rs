@@ -27,6 +27,7 @@ pub(crate) async fn create(path: &Path, client: &Client) -> Result<()> {
         tokio::fs::remove_file(&part).await.ok();
     }
     println!("backup of {} bytes in {}", done?, path.display());
+    println!("Its Secrets are encrypted: also keep a copy of cluster.keys, from the data directory of a replica.");
     Ok(())
 }
 
