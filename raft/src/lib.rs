@@ -90,3 +90,4 @@ pub use rpc::message::is_request;
 pub use security::trust::CaStatus;
 pub use settings::{Join, Peers, RaftSettings, StartCheck};
 pub use status::{Member, Role, Status};
+pub use storage::data_dir::is_member;

@@ -34,6 +34,7 @@ use crate::rpc::message::JoinAccepted;
 use crate::rpc::server::Listener;
 use crate::security::key_check::{load_keys, load_matching_keys, record_active_key};
 use crate::security::key_file::ClusterKeys;
+use crate::security::pki_file::PkiFile;
 use crate::security::trust::Pki;
 use crate::settings::{Join, RaftSettings};
 use crate::storage::data_dir::{DataDir, NON_VOTING, random_id};
@@ -203,7 +204,7 @@ impl RaftStore {
     /// may have begun since then. This replica is now a member, so it receives all further rotation steps.
     fn adopt_pki(&self, accepted: &JoinAccepted) -> Result<(), OpenError> {
         let Some((pki, certificates)) = self.pki().zip(self.certificates()) else { return Ok(()) };
-        let is_usable = pki.adopt(&accepted.pki, &self.dir().pki()).map_err(|e| OpenError::Start(e.to_string()))?;
+        let is_usable = pki.adopt(&accepted.pki, &self.pki_file()).map_err(|e| OpenError::Start(e.to_string()))?;
         if !is_usable {
             return Err(damaged_ca_error());
         }
@@ -396,7 +397,7 @@ pub(crate) fn read_disk(
     if dir.id().is_none() {
         record_active_key(&dir, &keys.current()).map_err(failed(&dir.key_check()))?;
     }
-    let pki = read_pki(&dir, entry, listens)?;
+    let pki = read_pki(&dir, keys.current(), entry, listens)?;
     let id = match dir.id().or(provisional) {
         Some(id) => id,
         None => {
@@ -457,28 +458,28 @@ fn damaged_ca_error() -> OpenError {
 /// Returns the CA and the join secret. A joining replica uses the ones that the group sent. Any other replica loads
 /// them from the data directory, or creates them if they are missing. Returns `None` if they are missing and the
 /// replica has no listener.
-fn read_pki(dir: &DataDir, entry: &GroupEntry, listens: bool) -> Result<Option<Pki>, OpenError> {
-    let path = dir.pki();
-    let failed = |error| OpenError::from_io(dir.path(), &path, error);
+fn read_pki(dir: &DataDir, keys: Arc<Keyring>, entry: &GroupEntry, listens: bool) -> Result<Option<Pki>, OpenError> {
+    let file = PkiFile { path: dir.pki(), keys };
+    let failed = |error| OpenError::from_io(dir.path(), &file.path, error);
     if let Some(accepted) = &entry.accepted {
         let pki = Pki::parse(&accepted.pki).ok_or_else(damaged_ca_error)?;
-        pki.save(&path).map_err(failed)?;
+        pki.save(&file).map_err(failed)?;
         return Ok(Some(pki));
     }
-    if let Some(pki) = Pki::load(&path).map_err(failed)? {
+    if let Some(pki) = Pki::load(&file).map_err(failed)? {
         return Ok(Some(pki));
     }
     if !listens {
         return Ok(None);
     }
     if dir.joined() {
-        let detail = format!("{} is missing", path.display());
+        let detail = format!("{} is missing", file.path.display());
         return Err(OpenError::Corrupted { path: dir.path().to_owned(), detail });
     }
     let pki = match &entry.new_group_pki {
         Some(pki) => pki.clone(),
         None => Pki::generate().map_err(|e| OpenError::Start(e.to_string()))?,
     };
-    pki.save(&path).map_err(failed)?;
+    pki.save(&file).map_err(failed)?;
     Ok(Some(pki))
 }

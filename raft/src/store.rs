@@ -22,6 +22,7 @@ use crate::rpc::client::{CallError, Peers};
 use crate::rpc::gossip::AppExchange;
 use crate::rpc::message::{Reply, Request};
 use crate::security::key_file::ClusterKeys;
+use crate::security::pki_file::PkiFile;
 use crate::security::trust::Pki;
 use crate::status::{self, Contact, Status};
 use crate::storage::data_dir::DataDir;
@@ -187,6 +188,10 @@ impl RaftStore {
 
     pub(crate) fn pki(&self) -> Option<&Pki> {
         self.inner.pki.as_ref()
+    }
+
+    pub(crate) fn pki_file(&self) -> PkiFile {
+        PkiFile { path: self.dir().pki(), keys: self.keys() }
     }
 
     pub(crate) fn certificates(&self) -> Option<&Certificates> {

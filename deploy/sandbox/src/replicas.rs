@@ -41,8 +41,8 @@ pub struct Replica {
 pub struct Replicas {
     all: BTreeMap<Place, Replica>,
     next: Place,
-    /// The directory of the founder, with the token and the certificate.
-    founder: Option<PathBuf>,
+    /// The file with the group's join token, which is written when the founder is ready.
+    token_file: Option<PathBuf>,
     /// `None` for the `kuma-cp` of the sandbox.
     program: Option<PathBuf>,
 }
@@ -81,13 +81,12 @@ impl Replicas {
             None => [free_port()?; 2].map(|port| format!("127.0.0.1:{port}")),
         };
         let mut variables = vec![("KUMA_STORE_RAFT_LISTEN", listens), ("KUMA_STORE_RAFT_ADVERTISE", address.clone())];
-        match &self.founder {
-            None => self.founder = Some(sandbox.dir().join(&name)),
-            Some(work_dir) => {
-                let file = |name: &str| work_dir.join(name).display().to_string();
+        match &self.token_file {
+            None => self.token_file = Some(sandbox.dir().join(format!("{name}.join-token"))),
+            Some(file) => {
                 let known: Vec<_> = self.all.values().map(|replica| replica.address.as_str()).collect();
                 variables.push(("KUMA_STORE_RAFT_JOIN", known.join(",")));
-                variables.push(("KUMA_STORE_RAFT_JOIN_TOKEN_FILE", file("data/join-token")));
+                variables.push(("KUMA_STORE_RAFT_JOIN_TOKEN_FILE", file.display().to_string()));
             }
         }
         variables.extend(settings.variables);
@@ -116,7 +115,12 @@ impl Replicas {
     /// # Errors
     /// When it does not become so.
     pub async fn ready(&mut self, place: Place) -> Result<()> {
-        self.at(place)?.control_plane.ready(WAIT_TIMEOUT).await
+        self.at(place)?.control_plane.ready(WAIT_TIMEOUT).await?;
+        if let Some(file) = self.token_file.as_ref().filter(|file| !file.exists()) {
+            let answer = self.get(place)?.control_plane.get("/raft/join-token").await?;
+            std::fs::write(file, answer["token"].as_str().context("no join token")?)?;
+        }
+        Ok(())
     }
 
     /// The places of all replicas, the oldest first.

@@ -14,6 +14,7 @@ use crate::format::raft_types::{LogId, Membership, Replica, ReplicaId, SnapshotM
 use crate::format::record::LogIdRecord;
 use crate::open::{GroupEntry, OpenedDir, blocking, read_disk};
 use crate::security::key_check::{load_keys, load_matching_keys};
+use crate::security::pki_file::PkiFile;
 use crate::security::trust::Pki;
 use crate::settings::RaftSettings;
 use crate::storage::data_dir::{DataDir, random_id};
@@ -60,7 +61,7 @@ pub async fn restore(
         let mut state = State::restore(revision, saved.iter().map(|resource| (**resource).clone()));
         let txn = amend(&state, losses.as_ref());
         state.apply(&txn, model::Timestamp::now(), 0).map_err(|e| OpenError::Start(e.to_string()))?;
-        create(dir, key_file.as_deref(), &state)?;
+        create(dir, key_file.as_deref(), &state, None)?;
         Ok(RestoredDirectory { revision: state.revision(), losses })
     })
     .await
@@ -108,20 +109,21 @@ pub async fn import(settings: RaftSettings, state: Option<State>) -> Result<(), 
         settings.peers.as_ref().map(crate::membership::bootstrap::others).transpose()?;
         let Some(state) = state else { return DataDir::check_unserved(&settings.data_dir) };
         let dir = DataDir::open_for_import(&settings.data_dir)?;
-        if let Some(peers) = &settings.peers {
-            let pki = Pki::from_shared_secret(peers.secret.trim()).map_err(|e| OpenError::Start(e.to_string()))?;
-            pki.save(&dir.pki()).map_err(|e| OpenError::from_io(dir.path(), &dir.pki(), e))?;
-        }
-        create(dir, settings.key_file.as_deref(), &state)
+        let pki = settings.peers.as_ref().map(|peers| Pki::from_shared_secret(peers.secret.trim())).transpose();
+        create(dir, settings.key_file.as_deref(), &state, pki.map_err(|e| OpenError::Start(e.to_string()))?)
     })
     .await
 }
 
 /// Initializes a new data directory with `state`. The replica's identity is written last, because it marks the directory as
 /// complete.
-fn create(dir: DataDir, key_file: Option<&Path>, state: &State) -> Result<(), OpenError> {
+fn create(dir: DataDir, key_file: Option<&Path>, state: &State, pki: Option<Pki>) -> Result<(), OpenError> {
     let id = random_id();
     let mut disk = read_disk(dir, key_file, &GroupEntry::default(), false, Some(id))?;
+    if let Some(pki) = pki {
+        let file = PkiFile { path: disk.dir.pki(), keys: disk.keys.current() };
+        pki.save(&file).map_err(|e| OpenError::from_io(disk.dir.path(), &file.path, e))?;
+    }
     reset_to_single_member(&mut disk, log_id(LogIdRecord { term: 1, replica: id, index: 1 }), 1, state)?;
     disk.dir.initialise(id, false)
 }

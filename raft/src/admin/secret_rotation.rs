@@ -68,10 +68,7 @@ impl RaftStore {
     /// Stores a join secret, unless this replica has a newer one.
     pub(crate) fn take_secret(&self, generation: u64, secret: [u8; 32]) -> std::io::Result<()> {
         let Some(pki) = self.pki() else { return Ok(()) };
-        if pki.take_secret(generation, secret, &self.dir().pki())? {
-            crate::storage::fs::write_private(&self.dir().join_token(), pki.token().as_bytes())?;
-        }
-        Ok(())
+        pki.take_secret(generation, secret, &self.pki_file()).map(drop)
     }
 
     /// Stores sealing keys that the leader sends.

@@ -74,12 +74,8 @@ impl Certificates {
         }
         *newest = term;
         tracing::info!(term, ?step, "taking a step of the certificate authority rotation");
-        self.pki.take_step(step, &store.dir().pki())?;
-        // Switch certificates first, and write the join token file afterwards. If this step stops trusting a CA,
-        // callers with certificates from that CA are then rejected at once.
-        self.present_locked(store)?;
-        crate::storage::fs::write_private(&store.dir().join_token(), self.pki.token().as_bytes())
-            .map_err(CaStepError::WriteJoinToken)
+        self.pki.take_step(step, &store.pki_file())?;
+        Ok(self.present_locked(store)?)
     }
 
     /// Renews the certificate at a fixed interval, and whenever the system clock jumps: a certificate that was issued

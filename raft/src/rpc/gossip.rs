@@ -36,6 +36,8 @@ pub struct ReplicaReport {
     pub address: String,
     /// The newest record format that the replica can read.
     pub reads_format: u8,
+    /// Whether the replica can read a sealed `cluster.pki`, which releases before 0.4 cannot.
+    pub reads_sealed_pki: bool,
     /// The current term, as far as the replica knows.
     pub term: u64,
     /// The leader, as far as the replica knows.
@@ -95,6 +97,7 @@ impl RaftStore {
             id: status.id,
             address: self.address().to_owned(),
             reads_format: FORMAT,
+            reads_sealed_pki: true,
             term: status.term,
             leader: status.leader,
             lost_quorum: self.inner().contact.borrow().lost_quorum,
@@ -179,6 +182,7 @@ impl RaftStore {
         let mut was_left_behind = false;
         let mut unreachable = UnreachableReplicas::default();
         let mut was_healthy = true;
+        let mut pki_sealed_with = None;
         loop {
             ticks.tick().await;
             let problem = self.problem();
@@ -188,7 +192,7 @@ impl RaftStore {
                 (true, None) | (false, Some(_)) => {}
             }
             let mut others = self.members();
-            others.remove(&self.id());
+            let mut are_all_upgraded = others.remove(&self.id()).is_some();
             let asked = others.iter().map(|(id, address)| {
                 let store = self.clone();
                 async move {
@@ -206,18 +210,34 @@ impl RaftStore {
                     Ok(_) => unreachable.record(id, address, Ok(())),
                     Err(error) => unreachable.record(id, address, Err(error)),
                 }
+                are_all_upgraded &= answer.as_ref().is_ok_and(|report| report.reads_sealed_pki);
                 is_left_behind &= matches!(answer, Err(CallError::UnknownCa(_)));
+            }
+            let active_key = self.keys().active();
+            if are_all_upgraded && pki_sealed_with != Some(active_key) {
+                match self.seal_pki() {
+                    Ok(()) => pki_sealed_with = Some(active_key),
+                    Err(error) => tracing::warn!(%error, "could not encrypt cluster.pki, will retry"),
+                }
             }
             if is_left_behind && !was_left_behind {
                 let file = self.dir().pki();
                 tracing::error!(
                     file = %file.display(),
                     "this replica does not trust the certificate authority of the others: if it was rotated while \
-                     this replica was away, copy this file from another replica and restart"
+                     this replica was away, copy this file and the key file from another replica and restart"
                 );
             }
             was_left_behind = is_left_behind;
         }
+    }
+
+    /// Leaves the CA and the join secret on disk only under the active key. Until then, a replica with the files of an earlier
+    /// release can go back to that release.
+    fn seal_pki(&self) -> std::io::Result<()> {
+        let Some(pki) = self.pki() else { return Ok(()) };
+        pki.reseal(&self.pki_file())?;
+        self.dir().remove_join_token()
     }
 
     /// Sends the current join secret to a replica whose report shows that it missed a rotation of the secret.

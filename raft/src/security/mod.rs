@@ -5,6 +5,7 @@ pub(crate) mod ca;
 pub(crate) mod join_token;
 pub(crate) mod key_check;
 pub(crate) mod key_file;
+pub(crate) mod pki_file;
 pub(crate) mod tls;
 pub(crate) mod trust;
 pub(crate) mod trust_state;

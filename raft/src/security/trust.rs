@@ -10,7 +10,6 @@
 
 use std::io;
 use std::num::NonZeroU32;
-use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -19,13 +18,12 @@ use aws_lc_rs::pbkdf2;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::format::codec::CodecError;
 use crate::format::raft_types::ReplicaId;
 use crate::security::ca::{CaCertificate, CertificateAuthority, Fingerprint};
 use crate::security::join_token::join_token;
+use crate::security::pki_file::PkiFile;
 use crate::security::tls::{ClientTls, TlsError, acceptor};
 use crate::security::trust_state::{CaRotationStep, CaStepError, JoinSecret, OtherCa, PkiState, SECRET_BYTES};
-use crate::storage::fs::{invalid, write_private};
 
 /// The number of PBKDF2 iterations for deriving the CA and the join secret from the peers' shared secret. Never change
 /// this number, because all replicas of a group must derive the same values.
@@ -133,7 +131,7 @@ impl Pki {
     /// # Errors
     /// Fails if the step is not valid in the current state, or if the file cannot be written. The state is then
     /// unchanged.
-    pub(crate) fn take_step(&self, step: &CaRotationStep, file: &Path) -> Result<(), CaStepError> {
+    pub(crate) fn take_step(&self, step: &CaRotationStep, file: &PkiFile) -> Result<(), CaStepError> {
         self.change(file, |state| state.after(step))?.map_err(CaStepError::WriteTrust)
     }
 
@@ -148,7 +146,7 @@ impl Pki {
 
     /// Stores a join secret if its generation is higher than the current secret's generation. Returns whether the
     /// secret was stored.
-    pub(crate) fn take_secret(&self, generation: u64, bytes: [u8; SECRET_BYTES], file: &Path) -> io::Result<bool> {
+    pub(crate) fn take_secret(&self, generation: u64, bytes: [u8; SECRET_BYTES], file: &PkiFile) -> io::Result<bool> {
         let newer = |state: &PkiState| {
             if generation > state.secret.generation {
                 Ok(PkiState { secret: JoinSecret { generation, bytes }, ..state.clone() })
@@ -164,7 +162,7 @@ impl Pki {
 
     /// Replaces the CAs and the join secret with the ones that another replica sent. `text` has the format of
     /// [`Self::to_text`]. Returns `false` if the text cannot be parsed.
-    pub(crate) fn adopt(&self, text: &str, file: &Path) -> io::Result<bool> {
+    pub(crate) fn adopt(&self, text: &str, file: &PkiFile) -> io::Result<bool> {
         match self.change(file, |_| PkiState::parse(text).ok_or(())) {
             Ok(written) => written.map(|()| true),
             Err(()) => Ok(false),
@@ -175,7 +173,7 @@ impl Pki {
     /// contains the error of `change`, and the inner `Result` the error of writing the file.
     fn change<E>(
         &self,
-        file: &Path,
+        file: &PkiFile,
         change: impl FnOnce(&PkiState) -> Result<PkiState, E>,
     ) -> Result<io::Result<()>, E> {
         let _guard = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
@@ -184,7 +182,7 @@ impl Pki {
         if changed == **state {
             return Ok(Ok(()));
         }
-        let written = write_private(file, changed.to_text().as_bytes());
+        let written = file.write(&changed.to_text());
         Ok(written.map(|()| self.state.store(Arc::new(changed))))
     }
 
@@ -194,22 +192,23 @@ impl Pki {
         (generation, bytes)
     }
 
-    /// Loads the CAs and the join secret from `path`. Returns `None` if the file does not exist.
-    pub(crate) fn load(path: &Path) -> io::Result<Option<Self>> {
-        match std::fs::read_to_string(path) {
-            Ok(text) => Self::parse(&text)
-                .map(Some)
-                .ok_or_else(|| invalid(CodecError::Corrupted(format!("{} is damaged", path.display())))),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(error),
-        }
+    /// Loads the CAs and the join secret. Returns `None` if the file does not exist.
+    pub(crate) fn load(file: &PkiFile) -> io::Result<Option<Self>> {
+        file.read()?.map(|stored| Self::parse(&stored.text).ok_or_else(|| file.damaged())).transpose()
     }
 
-    pub(crate) fn save(&self, path: &Path) -> io::Result<()> {
-        write_private(path, self.to_text().as_bytes())
+    pub(crate) fn save(&self, file: &PkiFile) -> io::Result<()> {
+        file.write(&self.to_text())
     }
 
-    /// Serializes the CAs and the join secret in the text format that is stored on disk.
+    /// Writes the file again, unless the active key has sealed it.
+    pub(crate) fn reseal(&self, file: &PkiFile) -> io::Result<()> {
+        let _guard = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_current = file.read()?.is_some_and(|stored| stored.key_id == Some(file.keys.active()));
+        if is_current { Ok(()) } else { self.save(file) }
+    }
+
+    /// Serializes the CAs and the join secret in the text format that is sealed on disk, and sent to new replicas.
     pub(crate) fn to_text(&self) -> String {
         self.state.load().to_text()
     }

@@ -92,8 +92,6 @@ pub(crate) enum CaStepError {
     WriteTrust(std::io::Error),
     #[error(transparent)]
     Certificate(#[from] TlsError),
-    #[error("could not write the file with the join token: {0}")]
-    WriteJoinToken(#[source] std::io::Error),
     #[error(transparent)]
     Task(#[from] tokio::task::JoinError),
 }

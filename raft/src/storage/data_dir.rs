@@ -5,8 +5,7 @@
 //! replica         identity of the replica; written last when the directory is created
 //! cluster.keys    sealing keys, unless they are configured elsewhere
 //! key-check       recognizes the right sealing keys
-//! cluster.pki     certificate authority and join secret, if there is a replica listener
-//! join-token      the current join token, for the operator to copy
+//! cluster.pki     certificate authority and join secret, sealed; if there is a replica listener
 //! removed         ids of removed replicas, one per line
 //! expelled        exists if this replica was removed
 //! imported        exists from the beginning of an import until the first start
@@ -216,9 +215,9 @@ impl DataDir {
         self.path.join("expelled")
     }
 
-    /// The file from which the operator copies the join token.
-    pub(crate) fn join_token(&self) -> PathBuf {
-        self.path.join("join-token")
+    /// Deletes the unencrypted copy of the join token that releases before 0.4 wrote.
+    pub(crate) fn remove_join_token(&self) -> io::Result<()> {
+        self.remove(&self.path.join("join-token"))
     }
 
     /// The file with the sealing keys: the configured one, or the default.
@@ -230,6 +229,13 @@ impl DataDir {
     pub(crate) fn key_check(&self) -> PathBuf {
         self.path.join("key-check")
     }
+}
+
+/// Whether the replica in a data directory is a member of a group, and so needs no join token. `false` if the directory cannot
+/// be read; opening it reports why.
+pub fn is_member(data_dir: &Path) -> bool {
+    let bytes = std::fs::read(data_dir.join("replica"));
+    bytes.is_ok_and(|bytes| codec::decode::<Identity>(&bytes).is_ok_and(|identity| identity.admitted))
 }
 
 pub(crate) fn random_id() -> ReplicaId {

@@ -6,11 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use aes_gcm_siv::aead::{Aead, KeyInit, Payload};
+use aes_gcm_siv::{Aes256GcmSiv, Nonce};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use raft::{ChangeError, Join, OpenError, RaftSettings, RaftStore, ReplicaId, Status};
 use store::{CommitError, Store};
 use store_conformance::fixture::{config, number, put};
 use tempfile::TempDir;
-use test_support::poll;
+use test_support::{eventually, poll};
 
 use crate::fixture::{Group, TIMEOUT, applied, electing, listening, surely, until};
 use crate::members::{free_addresses, peer, soon};
@@ -33,11 +37,29 @@ async fn rotated(store: &RaftStore) {
 }
 
 fn pki(dir: &TempDir) -> String {
-    std::fs::read_to_string(dir.path().join("cluster.pki")).unwrap()
+    read_pki(dir.path())
 }
 
-fn token_file(dir: &TempDir) -> Option<String> {
-    std::fs::read_to_string(dir.path().join("join-token")).ok()
+/// The text of the CA file. These tests also write it unsealed, as release 0.3 did.
+fn read_pki(dir: &Path) -> String {
+    let bytes = std::fs::read(dir.join("cluster.pki")).unwrap();
+    if bytes[0].is_ascii_graphic() {
+        return String::from_utf8(bytes).unwrap();
+    }
+    // After the head of the record: the ID of the key, the nonce, and the length of the text.
+    let id = format!("{} ", u32::from_le_bytes(bytes[9..13].try_into().unwrap()));
+    let keys = std::fs::read_to_string(dir.join("cluster.keys")).unwrap();
+    let key = STANDARD.decode(keys.lines().find_map(|line| line.strip_prefix(&id)).unwrap()).unwrap();
+    let payload = Payload { msg: &bytes[33..], aad: b"cluster.pki" };
+    let text = Aes256GcmSiv::new_from_slice(&key).unwrap().decrypt(Nonce::from_slice(&bytes[13..25]), payload);
+    String::from_utf8(text.unwrap()).unwrap()
+}
+
+/// Whether a file at the top of the directory has a private key or the join secret.
+fn reveals_credentials(dir: &Path, token: &str) -> bool {
+    let secret = token.rsplit('.').next().unwrap();
+    let mut files = dir.read_dir().unwrap().filter_map(|entry| std::fs::read(entry.unwrap().path()).ok());
+    files.any(|bytes| ["PRIVATE KEY", secret].iter().any(|text| String::from_utf8_lossy(&bytes).contains(text)))
 }
 
 /// The CA file, which must be equal on all replicas.
@@ -45,10 +67,8 @@ fn agreed(group: &Group) -> String {
     let held: Vec<_> = group.replicas.iter().map(|(_, dir)| pki(dir)).collect();
     assert!(held.iter().all(|text| *text == held[0]), "{held:#?}");
     let token = group.replicas[0].0.join_token().unwrap();
-    for (store, dir) in &group.replicas {
+    for (store, _) in &group.replicas {
         assert_eq!(store.join_token().unwrap(), token);
-        // The file exists only after the token was rotated.
-        assert!(token_file(dir).is_none_or(|text| text == token));
     }
     held[0].clone()
 }
@@ -72,6 +92,30 @@ async fn works(group: &Group) {
             applied(other, revision).await;
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_ca_and_the_join_token_are_sealed_also_in_a_directory_of_an_earlier_release() {
+    let mut group = Group::with(3, electing).await;
+    let text = agreed(&group);
+    let token = group.invitation().token;
+    assert!(group.replicas.iter().all(|(_, dir)| !reveals_credentials(dir.path(), &token)));
+
+    restart(&mut group, 2, |dir| {
+        std::fs::write(dir.join("cluster.pki"), &text).unwrap();
+        std::fs::write(dir.join("join-token"), &token).unwrap();
+    })
+    .await;
+    let dir = group.replicas[2].1.path();
+    eventually("it is sealed", async || !reveals_credentials(dir, &token)).await.unwrap();
+    works(&group).await;
+
+    group.leader().await.rotate_key().await.unwrap();
+    let has_second_key = async || std::fs::read(dir.join("cluster.pki")).unwrap()[9] == 2;
+    eventually("the new key seals it", has_second_key).await.unwrap();
+    restart(&mut group, 2, |_| {}).await;
+    works(&group).await;
+    assert_eq!(agreed(&group), text);
 }
 
 /// The API has other threads than Raft. Here they end after the rotation, and with them all that was started there.
@@ -119,7 +163,7 @@ async fn the_ca_is_rotated_during_writes() {
     }
     let after = agreed(&group);
     assert_ne!(after, before);
-    assert!(group.replicas.iter().all(|(_, dir)| token_file(dir).is_some()));
+    assert!(group.replicas.iter().all(|(_, dir)| !reveals_credentials(dir.path(), &group.invitation().token)));
     assert_eq!(after.matches("-----BEGIN").count(), 2, "the former one is gone: {after}");
     works(&group).await;
     for at in 0..3 {
@@ -162,7 +206,7 @@ async fn a_stolen_old_ca_key_is_useless() {
 async fn no_rotation_succeeds_while_a_join_secret_cannot_be_replaced() {
     let mut group = Group::with_replicas(3).await;
     restart(&mut group, 2, |dir| {
-        let text = std::fs::read_to_string(dir.join("cluster.pki")).unwrap();
+        let text = read_pki(dir);
         std::fs::write(dir.join("cluster.pki"), text.replacen('\n', &format!(" {}\n", u64::MAX), 1)).unwrap();
     })
     .await;

@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 
 use super::*;
+use crate::format::secret_encryption::Keyring;
 use crate::security::join_token::JoinToken;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -13,11 +14,17 @@ fn founded() -> (tempfile::TempDir, Pki) {
     (tempfile::tempdir().unwrap(), Pki::generate().unwrap())
 }
 
+fn file_in(dir: &std::path::Path) -> PkiFile {
+    let mut keys = Keyring::default();
+    keys.insert(keys.active(), [1; 32]);
+    PkiFile { path: dir.join("cluster.pki"), keys: Arc::new(keys) }
+}
+
 /// Applies a rotation step and checks that the file `cluster.pki` contains the new state.
 fn take(pki: &Pki, dir: &tempfile::TempDir, step: &CaRotationStep) -> Result<(), CaStepError> {
-    let file = dir.path().join("cluster.pki");
+    let file = file_in(dir.path());
     let taken = pki.take_step(step, &file);
-    if taken.is_ok() && file.exists() {
+    if taken.is_ok() && file.path.exists() {
         assert_eq!(Pki::load(&file).unwrap().unwrap().to_text(), pki.to_text());
     }
     taken
@@ -53,7 +60,7 @@ fn without_a_rotation_the_ca_file_has_one_ca() {
 #[test]
 fn a_newer_join_secret_replaces_the_older_one() {
     let (dir, pki) = founded();
-    let file = dir.path().join("cluster.pki");
+    let file = file_in(dir.path());
     let former = JoinToken::parse(&pki.token()).unwrap();
     let (generation, secret) = (generation_after(pki.generation()).unwrap(), rand::random());
     assert!(pki.take_secret(generation, secret, &file).unwrap());
@@ -157,7 +164,7 @@ fn another_leader_derives_the_same_join_secret() {
     take(&restarted, &dir, &CaRotationStep::UseNew { authority: new, generation: 3 }).unwrap();
     assert_eq!(restarted.token(), pki.token());
     // The join secret already has generation 4, so a `UseNew` step for generation 4 must not replace the secret.
-    let file = dir.path().join("cluster.pki");
+    let file = file_in(dir.path());
     assert!(pki.take_secret(4, [7; 32], &file).unwrap());
     take(&pki, &dir, &CaRotationStep::UseNew { authority: new, generation: 4 }).unwrap();
     assert!(pki.admits(&[7; 32]));
@@ -168,7 +175,7 @@ fn a_failed_write_does_not_change_the_ca() {
     let (dir, pki) = founded();
     let (_, trust) = pki.trust_step().unwrap();
     let before = pki.to_text();
-    assert!(pki.take_step(&trust, &dir.path().join("nowhere/cluster.pki")).is_err());
+    assert!(pki.take_step(&trust, &file_in(&dir.path().join("nowhere"))).is_err());
     assert_eq!(pki.to_text(), before);
 }
 

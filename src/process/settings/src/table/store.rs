@@ -21,7 +21,7 @@ settings! {
     RAFT_ADVERTISE: str = "", "store.raft.advertise", "STORE_RAFT_ADVERTISE";
     /// The `host:port` of replicas of the group that a new replica joins. A member without a leader also looks for the others there.
     RAFT_JOIN: Strings = &[], "store.raft.join", "STORE_RAFT_JOIN";
-    /// File with the token from `kumactl raft join-token`.
+    /// File with the token from `kumactl raft join-token`. Only a new replica reads it, so delete it after the join.
     RAFT_JOIN_TOKEN_FILE: str = "", "store.raft.joinTokenFile", "STORE_RAFT_JOIN_TOKEN_FILE";
     /// Joins as a read replica, which does not count for the quorum.
     RAFT_NON_VOTING: bool = false, "store.raft.nonVoting", "STORE_RAFT_NON_VOTING";

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use kubernetes_client::KubernetesApi;
 use postgres_store::PostgresStore;
 use raft::{Join, Peers, RaftStore};
@@ -86,9 +86,7 @@ pub(crate) async fn open(
             snapshot_after_entries,
             entries_kept,
         } => {
-            // Peers need a join token only after the one that is derived from their shared secret was replaced.
-            let to_join = if peers.is_empty() { join } else { peers };
-            let join = group(to_join, join_token_file.as_deref())?;
+            let join = group(data_dir, join, peers, join_token_file.as_deref())?;
             let peers = peer_group(peers, secret_file.as_deref(), advertise.as_deref(), *listen)?;
             let of_replica = raft::RaftSettings {
                 key_file: key_file.clone(),
@@ -125,9 +123,6 @@ async fn with_group(
 ) -> Result<OpenStore> {
     let settings = Arc::new(group_settings::adopt(&replica, &settings.tree).await?);
     let settings = zone_join::apply(&replica, settings, zone_token).await?;
-    if let Some(token) = replica.join_token() {
-        offer_token(data_dir, &token)?;
-    }
     let group = RaftGroup { replica: replica.clone(), data_dir: data_dir.to_owned(), settings: Arc::clone(&settings) };
     let store = Arc::new(replica.clone());
     Ok(OpenStore { replica: Some(replica), group: Some(Arc::new(group)), ..OpenStore::new(store, settings) })
@@ -145,17 +140,20 @@ async fn open_replica(settings: raft::RaftSettings) -> Result<RaftStore> {
     Ok(runtime.spawn(RaftStore::open(settings)).await??)
 }
 
-/// Writes the join token for other replicas to a file for the operator.
-fn offer_token(data_dir: &Path, token: &str) -> Result<()> {
-    let path = data_dir.join("join-token");
-    private_files::write(&path, token.as_bytes()).with_context(|| format!("could not write {}", path.display()))?;
-    tracing::info!(file = %path.display(), "replicas join with the token in this file (store.raft.joinTokenFile)");
-    Ok(())
-}
-
-/// The group to join, if one is configured.
-fn group(addresses: &[String], token_file: Option<&Path>) -> Result<Option<Join>> {
-    let Some(file) = token_file.filter(|_| !addresses.is_empty()) else { return Ok(None) };
+/// The group to join, if one is configured. A member only looks for the others at these addresses, and reads no token.
+fn group(data_dir: &Path, join: &[String], peers: &[String], token_file: Option<&Path>) -> Result<Option<Join>> {
+    let addresses = if peers.is_empty() { join } else { peers };
+    if addresses.is_empty() {
+        return Ok(None);
+    }
+    if raft::is_member(data_dir) {
+        return Ok(Some(Join { addresses: addresses.to_vec(), token: String::new() }));
+    }
+    let Some(file) = token_file else {
+        // Peers need a join token only after the one that is derived from their shared secret was replaced.
+        ensure!(!peers.is_empty(), "store.raft.joinTokenFile: a new replica needs the file from `kumactl raft add`");
+        return Ok(None);
+    };
     let token = std::fs::read_to_string(file)
         .with_context(|| format!("could not read {} (store.raft.joinTokenFile)", file.display()))?;
     Ok(Some(Join { addresses: addresses.to_vec(), token: token.trim().to_owned() }))

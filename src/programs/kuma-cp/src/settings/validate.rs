@@ -235,9 +235,7 @@ fn store(tree: &SettingsTree) -> Messages {
     check(&mut errors, tree.is_in_range(backoff), "upsert.conflictRetryBaseBackoff must not be negative");
     let joins = !tree.get(keys::RAFT_JOIN).is_empty();
     let listens = !tree.get(keys::RAFT_LISTEN).is_empty();
-    let has_token = !tree.get(keys::RAFT_JOIN_TOKEN_FILE).is_empty();
     check(&mut errors, listens || !joins, "raft.listen is required when raft.join is set");
-    check(&mut errors, has_token || !joins, "raft.joinTokenFile is required when raft.join is set");
     let advertise = tree.get(keys::RAFT_ADVERTISE);
     let is_address = matches!(split_host_port(advertise), Some((host, Some(_))) if !is_unspecified(&host));
     check(
