@@ -3,5 +3,6 @@
 mod conformance;
 mod faults;
 mod fixture;
+mod releases;
 mod rows;
 mod tls;
