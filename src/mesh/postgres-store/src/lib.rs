@@ -12,12 +12,14 @@
 //! - `session` is the work on one connection: following the log, holding the leader's lease, and committing.
 //! - `head` and `mirror` have the logic without I/O: the row that orders all writes, and the copy of the table in memory.
 //! - `tables` has the SQL statements, `row` converts resources to rows, and `schema` creates and checks the tables.
+//! - `format` is the version of what this store adds to Kuma's rows.
 //! - `log_secrets` finds the entries of the log that have the value of a deleted secret.
 //! - `connection` adds timeouts to all requests, and `settings` reads the section `store.postgres`.
 //! - `import` fills a database that has never been used.
 
 mod connection;
 mod error;
+mod format;
 mod head;
 mod import;
 mod log_secrets;

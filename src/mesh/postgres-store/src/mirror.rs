@@ -8,12 +8,15 @@ use serde::{Deserialize, Serialize};
 use store::{Change, ChangeBatch, Observation, Revision, State};
 
 use crate::error::PostgresError;
+use crate::format::FormatVersion;
 use crate::head::Head;
 use crate::row::{ResourceRow, RowKey, resource_key, row_key};
 
 /// The rows that one or more revisions have changed: an entry of `store_log`.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct RowChanges {
+    #[serde(default)]
+    format: FormatVersion,
     at: Timestamp,
     pub(crate) written: Vec<ResourceRow>,
     pub(crate) deleted: Vec<RowKey>,
@@ -24,7 +27,8 @@ impl RowChanges {
     pub(crate) fn from_batches(batches: &[Arc<ChangeBatch>]) -> Self {
         let changes = batches.iter().flat_map(|batch| &batch.changes);
         let last: BTreeMap<_, _> = changes.map(|Change { key, after, .. }| (key, after)).collect();
-        let mut rows = Self { at: batches.last().map(|batch| batch.at).unwrap_or_default(), ..Self::default() };
+        let at = batches.last().map(|batch| batch.at).unwrap_or_default();
+        let mut rows = Self { format: FormatVersion::CURRENT, at, ..Self::default() };
         for (key, after) in last {
             match after {
                 Some(resource) => rows.written.push(ResourceRow::from_resource(resource)),
@@ -97,7 +101,7 @@ impl Mirror {
             return None;
         }
         for entry in entries {
-            let RowChanges { at, written, deleted } = serde_json::from_str(entry).ok()?;
+            let RowChanges { at, written, deleted, .. } = serde_json::from_str(entry).ok()?;
             let mut observations: Vec<_> =
                 deleted.iter().filter_map(resource_key).map(|key| Observation { key, resource: None }).collect();
             for decoded in written.iter().filter_map(ResourceRow::decode) {

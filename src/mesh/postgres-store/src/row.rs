@@ -12,6 +12,7 @@ use tokio_postgres::config::TargetSessionAttrs;
 
 use crate::connection::Connection;
 use crate::error::PostgresError;
+use crate::format::{FormatVersion, check_format};
 use crate::schema;
 use crate::settings::PostgresSettings;
 
@@ -54,6 +55,8 @@ pub struct ResourceRow {
 /// What Kuma's columns cannot hold: 64-bit versions, nanoseconds, long owners, and the text of the status.
 #[derive(Clone, Serialize, Deserialize)]
 struct ExactMeta {
+    #[serde(default)]
+    format: FormatVersion,
     revision: u64,
     created: Timestamp,
     modified: Timestamp,
@@ -100,6 +103,8 @@ impl ResourceRow {
             (Some(kind), Some(mesh), Some(name)) => Some([kind, mesh, name]),
             _ => None,
         };
+        let exact = row.try_get::<_, Option<&str>>("exact")?;
+        exact.map(|text| check_format(text, "the column resources.store_meta")).transpose()?;
         Ok(Self {
             kind: row.try_get("type")?,
             mesh: row.try_get("mesh")?,
@@ -110,7 +115,7 @@ impl ResourceRow {
             creation_time: time("creation_time")?,
             modification_time: time("modification_time")?,
             owner,
-            exact: row.try_get::<_, Option<&str>>("exact")?.and_then(|text| serde_json::from_str(text).ok()),
+            exact: exact.and_then(|text| serde_json::from_str(text).ok()),
         })
     }
 
@@ -132,7 +137,14 @@ impl ResourceRow {
             creation_time: to_microseconds(created),
             modification_time: to_microseconds(modified),
             owner,
-            exact: Some(ExactMeta { revision: meta.version, created, modified, long_owner, status }),
+            exact: Some(ExactMeta {
+                format: FormatVersion::CURRENT,
+                revision: meta.version,
+                created,
+                modified,
+                long_owner,
+                status,
+            }),
         }
     }
 

@@ -10,6 +10,7 @@ use tokio_postgres::Statement;
 
 use crate::connection::Connection;
 use crate::error::PostgresError;
+use crate::format::check_format;
 use crate::head::{Head, LEASE_DURATION};
 use crate::log_secrets;
 use crate::mirror::{Mirror, RowChanges};
@@ -18,6 +19,8 @@ use crate::schema;
 
 /// The entries in `store_log`: as many as the feed keeps in memory. A replica that is further behind reads the whole table.
 const LOG_LEN_MAX: u64 = 4096;
+
+const LOG_TABLE: &str = "the table store_log";
 
 /// Changes whenever the content could have been replaced by an older one.
 const SERVER: &str = "concat(extract(epoch FROM pg_postmaster_start_time()), ' ', pg_relation_filenode('store_head'))";
@@ -68,6 +71,10 @@ impl Tables {
         // A plan that is made while the tables are small would scan them when they are large.
         connection.run("LISTEN store_log; SET enable_seqscan = off; SET plan_cache_mode = force_generic_plan").await?;
         connection.run("SET enable_hashjoin = off; SET enable_mergejoin = off; SET enable_bitmapscan = off").await?;
+        // A replica that starts replays no entry, but must not write beside a newer release.
+        for newest in connection.query("SELECT entry FROM store_log ORDER BY revision DESC LIMIT 1", &[]).await? {
+            check_format(newest.try_get(0)?, LOG_TABLE)?;
+        }
         // One statement has one snapshot. Entries are only sent if the first one that is needed still exists.
         let read = format!(
             "SELECT 0 AS position, to_json(head)::text FROM (
@@ -102,7 +109,9 @@ impl Tables {
         let mut texts = rows.into_iter().map(|row| row.try_get::<_, String>(1));
         let head = texts.next().transpose()?.and_then(|head| serde_json::from_str(&head).ok());
         let head = head.ok_or_else(|| PostgresError::Failed("the table store_head is empty: restore it".to_owned()))?;
-        Ok((head, texts.collect::<Result<_, _>>()?))
+        let entries = texts.collect::<Result<Vec<_>, _>>()?;
+        entries.iter().try_for_each(|entry| check_format(entry, LOG_TABLE))?;
+        Ok((head, entries))
     }
 
     /// Begins a transaction, waits for other writers, and then does the same as [`Tables::read`].

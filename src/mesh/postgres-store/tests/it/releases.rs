@@ -8,6 +8,8 @@ use std::path::Path;
 use anyhow::Result;
 use postgres_store::PostgresSettings;
 use store::Store;
+use store_conformance::fixture::{commit, config, number, put};
+use test_support::eventually;
 
 use crate::fixture::{migrated, open};
 
@@ -44,5 +46,33 @@ async fn the_table_and_the_log_of_each_release_are_read() -> Result<()> {
         let _started = open(&settings).await?;
         assert!(!server.run("pg_dump", &[]).await?.contains(DELETED));
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_newer_format_is_refused() -> Result<()> {
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
+    let (server, settings) = migrated().await?;
+    let store = open(&settings).await?;
+    commit(&store, put(config("a"), number(1))).await;
+    let formats = "SELECT store_meta::json->>'format', entry::json->>'format' FROM resources, store_log";
+    assert_eq!(server.sql(formats).await?, "1|1");
+    let assert_refused = async |place: &str| {
+        let error = open(&settings).await.unwrap_err().to_string();
+        assert!(error.contains(&format!("{place} was written by a newer version (format 2")), "{error}");
+    };
+
+    let append = r#"UPDATE store_head SET revision = 3; INSERT INTO store_log VALUES (3, '{"format": 2}')"#;
+    server.sql(append).await?;
+    eventually("the running replica stops following", async || store.outage().is_some()).await?;
+    assert_eq!(store.snapshot().revision().0, 2);
+    assert_refused("store_log").await;
+    store.close().await;
+
+    let update = r#"SET kuma.logged_write = on; UPDATE resources SET store_meta = '{"format": 2}'"#;
+    server.sql(&format!("DELETE FROM store_log; {update}")).await?;
+    assert_refused("store_meta").await;
     Ok(())
 }
