@@ -8,12 +8,14 @@
 //! restored. The first replica that notices *resets* it: it skips to an unused revision, and all replicas read the table again.
 //! A machine that resumes from a snapshot shows none of these signs, so each new connection also compares the table with the memory.
 //!
+//! Any entry of the log may be deleted: a replica that still needs it reads the whole table instead. That is how the log forgets
+//! the value of a secret that was replaced or deleted.
+//!
 //! - `store` implements the `Store` trait, and passes requests through `shared` to the background task in `worker`.
 //! - `session` is the work on one connection: following the log, holding the leader's lease, and committing.
 //! - `head` and `mirror` have the logic without I/O: the row that orders all writes, and the copy of the table in memory.
 //! - `tables` has the SQL statements, `row` converts resources to rows, and `schema` creates and checks the tables.
 //! - `format` is the version of what this store adds to Kuma's rows.
-//! - `log_secrets` finds the entries of the log that have the value of a deleted secret.
 //! - `connection` adds timeouts to all requests, and `settings` reads the section `store.postgres`.
 //! - `import` fills a database that has never been used.
 
@@ -22,7 +24,6 @@ mod error;
 mod format;
 mod head;
 mod import;
-mod log_secrets;
 mod mirror;
 mod row;
 mod schema;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::try_join;
+use model::kinds::references::redact_inline_keys;
 use model::{Key, Meta, Resource};
 use serde_json::to_string;
 use store::{ChangeBatch, State};
@@ -12,7 +13,6 @@ use crate::connection::Connection;
 use crate::error::PostgresError;
 use crate::format::check_format;
 use crate::head::{Head, LEASE_DURATION};
-use crate::log_secrets;
 use crate::mirror::{Mirror, RowChanges};
 use crate::row::{self, ResourceRow, row_key};
 use crate::schema;
@@ -44,6 +44,13 @@ const UPSERT: &str = "
 const DELETE: &str = "
     DELETE FROM resources USING json_array_elements($1::text::json) AS key
     WHERE type = key->>0 AND mesh = key->>1 AND name = key->>2";
+
+/// Deletes all entries that may have a secret, because release 0.3 leaves the outdated ones. It waits for no lock, so it
+/// cannot deadlock with a writer.
+const SWEEP_LOG: &str = r#"
+    DELETE FROM store_log WHERE revision = ANY (ARRAY(
+        SELECT revision FROM store_log WHERE entry ~ '"kind":"(Global|Internal)?Secret"|insecureInline|PRIVATE KEY'
+        FOR UPDATE SKIP LOCKED))"#;
 
 /// Kuma does not lock `store_head`, so the heartbeat is compared again.
 const HOLD_LEASE: &str = "
@@ -97,7 +104,7 @@ impl Tables {
             upsert: connection.prepare(UPSERT).await?,
             delete: connection.prepare(DELETE).await?,
             append: connection.prepare(&append).await?,
-            delete_entries: connection.prepare(log_secrets::DELETE_ENTRIES).await?,
+            delete_entries: connection.prepare("DELETE FROM store_log WHERE revision = ANY ($1)").await?,
             hold_lease: connection.prepare(HOLD_LEASE).await?,
             connection,
         })
@@ -131,7 +138,7 @@ impl Tables {
         let rows = RowChanges::from_batches(batches);
         let (written, deleted) = (to_string(&rows.written)?, to_string(&rows.deleted)?);
         let before = first.revision.0.cast_signed() - 1;
-        let outdated = log_secrets::list_outdated_entries(batches);
+        let outdated = list_outdated_entries(batches);
         let delete_entries = async {
             if outdated.is_empty() {
                 return Ok(Vec::new());
@@ -169,7 +176,7 @@ impl Tables {
 
     /// Deletes the entries of the log that may have a secret.
     pub(crate) async fn sweep_log(&self) -> Result<(), PostgresError> {
-        self.connection.run(log_secrets::SWEEP).await
+        self.connection.run(SWEEP_LOG).await
     }
 
     /// Sets [`Head::has_moved`].
@@ -237,4 +244,11 @@ impl Tables {
                    DELETE FROM locks WHERE owner = (SELECT leader FROM ended) RETURNING pg_notify('store_log', '')::text";
         self.connection.query(sql, &[&own]).await.map(drop)
     }
+}
+
+/// The revisions that wrote the secrets which these batches replace or delete.
+fn list_outdated_entries(batches: &[Arc<ChangeBatch>]) -> Vec<i64> {
+    let has_secret = |resource: &&Resource| resource.key.kind.admin_only || redact_inline_keys(resource).is_some();
+    let previous = batches.iter().flat_map(|batch| &batch.changes).filter_map(|change| change.before.as_deref());
+    previous.filter(has_secret).map(|resource| resource.meta.version.cast_signed()).collect()
 }
