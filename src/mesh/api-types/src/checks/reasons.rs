@@ -116,8 +116,8 @@ reasons! {
         "fix `backendRef`, start the service, or let the selected workloads call it with a MeshTrafficPermission",
         "tasks/external-authorization.md";
     NotEnforced:
-        "a policy for tokens or authorization services names a TCP port, which is then closed, or selects only TCP ports",
-        "set the protocol of the port to `http`, `http2` or `grpc`, or select other ports",
+        "a policy for tokens or authorization services selects a TCP port, which it cannot check; a port that it names is closed",
+        "set the protocol of the port to `http`, `http2` or `grpc`, select other ports, or accept unchecked TCP ports with `spec.skipTcpPorts: true`",
         "reference/request-permissions.md#tcp-ports";
     NoIssuerKeys:
         "the keys of an issuer have never been fetched, so its tokens are refused",

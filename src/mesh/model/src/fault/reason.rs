@@ -61,7 +61,7 @@ reasons! {
     NoIssuerKeys,
     /// Proxies cannot ask the service of a MeshExternalAuthorization.
     NoAuthorizationService,
-    /// A policy for tokens or authorization services names a TCP port, or selects no HTTP port.
+    /// A policy for tokens or authorization services selects a TCP port without `skipTcpPorts`, or no HTTP port.
     NotEnforced,
     /// A zone does not trust the CA of another one, so calls between them fail.
     MissingTrust,

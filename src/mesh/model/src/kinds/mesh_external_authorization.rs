@@ -30,6 +30,8 @@ pub struct MeshExternalAuthorization {
     /// The services that the selected proxies ask.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<ExternalAuthorizationRule>,
+    /// Accepts that the selected TCP ports stay open, because no request can be checked there. Default: false.
+    pub skip_tcp_ports: Option<bool>,
 }
 
 /// One rule.

@@ -40,6 +40,8 @@ pub struct MeshRequestAuthentication {
     /// The tokens that the selected proxies accept.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<RequestAuthenticationRule>,
+    /// Accepts that the selected TCP ports stay open, because no request can be checked there. Default: false.
+    pub skip_tcp_ports: Option<bool>,
 }
 
 /// One rule.

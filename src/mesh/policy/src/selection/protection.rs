@@ -6,8 +6,10 @@
 use std::sync::Arc;
 
 use model::kinds::dataplane::{Dataplane, Inbound};
+use model::kinds::mesh_external_authorization::MeshExternalAuthorization;
 use model::kinds::mesh_gateway::{GatewayConf, GatewayListener, MeshGateway, hostname};
 use model::kinds::mesh_http_route::MeshHttpRoute;
+use model::kinds::mesh_request_authentication::MeshRequestAuthentication;
 use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
 use model::kri::display_name;
 use model::labels::{GATEWAY, HTTP_ROUTE_OWNER};
@@ -39,6 +41,13 @@ pub fn is_protecting(policy: &Policy) -> bool {
 /// Whether the `rules` of a policy are meant for the inbound or listener with this section name.
 pub fn selects_section(policy: &Policy, subject: &ProxySubject, section: &str) -> bool {
     select(policy, subject).covers(section) && rules_apply(policy, subject)
+}
+
+/// Whether the author of a policy for requests accepts that it leaves TCP ports open.
+pub fn skips_tcp_ports(policy: &Policy) -> bool {
+    let of_tokens = policy.resource.spec::<MeshRequestAuthentication>().map(|spec| spec.skip_tcp_ports);
+    let of_authorizers = policy.resource.spec::<MeshExternalAuthorization>().map(|spec| spec.skip_tcp_ports);
+    of_tokens.or(of_authorizers).flatten() == Some(true)
 }
 
 /// Refuses the change from the first version of a resource to the second, if a port loses a policy that protects it.

@@ -14,6 +14,7 @@ use model::{Kind, Resource, input, shortened, sni};
 
 use super::selects;
 use crate::policy::Policy;
+use crate::selection::protection::skips_tcp_ports;
 use crate::selection::{ProxySubject, select};
 
 /// A warning about the first TCP port that a policy for requests selects. `in_mesh` lists the resources of a kind.
@@ -24,6 +25,8 @@ where
     let kind = policy.resource.key.kind;
     let effect = if kind.checks_requests && policy.spec.target_ref.section().is_some() {
         "all connections are closed"
+    } else if skips_tcp_ports(policy) {
+        return None;
     } else if kind == MESH_REQUEST_AUTHENTICATION {
         "no token is checked"
     } else if kind == MESH_EXTERNAL_AUTHORIZATION {
@@ -44,8 +47,10 @@ where
         let service = in_mesh(MESH_EXTERNAL_SERVICE).find(|service| service.spec().is_some_and(is_tcp))?;
         Some(format!("the external service {:?}", service.key.name))
     })?;
+    let may_skip = kind.checks_requests && policy.spec.target_ref.section().is_none();
+    let skipping = if may_skip { "; spec.skipTcpPorts accepts open TCP ports" } else { "" };
     Some(format!(
-        "{port} is TCP, so {effect} there: set its protocol to http, http2 or grpc, or select other ports with spec.targetRef"
+        "{port} is TCP, so {effect} there: set its protocol to http, http2 or grpc, or select other ports with spec.targetRef{skipping}"
     ))
 }
 

@@ -1,6 +1,7 @@
 //! Closes a TCP port that a policy for tokens or authorization services names. Neither can be checked there.
 //!
-//! A policy without a `sectionName` leaves TCP ports open, because it often selects databases beside HTTP services.
+//! A policy without a `sectionName` leaves TCP ports open, because it often selects databases beside HTTP services. Its author
+//! has to accept that with `skipTcpPorts`.
 
 use super::Edit;
 use crate::names;

@@ -21,7 +21,13 @@ pub(super) fn permission(list: &str, prefix: &str) -> Value {
 
 fn optional_token(audience: &str) -> Value {
     let jwks = json!({"keys": [{"kty": "RSA", "n": "AQAB", "e": "AQAB"}]}).to_string();
-    inbound(json!({"allowMissing": true, "jwtRules": [{"issuer": "a", "audiences": [audience], "jwks": jwks}]}))
+    for_http_ports(json!({"allowMissing": true, "jwtRules": [{"issuer": "a", "audiences": [audience], "jwks": jwks}]}))
+}
+
+fn for_http_ports(conf: Value) -> Value {
+    let mut spec = inbound(conf);
+    spec["skipTcpPorts"] = json!(true);
+    spec
 }
 
 /// The specs of a kind in version 1 or 2. The client also calls port 7001 of `outside`, which is no service.
@@ -35,7 +41,9 @@ pub(super) fn specs(kind: &str, version: usize, outside: Ipv4Addr) -> Vec<Value>
             both(json!({"backends": [{"type": "File", "file": {"path": either("/dev/null", "/dev/zero")}}]}))
         }
         "MeshCircuitBreaker" => both(json!({"connectionLimits": {"maxConnections": many}})),
-        "MeshExternalAuthorization" => vec![inbound(json!({"protocol": "GRPC", "localPort": many, "failOpen": true}))],
+        "MeshExternalAuthorization" => {
+            vec![for_http_ports(json!({"protocol": "GRPC", "localPort": many, "failOpen": true}))]
+        }
         "MeshFaultInjection" => vec![inbound(json!({"http": [{"delay": {"value": "1ms", "percentage": version}}]}))],
         "MeshHealthCheck" => vec![outbound(json!({"interval": long, "healthyThreshold": 1, "tcp": {}}))],
         "MeshHTTPRoute" => vec![rewrite_to(either("/first", "/second"))],

@@ -9,9 +9,10 @@ use model::FaultReason::{NotEnforced, UnresolvedReference};
 use model::kinds::target_ref::RefKind;
 use model::labels::{GATEWAY, WORKLOAD};
 use policy::Policy;
-use policy::selection::protection::{is_protecting, selects_section};
+use policy::selection::protection::{is_protecting, selects_section, skips_tcp_ports};
 use policy::selection::{collect_required_labels, matches_labels};
 
+use crate::generators::transparent_proxy::NO_SERVICE_PORT;
 use crate::view::{DataplaneEntry, MeshView};
 
 /// The reason why a policy does not protect what it is meant for.
@@ -60,25 +61,31 @@ fn explain_missing_section(policy: &Policy, proxies: &[&Arc<DataplaneEntry>]) ->
     ))
 }
 
-/// Finds a TCP port that a policy for requests names, or any one if the policy selects no HTTP port.
+/// Finds a TCP port that a policy for requests selects. With `skipTcpPorts` that counts only if it selects no HTTP port.
 fn explain_tcp_ports(policy: &Policy, proxies: &[&Arc<DataplaneEntry>]) -> Option<String> {
     let target = &policy.spec.target_ref;
-    // A policy for all zones also reaches those that have only databases.
-    let is_for_all_zones = target.kind == RefKind::Mesh && !policy.resource.is_local();
-    if !policy.resource.key.kind.checks_requests || is_for_all_zones {
+    if !policy.resource.key.kind.checks_requests {
         return None;
     }
-    let mut ports = proxies.iter().flat_map(|entry| {
-        let inbounds = entry.list_inbounds().into_iter();
+    let ports = proxies.iter().flat_map(|entry| {
+        let inbounds = entry.list_inbounds().into_iter().filter(|it| it.port != NO_SERVICE_PORT);
         inbounds.filter(|it| selects_section(policy, &entry.subject, &it.section)).map(move |it| (entry.name(), it))
     });
+    let (proxy, port) = ports.clone().find(|(_, port)| !port.protocol.is_http()).map(|(proxy, it)| (proxy, it.port))?;
     let remedy = "set its protocol to http, http2 or grpc, or select other ports with spec.targetRef";
     if target.section().is_some() {
-        let (proxy, port) = ports.find(|(_, port)| !port.protocol.is_http())?;
-        return Some(format!("port {} of {proxy} is TCP, so all its connections are closed: {remedy}", port.port));
+        return Some(format!("port {port} of {proxy} is TCP, so all its connections are closed: {remedy}"));
     }
-    let (proxy, port) = ports.next().filter(|(_, port)| !port.protocol.is_http())?;
-    ports.all(|(_, port)| !port.protocol.is_http()).then(|| {
-        format!("it selects only TCP ports, such as {} of {proxy}, so no request is checked: {remedy}", port.port)
+    // A policy for all zones also reaches those that have only databases.
+    let is_for_all_zones = target.kind == RefKind::Mesh && !policy.resource.is_local();
+    if !is_for_all_zones && ports.into_iter().all(|(_, port)| !port.protocol.is_http()) {
+        return Some(format!(
+            "it selects only TCP ports, such as {port} of {proxy}, so no request is checked: {remedy}"
+        ));
+    }
+    (!skips_tcp_ports(policy)).then(|| {
+        format!(
+            "port {port} of {proxy} is TCP, so it is open without a check: {remedy}; spec.skipTcpPorts accepts open TCP ports"
+        )
     })
 }
