@@ -59,7 +59,7 @@ impl Traffic {
 }
 
 async fn permit(control_plane: &ControlPlaneProcess) -> Result<()> {
-    let value = "spiffe://default.default.mesh.local";
+    let value = "spiffe://default.default.mesh.local/";
     let allow = json!([{"default": {"allow": [{"spiffeID": {"type": "Prefix", "value": value}}]}}]);
     let permission =
         json!({"type": "MeshTrafficPermission", "mesh": "default", "name": "allow", "spec": {"rules": allow}});

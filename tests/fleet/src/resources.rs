@@ -22,7 +22,7 @@ pub fn identity(name: &str) -> Value {
 /// Allows all calls from the zones `default`, `east`, `west` and `north`.
 pub fn allow_all() -> Value {
     let allow = ["default", "east", "west", "north"].map(
-        |zone| json!({"spiffeID": {"type": "Prefix", "value": format!("spiffe://default.{zone}.mesh.local/workload")}}),
+        |zone| json!({"spiffeID": {"type": "Prefix", "value": format!("spiffe://default.{zone}.mesh.local/workload/")}}),
     );
     resource("MeshTrafficPermission", "allow", json!({"rules": [{"default": {"allow": allow}}]}))
 }

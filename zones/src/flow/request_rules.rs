@@ -6,7 +6,7 @@ use model::kinds::mesh_rollout::find_active;
 use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::labels::ZONE;
-use model::registry::features::FeatureSet;
+use model::registry::features::{FeatureSet, PLAINTEXT_DENIALS};
 use model::registry::{ACCESS_ROLE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_TRAFFIC_PERMISSION, by_name};
 use model::{Kind, Resource, Spec};
 
@@ -26,6 +26,11 @@ fn find_target(kind: Kind, spec: &Spec, features: &FeatureSet) -> Option<TargetR
     (may_restrict(kind, features) && !features.supports(kind, spec)).then(read)
 }
 
+/// A zone that only ignores `includePlaintext` gets the permission as it is. It still denies the requests of callers with mTLS.
+fn assume_plaintext_denials(features: &FeatureSet) -> FeatureSet {
+    features.names().into_iter().chain([PLAINTEXT_DENIALS.to_owned()]).collect()
+}
+
 /// Whether a zone would allow more if it ignored some fields of this kind. One without gateways or roles gets none of these.
 fn may_restrict(kind: Kind, features: &FeatureSet) -> bool {
     kind.fails_closed
@@ -35,6 +40,7 @@ fn may_restrict(kind: Kind, features: &FeatureSet) -> bool {
 
 pub(super) fn has_unsupported_rules(resource: &Resource, features: &FeatureSet) -> bool {
     !list_targets(resource, features).is_empty()
+        && !list_targets(resource, &assume_plaintext_denials(features)).is_empty()
 }
 
 /// Builds a warning for a zone that cannot check HTTP requests. The warning says what effect this resource has in that zone, and
@@ -53,6 +59,10 @@ pub(crate) fn explain_unsupported(resource: &Resource, zone: &str, features: &Fe
     }
     let may_select =
         |target: &TargetRef| target.kind != RefKind::MeshGateway && target.label(ZONE).is_none_or(|it| it == zone);
+    if !has_unsupported_rules(resource, features) {
+        let message = "it runs an earlier release, where a deny does not stop plaintext callers; upgrade it, or set includePlaintext to false";
+        return list_targets(resource, features).iter().any(may_select).then(|| message.to_owned());
+    }
     let effect = if kind == MESH_TRAFFIC_PERMISSION {
         "an allow with conditions allows nothing there, and a deny with conditions denies all calls of its callers"
     } else {
@@ -122,6 +132,18 @@ mod tests {
             assert_eq!(explain_unsupported(&route, "east", &features).is_none(), is_sent);
             assert_eq!(to_zone(&route, &ZonePeer { features, ..ZonePeer::new("east") }).is_some(), is_sent);
         }
+    }
+
+    #[test]
+    fn a_zone_that_ignores_plaintext_denials_keeps_their_conditions_and_is_reported() {
+        let conf = json!({"deny": [{"method": "GET", "includePlaintext": true}]});
+        let spec = MESH_TRAFFIC_PERMISSION.codec.admit(json!({"rules": [{"default": conf}]})).unwrap();
+        let key = Key::new(MESH_TRAFFIC_PERMISSION, "m", "p");
+        let policy = Resource { key, meta: Meta::new(Timestamp::UNIX_EPOCH), spec, status: None };
+        let features = FeatureSet::for_release(model::Since::Release0_3);
+        assert!(explain_unsupported(&policy, "east", &features).unwrap().contains("plaintext"));
+        assert_eq!(explain_unsupported(&policy, "east", &FeatureSet::current()), None);
+        assert_eq!(to_zone(&policy, &ZonePeer { features, ..ZonePeer::new("east") }).unwrap().spec, policy.spec);
     }
 
     #[test]

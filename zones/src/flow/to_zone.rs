@@ -1,5 +1,7 @@
 //! Decides which resources a global control plane sends to a zone, and builds their copies.
 
+mod id_prefixes;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -51,6 +53,8 @@ pub struct ZonePeer {
     pub takes_producer_policies: bool,
     /// Whether the zone understands HostnameGenerators for MeshMultiZoneServices.
     pub takes_multi_zone_generators: bool,
+    /// Whether the zone accepts a prefix of SPIFFE IDs that ends in a slash. Kuma does not.
+    pub takes_trailing_slashes: bool,
     /// The kinds and fields of recent releases that the zone understands.
     pub features: FeatureSet,
     /// Which part of the signing keys for dataplane tokens the zone gets.
@@ -74,6 +78,7 @@ impl ZonePeer {
             disabled: BTreeSet::new(),
             takes_producer_policies: true,
             takes_multi_zone_generators: true,
+            takes_trailing_slashes: true,
             features: FeatureSet::current(),
             signing_keys: SigningKeys::Public,
             secrets: SecretReferences::default(),
@@ -167,6 +172,9 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     }
     if has_unsupported_rules(resource, &zone.features) {
         spec = remove_conditions(&spec)?;
+    }
+    if !zone.takes_trailing_slashes {
+        spec = id_prefixes::avoid_trailing_slashes(&spec).unwrap_or(spec);
     }
     if let Some((rollout, status)) = find_active(resource) {
         // Zones of release 0.2 know no weights, so the copy has the routes of the current stage.

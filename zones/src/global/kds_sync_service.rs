@@ -153,6 +153,7 @@ impl SyncService {
         ZonePeer {
             takes_producer_policies: features.contains(PRODUCER_POLICIES),
             takes_multi_zone_generators: features.contains(MULTI_ZONE_GENERATORS),
+            takes_trailing_slashes: false,
             features: FeatureSet::default(),
             signing_keys: self.signing_keys(zone),
             ..self.context.settings.peer(zone)

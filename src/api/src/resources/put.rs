@@ -9,8 +9,10 @@ use model::kinds::mesh::MeshMode;
 use model::kinds::mesh_rollout::{CREATED_BY_WRITE, MeshRollout, RolloutStatus, STAGES, is_automatic};
 use model::kinds::mesh_service::MeshService;
 use model::kinds::mesh_suspension::{MeshSuspension, SuspendedPolicy};
+use model::kinds::mesh_traffic_permission::tighten_new_entries;
 use model::kinds::mesh_trust::rollout::{TRUST_ZONES, keep_rollout_labels, trusts_zones};
 use model::kinds::references::{authority_secrets, explain_foreign_origin, has_own_authority, takes_stored_authority};
+use model::kinds::switches::check_switches;
 use model::kri::display_name;
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
@@ -73,6 +75,7 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     let given = mesh_defaults::fill_mode(call, key, body, &state).map_err(|e| Problem::internal(title, e))?;
     let (spec, readiness_warnings) = prepare(key, &given, stored, title)?;
     warnings.extend(readiness_warnings);
+    let spec = tighten_permissions(call, &state, key, spec, &mut warnings);
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
     warnings.extend((key.kind.codec.warn)(&document));
     warnings.extend(body.mesh_warning(key.kind));
@@ -100,6 +103,16 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
         return Ok(checked);
     }
     mesh_defaults::add(call, key, (body, &given), &state, checked).await
+}
+
+/// Rewrites the entries of permissions that neither this resource has yet, nor the policies that it rolls out.
+fn tighten_permissions(call: &Call, state: &State, key: &Key, spec: Spec, warnings: &mut Vec<String>) -> Spec {
+    let staged = spec.get::<MeshRollout>().into_iter().flat_map(|rollout| &rollout.policies);
+    let staged = staged.filter_map(|policy| policy.key(&key.mesh, call.rollouts(state).system_namespace));
+    let stored = staged.chain([key.clone()]).filter_map(|key| state.get(&key)).map(|stored| &stored.spec);
+    let Some(tightened) = tighten_new_entries(&spec, stored) else { return spec };
+    warnings.extend(tightened.warnings);
+    tightened.spec
 }
 
 /// Refuses the writes with which an operator may try to act without the global control plane, and that would change nothing.
@@ -183,6 +196,9 @@ fn check(call: &Call, key: &Key, body: &Submission, computed: &Labels, state: &S
         && let Some(reason) = explain_foreign_origin(stored, &call.settings().site)
     {
         violations.add("labels[\"kuma.io/origin\"]", reason);
+    }
+    if stored.is_none_or(|stored| stored.spec != body.spec) {
+        violations.append(check_switches(&body.spec));
     }
     if let Some(stored) = stored {
         violations.append((key.kind.codec.validate_update)(&stored.spec, &body.spec));

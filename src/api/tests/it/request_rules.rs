@@ -104,3 +104,33 @@ async fn likely_mistakes_get_a_hint() {
         assert!(text.contains("forge x-user") && text.contains("matches no request") == (name == "last"), "{text}");
     }
 }
+
+#[tokio::test]
+async fn a_new_prefix_is_stored_as_whole_segments_and_a_stored_one_as_it_is() {
+    let server = Server::new();
+    server.mesh("m").await;
+    let web = json!({"spiffeID": prefix("spiffe://td/web")});
+    let kind = model::registry::MESH_TRAFFIC_PERMISSION;
+    let spec = kind.codec.admit(json!({"rules": [{"default": {"allow": [web]}}]})).unwrap();
+    let labels = [("kuma.io/origin".to_owned(), "zone".to_owned())].into();
+    server.store.commit(store::Txn::new().put(model::Key::new(kind, "m", "old"), labels, spec)).await.unwrap();
+    for (name, is_rewritten) in [("old", false), ("new", true), ("new", true)] {
+        let answer = allow(&server, name, web.clone()).await;
+        assert!(answer.status < 300 && answer.text.contains("is stored as") == is_rewritten, "{}", answer.text);
+        let stored = server.local(&format!("GET /meshes/m/meshtrafficpermissions/{name}"), None).await.text;
+        assert_eq!(stored.contains("spiffe://td/web/"), is_rewritten, "{stored}");
+    }
+}
+
+#[tokio::test]
+async fn tls_settings_without_enabled_are_refused() {
+    let server = Server::new();
+    server.mesh("m").await;
+    for (tls, is_refused) in [(json!({"verification": {"mode": "Secured"}}), true), (json!({"enabled": true}), false)] {
+        let spec = json!({"match": {"port": 443}, "tls": tls});
+        let bank = json!({"type": "MeshExternalService", "mesh": "m", "name": "bank", "spec": spec});
+        let answer = server.local("PUT /meshes/m/meshexternalservices/bank", Some(bank)).await;
+        assert_eq!(answer.status, if is_refused { 400 } else { 201 }, "{}", answer.text);
+        assert_eq!(answer.text.contains("spec.tls.enabled"), is_refused, "{}", answer.text);
+    }
+}

@@ -50,6 +50,7 @@ pub fn identity_of(view: &MeshView, entry: &DataplaneEntry) -> Option<String> {
 #[derive(Clone, Debug)]
 pub struct InboundAccess {
     has_identity: bool,
+    is_gateway: bool,
     tls: Option<Arc<InboundRules>>,
     permission_rules: Option<Arc<InboundRules>>,
     permissions: PortPermissions,
@@ -81,6 +82,9 @@ impl Cause<'_> {
     }
 }
 
+/// Whether the inbound has an identity, and all else that its decisions depend on.
+type AccessClass = (bool, [bool; 2], [usize; 4], Vec<(PolicyField, bool)>);
+
 /// A decision, and its cause unless that is a default.
 type Evaluation<'a> = (AccessReason, Option<Cause<'a>>);
 
@@ -102,6 +106,7 @@ impl InboundAccess {
         };
         let access = |key: &InboundKey| Self {
             has_identity,
+            is_gateway: entry.gateway.is_some(),
             tls: tls.get(key).filter(|_| !is(ListenerType::ZoneEgress, key)).cloned(),
             permission_rules: permissions.get(key).cloned(),
             permissions: PortPermissions::new(list_rules(permissions.get(key)), entry.find_port_role(key))
@@ -144,11 +149,11 @@ impl InboundAccess {
     }
 
     /// Inbounds of the same class decide alike. It is valid as long as the view exists.
-    pub fn class(&self) -> (bool, bool, [usize; 4], Vec<(PolicyField, bool)>) {
+    pub fn class(&self) -> AccessClass {
         let address = |rules: &Option<Arc<InboundRules>>| rules.as_ref().map_or(0, |it| Arc::as_ptr(it).addr());
         (
             self.has_identity,
-            self.is_http,
+            [self.is_gateway, self.is_http],
             [&self.tls, &self.permission_rules, &self.authentication, &self.closing].map(address),
             self.authorizers.clone(),
         )
@@ -215,13 +220,16 @@ impl InboundAccess {
             return (AccessReason::NotHttp, Some(Cause::Field(rule, "")));
         }
         let claims = request.filter(|_| self.list_authentications().next().is_some()).and_then(|it| it.parse_claims());
-        let permission = match caller.with_mtls() {
-            _ if !self.has_identity => (AccessReason::NotEnforced, None),
-            None => self.evaluate_plaintext(),
-            Some(caller) => {
-                let claims = claims.as_ref();
-                let request = request.map(|it| PermissionRequest { method: &it.method, path: &it.path, claims });
-                explain_decision(self.permissions.decide(caller, request))
+        let request =
+            request.map(|it| PermissionRequest { method: &it.method, path: &it.path, claims: claims.as_ref() });
+        let permission = match caller.with_mtls().filter(|_| self.has_identity) {
+            Some(caller) => explain_decision(self.permissions.decide(caller, request)),
+            None => {
+                let of_mode =
+                    if self.has_identity { self.evaluate_plaintext() } else { (AccessReason::NotEnforced, None) };
+                let denial =
+                    self.permissions.decide_plaintext(request).filter(|_| of_mode.0.allows() && !self.is_gateway);
+                denial.map_or(of_mode, explain_decision)
             }
         };
         match self.authenticate(claims.as_ref()) {

@@ -40,7 +40,7 @@ async fn the_global_control_plane_explains_requests_across_zones() -> Result<()>
             eventually(verdict, async || call(port, "/").await.is_ok_and(|it| it.0 == status)).await?;
             until(global, ["east-client", to], verdict, server).await?;
         }
-        global.apply(&allow("Prefix", "spiffe://default.east.mesh.local")).await?;
+        global.apply(&allow("Prefix", "spiffe://default.east.mesh.local/")).await?;
     }
     until(global, ORDERS, "Allowed", r#""caveats":[]"#).await?;
     until(global, ["east-client", "backend"], "Allowed", "west-backend").await?;

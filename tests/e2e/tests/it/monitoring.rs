@@ -70,7 +70,7 @@ impl Monitored {
         let global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
         let mut metric = shipped("mesh-metric.yaml")?;
         metric["spec"]["default"]["backends"][0]["prometheus"]["port"] = free_port()?.into();
-        for resource in [identity("24h"), metric, allow("Prefix", "spiffe://default.east.mesh.local")] {
+        for resource in [identity("24h"), metric, allow("Prefix", "spiffe://default.east.mesh.local/")] {
             global.apply(&resource).await?;
         }
         let settings = zone_settings(sandbox, "east", &global, global.zone_port()).await?;
@@ -91,7 +91,7 @@ impl Monitored {
         let Self { prometheus, client, global, .. } = self;
         global.apply(&allow("Exact", "spiffe://default.east.mesh.local/workload/nobody")).await?;
         client.call_until(SOON, |status, _| status == 403).await?;
-        global.apply(&allow("Prefix", "spiffe://default.east.mesh.local")).await?;
+        global.apply(&allow("Prefix", "spiffe://default.east.mesh.local/")).await?;
         let abort = json!({"rules": [{"default": {"http": [{"abort": {"httpStatus": 500, "percentage": 50}}]}}]});
         global.apply(&resource("MeshFaultInjection", "abort", abort)).await?;
         global.apply(&patch("no-address")).await?;

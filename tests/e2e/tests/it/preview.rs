@@ -66,7 +66,7 @@ async fn diff_predicts_what_apply_does() -> Result<()> {
     }
     let dir = &dir.display().to_string();
     expect(kumactl, &["diff", "-f", dir], none, 1, "request timeout changed from 0s to 7s").await?;
-    let denied = "  client, spiffe://default.default.mesh.local* may no longer call backend:";
+    let denied = "  client, spiffe://default.default.mesh.local/* may no longer call backend:";
     expect(kumactl, &["apply", "-f", dir, "--dry-run=server"], none, 0, denied).await?;
     world.client.call_until(SOON, |status, _| status == 200).await?;
 

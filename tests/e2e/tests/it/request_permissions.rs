@@ -92,10 +92,64 @@ async fn no_spelling_of_a_path_bypasses_a_permission() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_deny_without_a_caller_stops_plaintext_requests_on_open_connections() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let mesh = Services::start(&[("app", &application)]).await?;
+    mesh.apply("MeshTLS", "open", rules(json!({"mode": "Permissive"}))).await?;
+    let mut connection = TcpStream::connect(("127.0.0.1", mesh.proxies[0].inbound_port())).await?;
+    let mut ask = async |path: &str| {
+        connection.write_all(format!("HEAD {path} HTTP/1.1\r\nhost: app\r\n\r\n").as_bytes()).await?;
+        anyhow::Ok(read_head(&mut connection).await?[9..12].to_owned())
+    };
+    assert_eq!(ask("/admin").await?, "200");
+    let mut denial = path("Prefix", "/admin");
+    mesh.apply(PERMISSION, "deny", rules(json!({"deny": [denial]}))).await?;
+    for (path, status) in [("/admin", "403"), ("/%61dmin/a", "403"), ("/", "200")] {
+        assert_eq!(ask(path).await?, status, "{path}");
+    }
+    denial["includePlaintext"] = json!(false);
+    mesh.apply(PERMISSION, "deny", rules(json!({"deny": [denial]}))).await?;
+    assert_eq!(ask("/admin").await?, "200");
+    expect(&mesh, 403, "GET", "/admin", "").await
+}
+
+#[tokio::test]
+async fn a_new_prefix_admits_its_workload_and_no_longer_name() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let mesh = Services::start(&[("app", &application)]).await?;
+    for (end, status) in [("/workload/cli", 403), ("/workload/client", 200), ("/work", 403), ("/workload", 200)] {
+        let id = json!({"type": "Prefix", "value": format!("spiffe://default.default.mesh.local{end}")});
+        mesh.apply(PERMISSION, "allow", rules(json!({"allow": [{"spiffeID": id}]}))).await?;
+        expect(&mesh, status, "GET", "/", "").await.context(end)?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn check_fails_when_a_permissive_port_drops_data() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let mesh = Services::with_protocol("tcp", &[("app", application.port())]).await?;
+    let kumactl = Kumactl::for_control_plane(&mesh.sandbox, &mesh.control_plane).await?;
+    mesh.apply("MeshTLS", "open", rules(json!({"mode": "Permissive"}))).await?;
+    let port = mesh.proxies[0].inbound_port();
+    let send_and_check = async || {
+        for _ in 0..50 {
+            TcpStream::connect(("127.0.0.1", port)).await?.write_all(b"jobs.done 1 1700000000\n").await?;
+        }
+        let (code, output, _) = kumactl.run(&["check"], "").await?;
+        Ok((code, output))
+    };
+    let is_reported = |(code, output): &(Option<i32>, String)| {
+        *code != Some(0) && output.contains("DataDropped") && output.contains(&format!("port {port} "))
+    };
+    test_support::poll("check fails", crate::world::SOON, send_and_check, is_reported).await.map(drop)
+}
+
+#[tokio::test]
 async fn on_a_tcp_port_conditions_allow_nothing_and_deny_everything() -> Result<()> {
     let application = Application::start("app", None).await?;
     let mesh = Services::with_protocol("tcp", &[("app", application.port())]).await?;
-    let all = json!([{"spiffeID": {"type": "Prefix", "value": "spiffe://default"}}]);
+    let all = json!([{"spiffeID": {"type": "Prefix", "value": "spiffe://default."}}]);
     for (conf, is_allowed) in [
         (json!({"allow": [{"method": "GET"}]}), false),
         (json!({"allow": all}), true),

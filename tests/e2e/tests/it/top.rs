@@ -204,7 +204,7 @@ bank@external: {requests: 15, denied: 10}";
     let global = &ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let mut zones = TwoZones::start(sandbox, global, global.zone_port(), "24h", |_| ()).await?;
     let (kumactl, _bank) = (&Kumactl::for_control_plane(sandbox, global).await?, TwoZones::start_bank(global).await?);
-    global.apply(&allow("Prefix", "spiffe://default.west.mesh.local")).await?;
+    global.apply(&allow("Prefix", "spiffe://default.west.mesh.local/")).await?;
     let mut load = Load::default();
     for outbound in [TwoZones::BACKEND, TwoZones::ORDERS, TwoZones::BANK] {
         load.add(&zones.clients[0], outbound, "/", 10)?;

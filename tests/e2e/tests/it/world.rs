@@ -32,7 +32,7 @@ pub(crate) fn allow(kind: &str, value: &str) -> Value {
 
 /// Permission for everybody of the trust domain.
 pub(crate) fn allow_all() -> Value {
-    allow("Prefix", "spiffe://default.default.mesh.local")
+    allow("Prefix", "spiffe://default.default.mesh.local/")
 }
 
 impl World {

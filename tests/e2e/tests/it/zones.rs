@@ -17,7 +17,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// Permission for the workloads of both zones to call everything.
 pub(crate) fn allow_both() -> Value {
     let of =
-        |zone: &str| json!({"spiffeID": {"type": "Prefix", "value": format!("spiffe://default.{zone}.mesh.local")}});
+        |zone: &str| json!({"spiffeID": {"type": "Prefix", "value": format!("spiffe://default.{zone}.mesh.local/")}});
     let rules = json!([{"default": {"allow": [of("east"), of("west")]}}]);
     json!({"type": "MeshTrafficPermission", "mesh": "default", "name": "allow", "spec": {"rules": rules}})
 }

@@ -6,4 +6,4 @@ spec:
   rules:
     - default:
         allow:
-          - spiffeID: {type: Prefix, value: "spiffe://default.default.mesh.local"}
+          - spiffeID: {type: Prefix, value: "spiffe://default.default.mesh.local/"}

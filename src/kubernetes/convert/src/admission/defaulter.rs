@@ -1,5 +1,6 @@
-//! Labels that the control plane adds to resources.
+//! Labels that the control plane adds to resources, and the new entries of permissions that it rewrites.
 
+use model::kinds::mesh_traffic_permission::tighten_new_entries;
 use model::kinds::mesh_trust::rollout::keep_rollout_labels;
 use model::labels::{self, LabelSubject, Namespace};
 use model::registry::{MESH, MESH_SERVICE};
@@ -33,7 +34,7 @@ fn keep_mode(mesh: &mut Value, old: &Value) {
     }
 }
 
-/// Adds the labels by which resources are found, and keeps what a write must not drop.
+/// Adds the labels by which resources are found, keeps what a write must not drop, and rewrites the new entries of permissions.
 ///
 /// # Errors
 /// Why the object is refused.
@@ -81,6 +82,11 @@ pub fn with_defaults(
         }
         if resource.kind == MESH {
             keep_mode(&mut object, &request.old_object);
+        }
+        if let Some(tightened) = tighten_new_entries(&resource.spec, &resource.read_stored_spec(request)) {
+            object["spec"] =
+                serde_json::from_str(tightened.spec.json()).map_err(|error| Refusal::forbidden(error.to_string()))?;
+            warnings.extend(tightened.warnings);
         }
     }
     Ok((object, warnings))

@@ -57,6 +57,13 @@ impl ResourceObject {
         Ok(Some(Self { kind, meta, mesh, labels, spec }))
     }
 
+    /// The spec that the request replaces; `None` for a new object.
+    pub(super) fn read_stored_spec(&self, request: &AdmissionRequest) -> Option<Spec> {
+        let mut raw = request.old_object.get("spec")?.clone();
+        (self.kind.codec.default)(&mut raw);
+        (self.kind.codec.decode)(raw).ok()
+    }
+
     /// Its name without its namespace, as others show it.
     pub(super) fn display_name(&self) -> &str {
         self.labels.get(labels::DISPLAY_NAME).unwrap_or(&self.meta.name)

@@ -443,3 +443,24 @@ fn a_namespace_does_not_delay_the_end_of_an_address_by_writes() {
         }
     }
 }
+
+#[test]
+fn only_new_specs_of_users_are_tightened_or_refused() {
+    let object =
+        |kind, spec| json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind, "metadata": {"name": "a"}, "spec": spec});
+    let allow = json!([{"spiffeID": {"type": "Prefix", "value": "spiffe://td"}}]);
+    let permission = object("MeshTrafficPermission", json!({"rules": [{"default": {"allow": allow}}]}));
+    let bank = object("MeshExternalService", json!({"match": {"port": 443}, "tls": {"verification": {}}}));
+    for (user, is_stored, is_strict) in [("ann", false, true), ("ann", true, false), (CONTROL_PLANE, false, false)] {
+        let write = |object: &Value| {
+            let mut request = request_of(if is_stored { "UPDATE" } else { "CREATE" }, SYSTEM, object.clone());
+            request.old_object = if is_stored { object.clone() } else { Value::Null };
+            request.user_info.username = user.to_owned();
+            request
+        };
+        let stored = patched(&permission, &add_defaults(&write(&permission), &settings(false)).unwrap());
+        assert_eq!(stored["spec"].to_string().contains("spiffe://td/"), is_strict, "{stored}");
+        let checked = in_cluster(|cluster| check_resource(&write(&bank), &settings(false), cluster));
+        assert_eq!(format!("{checked:?}").contains("spec.tls.enabled"), is_strict, "{checked:?}");
+    }
+}

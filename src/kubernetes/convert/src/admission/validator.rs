@@ -2,6 +2,7 @@
 
 use model::kinds::mesh_rollout::MeshRollout;
 use model::kinds::mesh_service::{MeshService, MeshServiceSelector};
+use model::kinds::switches::check_switches;
 use model::labels::{self, Namespace};
 use model::{Document, Form, Key, Labels, Scope, Spec, Violations, names, producer, registry};
 
@@ -57,6 +58,9 @@ pub fn check_resource(
         && let Ok(stored) = (resource.kind.codec.decode)(request.old_object["spec"].clone())
     {
         violations.append((resource.kind.codec.validate_update)(&stored, &resource.spec));
+    }
+    if !is_privileged && resource.read_stored_spec(request).as_ref() != Some(&resource.spec) {
+        violations.append(check_switches(&resource.spec));
     }
     let is_for_clients = is_for_clients(request, &resource, settings);
     if is_for_clients && !is_privileged && !settings.trusts_producers {

@@ -260,6 +260,10 @@ reasons! {
         "a policy or a setting for requests selects a TCP port",
         "set the protocol of the port, or select HTTP ports with `sectionName`",
         "concepts/services.md#protocols";
+    WeakerThanWritten:
+        "a stored resource protects less than it seems to: a prefix admits longer names, a `deny` lets plaintext pass, or a switch disables a field",
+        "it keeps its effect until you change it; check that no caller relies on that, and write what the message says",
+        "reference/request-permissions.md#new-and-stored-entries";
     PortNamesNotUsed:
         "a port is TCP although its name has another protocol, because this installation is older than that rule",
         "give the ports with a wrong name an `appProtocol`, and set the value `controlPlane.protocolFromPortName` of the chart to true; false ends this warning",

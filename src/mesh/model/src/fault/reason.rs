@@ -163,6 +163,8 @@ reasons! {
     RouteOverlaps,
     /// Warning: a policy for requests selects a TCP port.
     NotHttp,
+    /// Warning: a stored resource protects less than it seems to, or than it would if it were written now.
+    WeakerThanWritten,
     /// Warning: a port is TCP although its name has another protocol, because the installation is older than that rule.
     PortNamesNotUsed,
     /// Warning: the separate sidecar injector has no ready Pod.
@@ -212,6 +214,7 @@ impl FaultReason {
                 | Self::AcmeFailed
                 | Self::RouteOverlaps
                 | Self::NotHttp
+                | Self::WeakerThanWritten
                 | Self::PortNamesNotUsed
                 | Self::InjectorUnavailable
                 | Self::OfflineEndpoints

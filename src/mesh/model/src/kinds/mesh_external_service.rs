@@ -45,6 +45,19 @@ impl MeshExternalService {
         self.direct_gateways.iter().any(|name| name == gateway)
     }
 
+    /// The TLS settings, if they are enabled.
+    pub fn enabled_tls(&self) -> Option<&ExternalServiceTls> {
+        self.tls.as_ref().filter(|tls| tls.enabled == Some(true))
+    }
+
+    /// A warning if it has settings for TLS, and `enabled: false`. That is also how a missing `enabled` used to be stored.
+    pub fn explain_unused_tls(&self) -> Option<&'static str> {
+        let tls = self.tls.as_ref().filter(|tls| tls.enabled == Some(false))?;
+        (tls.verification.is_some() || tls.version.is_some() || tls.allow_renegotiation).then_some(
+            "spec.tls.enabled is false, so the service is called in plaintext: set it to true, or remove spec.tls",
+        )
+    }
+
     /// Where it runs; empty when an extension provides that.
     pub fn endpoints(&self) -> &[ExternalEndpoint] {
         self.endpoints.as_deref().unwrap_or(&[])
@@ -130,9 +143,8 @@ pub struct ExternalEndpoint {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ExternalServiceTls {
-    /// Enables TLS.
-    #[schemars(extend("default" = false))]
-    pub enabled: bool,
+    /// Whether to use TLS. It must be set: without `true`, the other fields have no effect.
+    pub enabled: Option<bool>,
     /// The allowed TLS versions.
     pub version: Option<TlsVersionRange>,
     /// Whether the server may renegotiate.
@@ -248,7 +260,9 @@ impl SpecType for MeshExternalService {
     }
 
     fn warnings(&self, document: &Document<'_>) -> Vec<String> {
-        destination_ports::warnings(registry::MESH_EXTERNAL_SERVICE, document)
+        let mut warnings = destination_ports::warnings(registry::MESH_EXTERNAL_SERVICE, document);
+        warnings.extend(self.explain_unused_tls().map(str::to_owned));
+        warnings
     }
 }
 

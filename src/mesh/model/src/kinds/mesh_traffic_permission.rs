@@ -1,6 +1,7 @@
 //! MeshTrafficPermission: who may call, and with which requests.
 
 mod entry;
+mod new_entries;
 mod path;
 
 use schemars::JsonSchema;
@@ -8,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 pub use self::entry::{GrpcCondition, JwtCondition, PermissionEntry, RequestConditions};
+pub use self::new_entries::{TightenedSpec, tighten_new_entries};
 pub use self::path::{
     ANY_PATH, PathCondition, PathConditionType, PermissionEffect, build_dot_segment_regex, build_escaped_text_regex,
     build_method_regex,
@@ -50,7 +52,7 @@ pub struct TrafficPermissionConf {
     pub deny: Option<Vec<PermissionEntry>>,
     /// Audit mode: callers that are allowed, but reported unless an `allow` matches them too.
     pub allow_with_shadow_deny: Option<Vec<PermissionEntry>>,
-    /// Callers that are allowed.
+    /// Callers that are allowed. A new `Prefix` matches whole segments, unless it ends in one of `/ . - _`.
     pub allow: Option<Vec<PermissionEntry>>,
 }
 
@@ -110,7 +112,12 @@ impl SpecType for MeshTrafficPermission {
             }
             for (name, list) in lists {
                 for (j, one) in list.iter().flatten().enumerate() {
-                    violations.nest(&format!("spec.rules[{i}].{name}[{j}]"), one.violations());
+                    let path = format!("spec.rules[{i}].{name}[{j}]");
+                    violations.nest(&path, one.violations());
+                    if one.include_plaintext.is_some() && (name != "deny" || !one.caller.is_empty()) {
+                        let why = "is only for a deny without 'spiffeID' and 'sni': remove it";
+                        violations.add(format!("{path}.includePlaintext"), why);
+                    }
                 }
             }
         }

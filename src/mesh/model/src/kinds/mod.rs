@@ -64,6 +64,7 @@ pub mod mesh_traffic_permission;
 pub mod mesh_trust;
 pub mod mesh_zone_address;
 pub mod secret;
+pub mod switches;
 pub mod workload;
 pub mod zone;
 pub mod zone_insight;

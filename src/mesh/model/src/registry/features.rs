@@ -21,17 +21,27 @@ use crate::kinds::mesh_service::MeshService;
 use crate::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
 use crate::resource::Spec;
 
+/// The name of the feature `includePlaintext` of permissions.
+pub const PLAINTEXT_DENIALS: &str = "denials of plaintext callers";
 /// The mode of a Mesh, with the defaults of an encrypted one.
 const ENCRYPTED_MESHES: &str = "the mode of meshes";
 
 /// The fields that must not be ignored. Add a line for each new one; new kinds need none.
-const FIELDS: [ReleaseFeature; 11] = [
+const FIELDS: [ReleaseFeature; 12] = [
     ReleaseFeature { name: ENCRYPTED_MESHES, since: Since::Release0_4, kind: MESH, is_used_by: is_encrypted },
     ReleaseFeature {
         name: "conditions of permissions",
         since: Since::Release0_2,
         kind: MESH_TRAFFIC_PERMISSION,
         is_used_by: has_conditions,
+    },
+    ReleaseFeature {
+        name: PLAINTEXT_DENIALS,
+        since: Since::Release0_4,
+        kind: MESH_TRAFFIC_PERMISSION,
+        is_used_by: |spec| {
+            spec.get::<MeshTrafficPermission>().is_some_and(|it| it.entries().any(PermissionEntry::denies_plaintext))
+        },
     },
     ReleaseFeature {
         name: "instances without a sidecar",

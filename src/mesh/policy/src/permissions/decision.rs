@@ -52,6 +52,17 @@ impl PortPermissions {
         }
     }
 
+    /// Decides about a request in plaintext, or without `request` about all of them. `None` if no denial applies: such callers
+    /// need no grant.
+    pub fn decide_plaintext(&self, request: Option<PermissionRequest<'_>>) -> Option<PermissionOutcome<'_>> {
+        self.list_plaintext_denials().find_map(|(source, conditions)| match request {
+            Some(request) => {
+                request.meets(conditions, PermissionEffect::Deny).then_some(PermissionOutcome::Denied(source))
+            }
+            None => Some(PermissionOutcome::AllowedInPart(source)),
+        })
+    }
+
     /// Decides as if there were no denials.
     fn find_best_grant(&self, caller: MeshCaller<'_>, request: Option<PermissionRequest<'_>>) -> PermissionOutcome<'_> {
         let mut audited = None;

@@ -170,6 +170,13 @@ impl PortPermissions {
         })
     }
 
+    /// The denials that also apply to callers without an identity, each with its conditions. A TCP port has none.
+    pub fn list_plaintext_denials(&self) -> impl Iterator<Item = (EntrySource<'_>, &RequestConditions)> {
+        let denials =
+            self.rules.iter().filter(|_| !self.is_tcp).flat_map(|rule| rule.list_entries(PermissionList::Deny));
+        denials.filter(|(_, entry)| entry.denies_plaintext()).map(|(source, entry)| (source, &entry.request))
+    }
+
     /// The grants, in the order of the rules.
     pub fn list_grants(&self) -> impl Iterator<Item = PermissionGrant<'_>> {
         self.list_grants_of_any_protocol().filter(|grant| self.can_apply(grant))

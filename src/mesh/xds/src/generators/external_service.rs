@@ -50,7 +50,7 @@ pub fn external_destination(
         Protocol::Unknown => Protocol::Tcp,
         known => known,
     };
-    let tls = match spec.tls.as_ref().filter(|tls| tls.enabled) {
+    let tls = match spec.enabled_tls() {
         Some(tls) => Some(external_tls(tls, &secret)?),
         None => None,
     };

@@ -1,6 +1,7 @@
 //! MeshTrafficPermission: access control for inbounds.
 //! Resource: Kuma `MeshTrafficPermission`. Touches: the RBAC filter of every filter chain that terminates
-//! the mTLS of the mesh, on inbounds, on the other ports of a Pod, and on a zone egress.
+//! the mTLS of the mesh, on inbounds, on the other ports of a Pod, and on a zone egress. Plaintext HTTP chains of inbounds get a filter
+//! for the denials that name no caller.
 //!
 //! [`PortPermissions`] defines what the rules mean. This module only translates its denials and grants.
 
@@ -30,6 +31,7 @@ pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
 };
 
 fn edit(edit: &mut Edit<'_>) {
+    deny_plaintext(edit);
     let Some(identity) = edit.proxy.identity else { return };
     let for_all_ports = edit.rules.for_all_ports();
     for listener in edit.set.listeners.values_mut() {
@@ -56,6 +58,21 @@ fn edit(edit: &mut Edit<'_>) {
             let trust_domains =
                 (identity.source == SecretSource::ControlPlane).then(|| edit.proxy.trust_domains.clone());
             edit.set.callers.insert(listener.name().to_owned(), CallerRules { permissions, trust_domains });
+        }
+    }
+}
+
+/// The filter is the first one of [`FilterStage::Authorization`]. That stage is sent with the routes, so no connection is drained.
+fn deny_plaintext(edit: &mut Edit<'_>) {
+    for listener in edit.set.listeners.values_mut().filter(|listener| listener.origin == Origin::Inbound) {
+        let own = listener.address().and_then(|(address, port)| edit.rules.inbound(address, u32::from(port)));
+        let Some(own) = own.filter(|_| !listener.chains.iter().all(Chain::terminates_tls)) else { continue };
+        let permissions = PortPermissions::new(&own.rules, PortRole::Inbound);
+        let Some(matcher) = matcher::build_for_plaintext(&permissions) else { continue };
+        let filter = pack(&HttpRbac { matcher: Some(matcher), ..Default::default() });
+        for hcm in listener.chains.iter_mut().filter(|chain| !chain.terminates_tls()).filter_map(Chain::hcm_mut) {
+            add_http_filter(hcm, FilterStage::Rbac, filter.clone()).name =
+                format!("{}.permissions", FilterStage::Authorization.name());
         }
     }
 }

@@ -27,7 +27,7 @@ stages! {
     Jwt = "kuma.filters.http.jwt",
     /// MeshTrafficPermission. No later filter sees a denied request.
     Rbac = "envoy.filters.http.rbac",
-    /// MeshExternalAuthorization: numbered filters.
+    /// MeshExternalAuthorization: numbered filters. The denials of plaintext requests precede them.
     Authorization = "kuma.filters.http.authorization",
     /// MeshAccessLog: records the route, before a later filter answers the request.
     RouteMetadata = "envoy.filters.http.lua",

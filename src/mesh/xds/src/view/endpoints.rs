@@ -309,7 +309,7 @@ impl MeshView {
 
 /// Names of the Secrets that the TLS of an external service uses, and what it takes out of them.
 pub(super) fn secrets_of(spec: &MeshExternalService) -> impl Iterator<Item = (&str, Material)> {
-    let verification = spec.tls.as_ref().filter(|tls| tls.enabled).and_then(|tls| tls.verification.as_ref());
+    let verification = spec.enabled_tls().and_then(|tls| tls.verification.as_ref());
     let sources = verification.into_iter().flat_map(|v| {
         [
             (&v.ca_cert, Material::Certificates),

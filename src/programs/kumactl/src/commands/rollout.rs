@@ -14,6 +14,7 @@ use anyhow::{Context, Result, bail, ensure};
 use api_types::{ApplyReport, NamedResource, PromoteRequest, RolloutChanges, UndoRequest};
 use jiff::Timestamp;
 use model::kinds::mesh_rollout::RolloutPhase;
+use model::kinds::mesh_traffic_permission::tighten_new_entries;
 use model::registry::MESH_ROLLOUT;
 use model::{Key, Spec};
 use serde_json::Value;
@@ -154,11 +155,11 @@ pub(super) async fn follow_changes_of(
     }
     for (key, spec) in expected.iter().filter(|(key, _)| key.kind.is_policy) {
         // Only a replica that may be behind needs the slower read.
-        if read_spec(key, "", client).await?.as_ref() == Some(spec) {
+        if read_spec(key, "", client).await?.is_some_and(|stored| is_stored_as(spec, &stored)) {
             continue;
         }
         let stored = read_spec(key, "?consistent=true", client).await?;
-        if stored.as_ref() != Some(spec) {
+        if !stored.as_ref().is_some_and(|stored| is_stored_as(spec, stored)) {
             let newest = all.iter().find(|rollout| rollout.changes(key));
             newest.filter(|it| it.status.phase.has_ended()).map_or(Ok(()), to_result)?;
             let differs = format!("{key} is stored with another spec than in the file: see `kumactl diff`");
@@ -166,6 +167,11 @@ pub(super) async fn follow_changes_of(
         }
     }
     Ok(())
+}
+
+/// Whether a write of `written` would leave `stored` as it is. The control plane rewrites the new entries of permissions.
+fn is_stored_as(written: &Spec, stored: &Spec) -> bool {
+    written == stored || tighten_new_entries(written, [stored]).is_some_and(|tightened| tightened.spec == *stored)
 }
 
 async fn read_spec(key: &Key, query: &str, client: &Client) -> Result<Option<Spec>> {

@@ -168,7 +168,7 @@ impl Totals {
 
 /// Starts a control plane whose mesh has mTLS and permits all calls.
 async fn start_control_plane(sandbox: &Sandbox, variant: Variant<'_>) -> Result<ControlPlaneProcess> {
-    let everybody = json!({"spiffeID": {"type": "Prefix", "value": "spiffe://default.default.mesh.local"}});
+    let everybody = json!({"spiffeID": {"type": "Prefix", "value": "spiffe://default.default.mesh.local/"}});
     let mut policies = vec![("MeshTrafficPermission", json!({"allow": [everybody]}))];
     let mut settings = ControlPlaneSettings::default();
     if matches!(variant, Variant::Resumption) {

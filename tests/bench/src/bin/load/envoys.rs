@@ -123,7 +123,7 @@ fn permission() -> Value {
     json!({
         "type": "MeshTrafficPermission", "mesh": MESH, "name": "allow",
         "spec": {"rules": [{"default": {"allow": [
-            {"spiffeID": {"type": "Prefix", "value": "spiffe://default.default.mesh.local"}},
+            {"spiffeID": {"type": "Prefix", "value": "spiffe://default.default.mesh.local/"}},
         ]}}]},
     })
 }

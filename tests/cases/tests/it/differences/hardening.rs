@@ -20,6 +20,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     logged_path,
     private_sockets,
     no_external_names_at_inbounds,
+    whole_trust_domains,
     permitted_certificates,
 ];
 
@@ -202,6 +203,21 @@ fn permitted_certificates(_: &str, chain: &mut Value) {
     });
     let validation = &mut chain["transportSocket"]["typedConfig"]["commonTlsContext"]["combinedValidationContext"];
     validation["defaultValidationContext"]["matchTypedSubjectAltNames"] = matchers.collect();
+}
+
+/// A new `allow` for a trust domain admits no longer one.
+fn whole_trust_domains(_: &str, rule: &mut Value) {
+    fn add_slash(predicate: &mut Value) {
+        if let Some(Value::String(prefix)) = predicate.get_mut("prefix")
+            && prefix.strip_prefix("spiffe://").is_some_and(|rest| !rest.is_empty() && !rest.contains('/'))
+        {
+            prefix.push('/');
+        }
+        each_child(predicate, add_slash);
+    }
+    if rule["onMatch"]["action"].is_object() && !is_denial(rule) {
+        rule.get_mut("predicate").into_iter().for_each(add_slash);
+    }
 }
 
 pub(super) fn is_denial(rule: &Value) -> bool {

@@ -58,7 +58,7 @@ async fn two_zones_serve_and_renew_a_certificate() -> Result<()> {
     for it in [
         resource("MeshGateway", "edge", json!({"conf": conf})),
         resource("MeshRequestAuthentication", "login", tokens),
-        allow("Prefix", "spiffe://default"),
+        allow("Prefix", "spiffe://default."),
     ] {
         global.apply(&it).await?;
     }

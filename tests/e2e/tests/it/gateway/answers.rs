@@ -148,7 +148,7 @@ pub(super) async fn ask_global(kumactl: &Kumactl, url: &str) -> Result<()> {
 /// Cuts the instance in `east` off from `orders` in `west`, to which the spec of a route leads, and then kills it.
 pub(super) async fn break_one_zone(kumactl: &Kumactl, route: &Value, east: &mut Proxy) -> Result<()> {
     let denied = "in zone east: calls of the gateway";
-    run(kumactl, "apply --wait -f -", &[allow("Prefix", "spiffe://default.west")], &[denied, "exit 2"]).await?;
+    run(kumactl, "apply --wait -f -", &[allow("Prefix", "spiffe://default.west.")], &[denied, "exit 2"]).await?;
     run(kumactl, "check", &[], &[denied, "exit 1"]).await?;
     run(kumactl, "apply --wait -f -", &[document("MeshHTTPRoute", route)], &[denied, "edge) to orders", "exit 2"])
         .await?;

@@ -52,7 +52,7 @@ fn connections_stay_open_across_changes_and_reloads_until_they_are_forbidden() {
     mesh.check_connections("a reload");
 
     // Envoy cannot apply this deny to one caller, so the connections of the client may end too.
-    let whole_zone = permission("allow", "spiffe://default.west.mesh.local/workload");
+    let whole_zone = permission("allow", "spiffe://default.west.mesh.local/workload/");
     mesh.apply(MESH_TRAFFIC_PERMISSION, std::slice::from_ref(&whole_zone));
     let in_previous_envoy = HeldConnection::open(&mesh.neighbor, NEIGHBOR_TCP, "open");
     mesh.server.sh(&format!("kuma-dp reload --pid {}", mesh.server.pid("dp")));
@@ -102,7 +102,7 @@ impl BusyMesh {
         start_servers(&server);
         start_holder(&client);
         start_holder(&neighbor);
-        let only_east = permission("allow", "spiffe://default.east.mesh.local/workload");
+        let only_east = permission("allow", "spiffe://default.east.mesh.local/workload/");
         fleet.zones(&["east", "west"]).apply(&[resource("MeshTrafficPermission", "allow", only_east)]);
 
         for proxy in [&client, &ingress, &server] {

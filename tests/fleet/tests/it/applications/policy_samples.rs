@@ -99,7 +99,7 @@ pub(super) fn specs(kind: &str, version: usize, outside: Ipv4Addr) -> Vec<Value>
         "MeshTrace" => whole_proxy(
             json!({"backends": [{"type": "Zipkin", "zipkin": {"url": format!("http://{outside}:{many}/api")}}]}),
         ),
-        "MeshTrafficPermission" => vec![permission("allow", &format!("spiffe://default.west.mesh.local/v{version}"))],
+        "MeshTrafficPermission" => vec![permission("allow", &format!("spiffe://default.west.mesh.local/v{version}/"))],
         other => panic!("write a sample of {other}"),
     }
 }

@@ -43,7 +43,7 @@ pub(super) fn policy(kind: &str, spec: &Value) -> Value {
 }
 
 pub(super) fn deny_all() -> Value {
-    let everyone = json!({"spiffeID": {"type": "Prefix", "value": "spiffe://default.default.mesh.local"}});
+    let everyone = json!({"spiffeID": {"type": "Prefix", "value": "spiffe://default.default.mesh.local/"}});
     policy("MeshTrafficPermission", &json!({"rules": [{"default": {"deny": [everyone]}}]}))
 }
 

@@ -21,6 +21,9 @@ pub struct PermissionEntry {
     /// Their requests.
     #[serde(flatten)]
     pub request: RequestConditions,
+    /// Whether a `deny` without a caller also stops plaintext requests to HTTP ports. A write sets it to true in a new entry. Not in Kuma.
+    #[serde(rename = "includePlaintext", default, skip_serializing_if = "Option::is_none")]
+    pub include_plaintext: Option<bool>,
 }
 
 /// Conditions that only an HTTP or gRPC request can meet.
@@ -72,7 +75,7 @@ impl JwtCondition {
 
 impl From<Match> for PermissionEntry {
     fn from(caller: Match) -> Self {
-        Self { caller, request: RequestConditions::default() }
+        Self { caller, ..Self::default() }
     }
 }
 
@@ -80,6 +83,11 @@ impl PermissionEntry {
     /// Whether it matches only some requests of its callers.
     pub fn is_conditional(&self) -> bool {
         self.request != RequestConditions::default()
+    }
+
+    /// Whether, as a `deny`, it also matches callers without an identity.
+    pub fn denies_plaintext(&self) -> bool {
+        self.include_plaintext == Some(true) && self.caller.is_empty() && self.is_conditional()
     }
 
     /// The callers. An entry that has only conditions is for all callers with an identity.

@@ -29,15 +29,22 @@ pub(super) fn build_predicate(
 ) -> Option<Predicate> {
     let mut all = vec![from_match(callers)?];
     if let Some(conditions) = conditions {
-        all.extend(conditions.method.iter().map(|it| has_header(":method", &build_method_regex(it, effect))));
-        for path in conditions.list_paths() {
-            all.push(has_path(&path, effect)?);
-        }
-        for (paths, value) in conditions.jwt.iter().flat_map(JwtCondition::list_claims) {
-            all.push(any_of(paths.iter().map(|path| has_claim(path, value)).collect())?);
-        }
+        all.extend(list_predicates(conditions, effect)?);
     }
     Some(all_of(all))
+}
+
+/// One predicate for each condition; `None` if no request can match.
+pub(super) fn list_predicates(conditions: &RequestConditions, effect: PermissionEffect) -> Option<Vec<Predicate>> {
+    let mut all =
+        Vec::from_iter(conditions.method.iter().map(|it| has_header(":method", &build_method_regex(it, effect))));
+    for path in conditions.list_paths() {
+        all.push(has_path(&path, effect)?);
+    }
+    for (paths, value) in conditions.jwt.iter().flat_map(JwtCondition::list_claims) {
+        all.push(any_of(paths.iter().map(|path| has_claim(path, value)).collect())?);
+    }
+    Some(all)
 }
 
 fn has_path(path: &PathCondition, effect: PermissionEffect) -> Option<Predicate> {

@@ -10,8 +10,10 @@ use model::kinds::mesh_traffic_permission::PermissionEffect;
 use policy::RuleOrigin;
 use policy::permissions::{PermissionGrant, PortPermissions};
 
-use super::conditions::build_predicate;
-use crate::generators::envoy_builders::predicate::{any_of, decide, decide_if, everyone, first_of, has_malformed_id};
+use super::conditions::{build_predicate, list_predicates};
+use crate::generators::envoy_builders::predicate::{
+    all_of, any_of, decide, decide_if, everyone, first_of, has_malformed_id,
+};
 
 /// The matcher whose decisions are enforced.
 pub(super) fn build_enforced(permissions: &PortPermissions) -> Matcher {
@@ -22,6 +24,16 @@ pub(super) fn build_enforced(permissions: &PortPermissions) -> Matcher {
 pub(super) fn build_shadow(permissions: &PortPermissions) -> Option<Matcher> {
     let grants = permissions.list_grants().filter(|grant| !grant.is_audit());
     permissions.is_in_audit_mode().then(|| build(permissions, grants.collect()))
+}
+
+/// The matcher for requests without an identity, which need no grant; `None` if no denial applies to them.
+pub(super) fn build_for_plaintext(permissions: &PortPermissions) -> Option<Matcher> {
+    let denied = permissions.list_plaintext_denials().map(|(source, conditions)| {
+        (source.rule, list_predicates(conditions, PermissionEffect::Deny).map_or_else(everyone, all_of))
+    });
+    let matchers = Vec::from_iter(decide_by_rule(denied, Verdict::Deny));
+    let on_no_match = Some(Box::new(decide("default", Verdict::Allow)));
+    (!matchers.is_empty()).then(|| Matcher { on_no_match, ..first_of(matchers) })
 }
 
 fn build(permissions: &PortPermissions, grants: Vec<PermissionGrant<'_>>) -> Matcher {

@@ -13,4 +13,5 @@ mod resources;
 mod scopes;
 mod services;
 mod subjects;
+mod weak_settings;
 mod zones;

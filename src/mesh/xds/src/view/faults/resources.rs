@@ -14,7 +14,7 @@ use policy::backend::Unresolved;
 use policy::warnings::label_hint;
 
 use super::subjects::Subjects;
-use super::{gateways, passthrough, plaintext, policies, redirection, scopes, services, zones};
+use super::{gateways, passthrough, plaintext, policies, redirection, scopes, services, weak_settings, zones};
 use crate::view::{BackendSelector, DataplaneEntry, MeshView, reachable_backends};
 
 impl MeshView {
@@ -61,6 +61,9 @@ impl MeshView {
         let mut found: Vec<_> = self.invalid().map(|(key, why)| Fault::new(key, InvalidResource, why)).collect();
         found.extend(self.identities().filter_map(|identity| failed_identity(identity)));
         found.extend(self.identities().filter_map(|identity| waiting_identity(identity)));
+        let of_services = services.iter().filter_map(|service| self.resource(&service.key));
+        let of_policies = policies.iter().filter(|policy| !policy.shadow).map(|policy| &policy.resource);
+        found.extend(self.identities().chain(of_services).chain(of_policies).flat_map(|it| weak_settings::check(it)));
         let peers =
             LazyCell::new(|| self.dataplanes().flat_map(|entry| entry.direct_access_names()).chain(["*"]).collect());
         for entry in &dataplanes {

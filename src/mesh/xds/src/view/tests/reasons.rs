@@ -1,7 +1,8 @@
 //! Reasons that no write through the API provokes at once.
 
 use model::FaultReason::{
-    ConfinedToNamespace, IssuerKeysNotRefreshed, NoIssuerKeys, OfflineEndpoints, PassthroughBypassed, WaitingForTrust,
+    ConfinedToNamespace, IssuerKeysNotRefreshed, NoIssuerKeys, NotEnforced, OfflineEndpoints, PassthroughBypassed,
+    WaitingForTrust, WeakerThanWritten,
 };
 use serde_json::json;
 
@@ -34,6 +35,42 @@ fn stored_resources_and_statuses_have_their_reasons() {
         assert!(!has_it(&world));
         world.put(&document);
         assert!(has_it(&world), "{reason:?}: {:?}", world.view.unapplied());
+    }
+}
+
+#[test]
+fn stored_resources_that_protect_less_than_they_seem_to_are_named() {
+    let permission =
+        |conf| json!({"type": "MeshTrafficPermission", "name": "p", "spec": {"rules": [{"default": conf}]}});
+    let allow = |prefix| permission(json!({"allow": [{"spiffeID": {"type": "Prefix", "value": prefix}}]}));
+    let bank =
+        |tls| json!({"type": "MeshExternalService", "name": "bank", "spec": {"match": {"port": 80}, "tls": tls}});
+    let names = json!([{"value": "bank"}]);
+    for (document, is_named) in [
+        (allow("spiffe://m/web"), true),
+        (allow("spiffe://m/web-"), false),
+        (permission(json!({"deny": [{"method": "PUT"}]})), true),
+        (permission(json!({"deny": [{"method": "PUT", "includePlaintext": false}]})), false),
+        (bank(json!({"enabled": false, "verification": {}})), true),
+        (bank(json!({"enabled": true, "verification": {"mode": "SkipSAN", "subjectAltNames": names}})), true),
+        (bank(json!({"enabled": false})), false),
+    ] {
+        let found = World::new(std::slice::from_ref(&document)).view.unapplied();
+        assert_eq!(found.iter().any(|item| item.reason == WeakerThanWritten), is_named, "{document}: {found:?}");
+    }
+}
+
+#[test]
+fn a_token_policy_fails_for_an_open_tcp_port_unless_it_skips_them() {
+    let mut database = dataplane("db", "10.0.0.2");
+    database["spec"]["networking"]["inbound"][0]["protocol"] = json!("tcp");
+    for (origin, skips) in [("zone", false), ("global", false), ("zone", true)] {
+        let rules = json!([{"default": {"jwtRules": [{"issuer": "a", "audiences": ["b"]}]}}]);
+        let policy = json!({"type": "MeshRequestAuthentication", "name": "login", "labels": {"kuma.io/origin": origin},
+            "spec": {"rules": rules, "skipTcpPorts": skips}});
+        let found = World::new(&[dataplane("web", "10.0.0.1"), database.clone(), policy]).view.unapplied();
+        let reasons = Vec::from_iter(found.iter().filter(|it| &*it.key.name == "login").map(|it| it.reason));
+        assert_eq!(reasons, Vec::from_iter((!skips).then_some(NotEnforced)), "{origin}: {found:?}");
     }
 }
 

@@ -46,3 +46,14 @@ fn a_denied_request_names_the_allow_that_comes_closest() {
     let answer = explain(&[inbound("MeshTrafficPermission", "all", json!({"allow": entries}))], "api").unwrap();
     assert!(answer["verdict"] == "Denied" && answer.to_string().contains(".allow[1]"), "{answer}");
 }
+
+#[test]
+fn a_deny_without_a_caller_stops_plaintext_callers_only_if_it_includes_them() {
+    let only_server = identity(json!({"kuma.io/workload": "api"}));
+    let permissive = inbound("MeshTLS", "open", json!({"mode": "Permissive"}));
+    for (includes, verdict) in [(json!(true), "Denied"), (json!(false), "Allowed")] {
+        let denial = json!({"deny": [{"method": "GET", "includePlaintext": includes}]});
+        let documents = [only_server.clone(), permissive.clone(), inbound("MeshTrafficPermission", "p", denial)];
+        assert_eq!(explain(&documents, "api").unwrap()["verdict"], verdict);
+    }
+}

@@ -95,7 +95,7 @@ async fn until_count(ns: &Namespace, page: &str, pattern: &str, wanted: usize) -
 async fn create_mesh(ns: &Namespace) -> Result<()> {
     ns.apply(&[json!({"apiVersion": "kuma.io/v1alpha1", "kind": "Mesh", "metadata": {"name": ns.name}})]).await?;
     ns.kubectl(&["label", "namespace", &ns.name, &format!("kuma.io/mesh={}", ns.name)]).await?;
-    let all = json!({"spiffeID": {"type": "Prefix", "value": format!("spiffe://{}.default.mesh.local", ns.name)}});
+    let all = json!({"spiffeID": {"type": "Prefix", "value": format!("spiffe://{}.default.mesh.local/", ns.name)}});
     apply_policy(ns, "MeshTrafficPermission", json!({"rules": [{"default": {"allow": [all]}}]})).await?;
     let provider =
         json!({"type": "Bundled", "bundled": {"autogenerate": {"enabled": true}, "insecureAllowSelfSigned": true}});

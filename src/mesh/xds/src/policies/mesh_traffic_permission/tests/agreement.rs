@@ -22,7 +22,7 @@ fn any_entry() -> impl Strategy<Value = PermissionEntry> {
     (option::weighted(0.9, any_match()), option::of(0..METHODS.len())).prop_map(|(caller, method)| {
         let method = method.or(caller.is_none().then_some(0)).map(|index| METHODS[index].to_owned());
         let request = RequestConditions { method, ..Default::default() };
-        PermissionEntry { caller: caller.unwrap_or_default(), request }
+        PermissionEntry { caller: caller.unwrap_or_default(), request, include_plaintext: None }
     })
 }
 
