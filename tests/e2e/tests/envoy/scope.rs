@@ -120,6 +120,22 @@ async fn check(mesh: &Mesh, new: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_a_scope_calls_to_unknown_virtual_addresses_are_refused() -> Result<()> {
+    let program = std::env::current_exe()?;
+    sandbox::envoy::find_or_fetch(program.ancestors().nth(2).context("no directory")?).await?;
+    if std::env::var_os(IN_NAMESPACE).is_none() {
+        return run_in_namespace();
+    }
+    serve(SERVICE_PORT).await?;
+    let mesh = Mesh::start().await?;
+    mesh.put(&crate::documents::dataplane("client", [15006, 15001])).await?;
+    let mut envoy = Envoy::start(&mesh).await?;
+    expect("192.0.2.1", SERVICE_PORT, Some(SERVICE_PORT)).await?;
+    ensure!(ask(&mut connect("241.0.0.1", SERVICE_PORT).await?).await.is_none(), "it was called in plain text");
+    envoy.process.stop().await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_outside_the_scope_are_refused() -> Result<()> {
     let program = std::env::current_exe()?;
     // The namespace has no network to fetch Envoy from.

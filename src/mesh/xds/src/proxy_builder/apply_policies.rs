@@ -115,6 +115,9 @@ impl ProxyContext<'_> {
             }
             if let Some(services) = self.refused_addresses() {
                 guards::out_of_scope::refuse(&services.by_port, inputs.redirect_port_outbound, set);
+            } else {
+                let ranges = self.view.settings().all_virtual_ranges().copied().collect();
+                guards::out_of_scope::refuse_virtual(ranges, inputs.redirect_port_outbound, set);
             }
             transparent_proxy::prevent_loops(inputs, set);
             if !self.inputs.metadata.has_old_envoy() {

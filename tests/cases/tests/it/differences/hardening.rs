@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{CONNECTION_MANAGER, Difference, is_type, items, text};
+use super::{CONNECTION_MANAGER, Difference, each_child, is_type, items, text};
 
 pub(super) const DIFFERENCES: &[Difference] = &[
     closed_passthrough,
+    no_plaintext_to_virtual_addresses,
     no_internal_callers,
     handshakes_first,
     no_session_resumption,
@@ -45,6 +46,17 @@ fn closed_passthrough(_: &str, chain: &mut Value) {
         && cluster.starts_with("self_transparentproxy_passthrough_inbound")
     {
         "self_transparentproxy_no_destination_inbound".clone_into(cluster);
+    }
+}
+
+/// A call to a service that the proxy does not know yet would leave in plaintext.
+fn no_plaintext_to_virtual_addresses(name: &str, listener: &mut Value) {
+    if name == "self_transparentproxy_passthrough_outbound_ipv4"
+        && let Some(Value::Array(chains)) = listener.get_mut("filterChains")
+        && chains.first().is_some_and(|chain| chain["filterChainMatch"].is_null())
+    {
+        let ranges = [241, 242, 243].map(|first| json!({"addressPrefix": format!("{first}.0.0.0"), "prefixLen": 8}));
+        chains.insert(1, json!({"filterChainMatch": {"prefixRanges": ranges}}));
     }
 }
 

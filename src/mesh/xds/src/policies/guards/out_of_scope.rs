@@ -1,5 +1,5 @@
-//! Refuses calls to services outside the scope of a proxy. They have no listener, so the passthrough would send them in
-//! plain text.
+//! Refuses calls to services outside the scope of a proxy, and to those that it does not know yet. They have no listener, so the
+//! passthrough would send them in plain text.
 //!
 //! The filter chains that carry traffic do not depend on the addresses. So Envoy updates the listener in place when a
 //! service is added, and drains no connection.
@@ -23,6 +23,17 @@ type RangesByPort = BTreeMap<Option<u16>, Vec<IpNet>>;
 
 /// Makes the outbound passthrough, which listens on `own_port`, refuse the addresses of services.
 pub(crate) fn refuse(services: &RangesByPort, own_port: u16, set: &mut ResourceSet) {
+    refuse_ranges(services, own_port, true, set);
+}
+
+/// The same for a proxy without a scope, which has a listener for each service that it knows. Only a virtual address tells that
+/// an unknown destination is a service: a cluster IP may belong to Pods without sidecars.
+pub(crate) fn refuse_virtual(ranges: Vec<IpNet>, own_port: u16, set: &mut ResourceSet) {
+    refuse_ranges(&BTreeMap::from([(None, ranges)]), own_port, false, set);
+}
+
+/// A matcher needs a name for the open chain, and a new name drains that chain. `may_rename` accepts this.
+fn refuse_ranges(services: &RangesByPort, own_port: u16, may_rename: bool, set: &mut ResourceSet) {
     for version in [4, 6] {
         let name = passthrough_outbound(version);
         let Some(ListenerResource { listener, chains, .. }) = set.listeners.get_mut(&name) else { continue };
@@ -38,7 +49,7 @@ pub(crate) fn refuse(services: &RangesByPort, own_port: u16, set: &mut ResourceS
         match &mut chains[..] {
             // Without its cluster the passthrough is closed.
             [only] if only.chain.filter_chain_match.is_none() && !set.clusters.contains_key(&name) => {}
-            [only] if only.chain.filter_chain_match.is_none() => {
+            [only] if only.chain.filter_chain_match.is_none() && (may_rename || only.chain.name == OPEN_CHAIN) => {
                 OPEN_CHAIN.clone_into(&mut only.chain.name);
                 listener.filter_chain_matcher = Some(all_except(&of_family.collect(), own_port));
             }

@@ -47,7 +47,7 @@ impl ProxyContext<'_> {
             && self.rules.get(&registry::MESH_PASSTHROUGH).is_none_or(|rules| rules.proxy.is_none())
     }
 
-    /// The addresses that the outbound passthrough must refuse; `None` if no call to a service can take it.
+    /// The addresses that the outbound passthrough must refuse; `None` if no call to a known service can take it.
     pub(crate) fn refused_addresses(&self) -> Option<&ServiceAddresses> {
         let is_open = self.passthrough.is_some() && !self.is_passthrough_closed_by_default();
         (is_open && self.view.is_scoped(self.entry, self.inputs.shadow)).then(|| self.view.service_addresses())

@@ -96,8 +96,7 @@ impl Call<'_> {
         if self.has_ip(self.proxy.entry) {
             return unknown(route, "unknown: this is the address of the caller itself, so its iptables rules decide");
         }
-        let is_virtual = self.connection.ip.is_some_and(|ip| self.proxy.facts.view.settings().is_virtual(ip));
-        if self.proxy.entry.spec.redirects_mesh_only() && !is_virtual && self.instance_ids.is_none() {
+        if self.proxy.entry.spec.redirects_mesh_only() && !self.is_virtual() && self.instance_ids.is_none() {
             BYPASSED.clone_into(&mut route.message);
             return self.with_backend(route, self.owner(), None, caveats);
         }
@@ -186,7 +185,9 @@ impl Call<'_> {
         }
         let effect =
             route.status.map_or_else(|| "closes the connection".to_owned(), |status| format!("answers {status}"));
-        let remedy = if route.values.iter().any(|it| it.value == "All") {
+        let remedy = if self.is_virtual() {
+            "no service that it may call has this virtual address and port"
+        } else if route.values.iter().any(|it| it.value == "All") {
             "the address or port is reserved for the mesh"
         } else {
             "no MeshPassthrough allows this destination with this port and protocol"
@@ -248,6 +249,10 @@ impl Call<'_> {
             owner.map(|it| it.name().to_string()),
         );
         Ok(side)
+    }
+
+    fn is_virtual(&self) -> bool {
+        self.connection.ip.is_some_and(|ip| self.proxy.facts.view.settings().is_virtual(ip))
     }
 
     fn has_ip(&self, entry: &DataplaneEntry) -> bool {
