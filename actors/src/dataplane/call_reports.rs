@@ -184,6 +184,11 @@ impl CallReports {
         if report.was_overloaded {
             self.table.add_overloaded(now, mesh, &self.id.name);
         }
+        if let Some(client) = &report.lossy_client
+            && let Ok(address) = client.address.parse()
+        {
+            self.table.add_dropped_data(now, mesh, &self.id.name, client.port, address);
+        }
         if report.has_gap {
             self.table.add_gap(now, mesh, TrafficGap::Disconnected);
         }

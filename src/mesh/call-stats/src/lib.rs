@@ -35,6 +35,7 @@ mod timeline;
 pub use agent::callers::CallerLog;
 pub use agent::collector::CallCollector;
 pub use agent::connections::ConnectionSample;
+pub use agent::early_closes::{EARLY_CLOSE_INTERVAL_S, EarlyCloses};
 pub use agent::hosts::{LookupResult, is_host_name};
 pub use agent::line::{
     CallLine, CallerField, FAIL_OPEN_HEADER, FIXED_RESPONSE_MARK, GATEWAY_PORT_PREFIX, LOG_KEY_VARIABLE, LOG_PATH,
@@ -46,15 +47,17 @@ pub use caller_history::{
 pub use cause::FailureCause;
 pub use measure::{Measure, MeasuredCalls};
 pub use report::{
-    CallReport, CallSide, FailureSample, REPORT_INTERVAL_MAX_S, ReportEnvelope, ReportRequest, ReportedCaller,
-    TargetCalls,
+    CallReport, CallSide, FailureSample, LossyClient, REPORT_INTERVAL_MAX_S, ReportEnvelope, ReportRequest,
+    ReportedCaller, TargetCalls,
 };
 pub use series::{CallingWorkload, OTHER_ROUTES, PASSTHROUGH, RecordedFailure, ReportedPort, SeriesSubject};
 pub use status::{ResponseStatus, StatusClass};
 pub use symptoms::stops::{STOP_REPORTED_S, can_stop_calls};
 pub use symptoms::{CURRENT_S, Episode, Symptom, TrafficThresholds};
 pub use table::port::{CallRole, ReportingProxy, StoredPort};
-pub use table::query::{MeshCoverage, PortSnapshot, ProxyEvent, SeriesFilter, TrafficQuery, TrafficSnapshot};
+pub use table::query::{
+    DroppedData, MeshCoverage, PortSnapshot, ProxyEvent, SeriesFilter, TrafficQuery, TrafficSnapshot,
+};
 pub use table::stage::{CallViewpoint, ComparedCalls, ProxyActivity, StageQuery, StageTraffic};
 pub use table::storage::{TrafficGap, TrafficTable};
 pub use tally::{CallTally, FailureCount};

@@ -66,6 +66,20 @@ pub struct CallReport {
     /// Whether the proxy was so short of memory that it has reset streams or refused clients.
     #[prost(bool, tag = "7")]
     pub was_overloaded: bool,
+    /// A client whose data a permissive port has dropped.
+    #[prost(message, optional, tag = "8")]
+    pub lossy_client: Option<LossyClient>,
+}
+
+/// A client without a sidecar that closes its connections before Envoy has read their data.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct LossyClient {
+    /// The port that it calls.
+    #[prost(uint32, tag = "1")]
+    pub port: u32,
+    /// Its IP address.
+    #[prost(string, tag = "2")]
+    pub address: String,
 }
 
 /// A caller that an inbound or a zone egress has accepted.

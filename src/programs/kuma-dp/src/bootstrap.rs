@@ -58,7 +58,7 @@ pub(crate) struct Request {
     pub(crate) spire_resources: Value,
 }
 
-/// The features that kuma-dp announces, in Kuma's order. The last six are not Kuma's. Only control planes
+/// The features that kuma-dp announces, in Kuma's order. The last seven are not Kuma's. Only control planes
 /// before Kuma 3.0 read those that are always on.
 pub(crate) fn features(settings: &Settings, reports_calls: bool) -> Vec<&'static str> {
     let runtime = &settings.dataplane_runtime;
@@ -74,6 +74,7 @@ pub(crate) fn features(settings: &Settings, reports_calls: bool) -> Vec<&'static
         ("feature-ca-updates", true),
         ("feature-call-reports-2", reports_calls),
         ("feature-handshake-reports", reports_calls),
+        ("feature-loss-reports", reports_calls),
         ("feature-connection-limit", settings.connection_limit().is_some()),
         ("feature-on-demand", runtime.load_on_demand),
     ]

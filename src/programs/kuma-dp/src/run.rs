@@ -328,6 +328,7 @@ impl Proxy {
         let (reporter, call_log) =
             CallReporter::start(self.calls.clone(), readiness.terminating.clone(), failed_calls)?;
         components.add("connection-sampler", self.calls.clone().sample_connections(components.stop_token()));
+        components.add("early-close-watcher", self.calls.clone().watch_early_closes(components.stop_token()));
         let addresses = AddressTableReader::default();
         if let Some((file, ports)) = self.join.redirect_request.take() {
             let dns = self.dns.as_ref().map(|(_, records)| records.clone());

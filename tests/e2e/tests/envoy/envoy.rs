@@ -65,7 +65,7 @@ impl Envoy {
         let metadata = json!({
             "dataplane.proxyType": "dataplane", "dataplane.admin.port": admin_listener.to_string(),
             "dataplane.readinessReporter.port": readiness.to_string(), "workdir": dir.path(),
-            "features": ["feature-call-reports-2", "feature-handshake-reports"],
+            "features": ["feature-call-reports-2", "feature-handshake-reports", "feature-loss-reports"],
         });
         let mut config = bootstrap("m.client", &metadata, mesh.port);
         config["admin"] = json!({"address": {"socketAddress": {"address": "127.0.0.1", "portValue": admin_port}}});

@@ -85,6 +85,10 @@ codes! {
     PROXY_OVERLOADED = Error "ProxyOverloaded":
         "a proxy rejects calls, because it is short of memory",
         "give the proxy more memory, add instances of a gateway, or limit the services of a sidecar with a MeshScope";
+    DATA_DROPPED = Error "DataDropped":
+        "a permissive port drops the data of a client without a sidecar that closes its connection right after sending",
+        "give the client a sidecar, exclude the port from the proxy, or let the client wait before it closes; the finding ends after 15 minutes",
+        "tasks/kubernetes/migration.md#what-permissive-mode-accepts";
     REFUSED_BY_PROXY = Error "RefusedByProxy":
         "a proxy refuses the request itself",
         "look up the example in Envoy's response code details, and check the filters that a MeshProxyPatch adds";

@@ -5,6 +5,7 @@
 
 use std::net::SocketAddr;
 
+use super::early_closes::EARLY_CLOSE_EVENT;
 use crate::report::{CallSide, TEXT_LEN_MAX};
 
 /// `kuma-dp` gives Envoy the writing end of a pipe as its standard input. So all proxies share the same configuration, and each
@@ -46,6 +47,8 @@ pub enum LogFormat {
     Handshake,
     /// A connection to a strict port at another address of a machine, where no call has mTLS.
     Refused,
+    /// A connection to a permissive TCP port, when it ends. Only those count that the TLS inspector has not passed on.
+    EarlyClose,
 }
 
 /// How a server names the caller, in the last field of a line.
@@ -87,6 +90,7 @@ impl LogFormat {
             Self::Connection => format!("{STATE}\t%UPSTREAM_TRANSPORT_FAILURE_REASON%\t%BYTES_SENT%"),
             Self::FailedConnect => "FailedConnect".to_owned(),
             Self::Unmatched => "TcpConnectionEnd\t\tNR".to_owned(),
+            Self::EarlyClose => format!("{EARLY_CLOSE_EVENT}\t%CONNECTION_ID%"),
             Self::Refused => "TcpConnectionEnd\t\tDPE".to_owned(),
             Self::Handshake => "TcpConnectionEnd\t\t\t%DOWNSTREAM_TRANSPORT_FAILURE_REASON%".to_owned(),
         };

@@ -3,6 +3,7 @@
 pub(crate) mod callers;
 pub(crate) mod collector;
 pub(crate) mod connections;
+pub(crate) mod early_closes;
 pub(crate) mod hosts;
 pub(crate) mod line;
 mod outcome;

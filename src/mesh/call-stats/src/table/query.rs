@@ -1,6 +1,7 @@
 //! Reads a part of the table, and adds up the parts of several replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::{Arc, MutexGuard};
 
 use serde::{Deserialize, Serialize};
@@ -66,10 +67,21 @@ pub struct TrafficSnapshot {
     /// The proxies that were short of memory. Only for [`SeriesFilter::Suspects`].
     #[serde(default)]
     pub overloaded: Vec<ProxyEvent>,
+    /// The proxies whose permissive ports have dropped data. Only for [`SeriesFilter::Suspects`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dropping: Vec<DroppedData>,
     /// The table that has answered.
     table: u32,
     /// Tables with earlier calls of its proxies, and until when.
     previous_tables: Vec<(u32, UnixSeconds)>,
+}
+
+/// The last loss of data at a permissive port of a proxy.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct DroppedData {
+    pub proxy: ProxyEvent,
+    pub port: u32,
+    pub client: IpAddr,
 }
 
 /// A proxy, and when something last happened to it.
@@ -256,6 +268,11 @@ impl TrafficTable {
                 };
                 snapshot.lost.extend(mesh.lost.iter().map(describe));
                 snapshot.overloaded.extend(mesh.overloaded.iter().map(describe));
+                snapshot.dropping.extend(mesh.dropping.iter().map(|(name, (time, port, client))| DroppedData {
+                    proxy: describe((name, time)),
+                    port: *port,
+                    client: *client,
+                }));
             }
             mesh.gaps.iter().for_each(|(gap, time)| snapshot.add_gap(*gap, reader.shift(*time)));
             snapshot.previous_tables.extend(mesh.previous_tables.iter().map(|(id, time)| (*id, reader.shift(*time))));
@@ -273,6 +290,7 @@ impl TrafficSnapshot {
             all.coverage.add(&replica.coverage);
             all.lost.extend(replica.lost);
             all.overloaded.extend(replica.overloaded);
+            all.dropping.extend(replica.dropping);
             let gone = replica.previous_tables.into_iter().filter(|(id, _)| !tables.contains(id));
             gone.map(|(_, time)| (TrafficGap::Restart, time))
                 .chain(replica.gaps)

@@ -1,6 +1,7 @@
 //! The ports and proxies of each mesh, and the limit for the size of the table.
 
 use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -14,6 +15,8 @@ use crate::timeline::{RETENTION_S, UnixSeconds, window_start};
 
 /// A lost proxy may have been replaced, so it is named only for this long.
 const LOST_PROXY_S: u32 = 900;
+/// Dropped data is named for this long, which covers the pauses of a periodic job.
+const DROPPED_DATA_S: u32 = 900;
 /// An overload counts for this long, so that repeated ones are a single finding.
 const OVERLOAD_S: u32 = 120;
 /// The interval of reports is one second, and grows so that a replica gets about this many in a second.
@@ -60,6 +63,8 @@ pub(super) struct MeshState {
     pub(super) lost: BTreeMap<Arc<str>, UnixSeconds>,
     /// When each proxy was last short of memory.
     pub(super) overloaded: BTreeMap<Arc<str>, UnixSeconds>,
+    /// When each proxy last dropped data, at which port, and of which client.
+    pub(super) dropping: BTreeMap<Arc<str>, (UnixSeconds, u32, IpAddr)>,
     /// When each gap last occurred.
     pub(super) gaps: BTreeMap<TrafficGap, UnixSeconds>,
     /// The tables that proxies came from, and when.
@@ -116,6 +121,11 @@ impl TrafficTable {
     /// Notes that a proxy is short of memory.
     pub fn add_overloaded(&self, now: UnixSeconds, mesh: &Arc<str>, name: &Arc<str>) {
         self.edit_mesh(mesh, |mesh| mesh.overloaded.insert(Arc::clone(name), now));
+    }
+
+    /// Notes that a permissive port of a proxy has dropped the data of a client.
+    pub fn add_dropped_data(&self, now: UnixSeconds, mesh: &Arc<str>, name: &Arc<str>, port: u32, client: IpAddr) {
+        self.edit_mesh(mesh, |mesh| mesh.dropping.insert(Arc::clone(name), (now, port, client)));
     }
 
     pub fn add_gap(&self, now: UnixSeconds, mesh: &Arc<str>, gap: TrafficGap) {
@@ -201,11 +211,12 @@ impl TrafficTable {
             self.series.fetch_sub(self.lock_series(&port).expire(now), Ordering::Relaxed);
         }
         lock(&self.meshes).retain(
-            |mesh, MeshState { ports, hosts, proxies, ends, lost, overloaded, gaps, previous_tables }| {
+            |mesh, MeshState { ports, hosts, proxies, ends, lost, overloaded, dropping, gaps, previous_tables }| {
                 ports.retain(|_, port| Arc::get_mut(port).is_none_or(|unused| !lock(&unused.series).series.is_empty()));
                 *hosts = ports.keys().filter(|id| id.starts_with(PASSTHROUGH)).count();
                 lost.retain(|name, time| now.saturating_sub(*time) < LOST_PROXY_S && !is_online(mesh, name));
                 overloaded.retain(|_, time| now.saturating_sub(*time) < OVERLOAD_S);
+                dropping.retain(|_, (time, ..)| now.saturating_sub(*time) < DROPPED_DATA_S);
                 ends.retain(|_, (time, _)| now.saturating_sub(*time) < LOST_PROXY_S);
                 gaps.retain(|_, time| *time >= oldest);
                 previous_tables.retain(|_, time| *time >= oldest);
@@ -214,6 +225,7 @@ impl TrafficTable {
                     + ends.len()
                     + lost.len()
                     + overloaded.len()
+                    + dropping.len()
                     + gaps.len()
                     + previous_tables.len()
                     > 0

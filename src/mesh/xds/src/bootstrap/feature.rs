@@ -25,6 +25,8 @@ pub enum Feature {
     OnDemand,
     /// HTTP inbounds log failed handshakes. `kuma-dp` 0.2 lacks the flag, because that logger would drain its listeners during an upgrade.
     HandshakeReports,
+    /// Permissive TCP ports log the connections that end in the TLS inspector. As above, an older `kuma-dp` keeps its listeners.
+    LossReports,
 }
 
 impl Feature {
@@ -34,6 +36,7 @@ impl Feature {
             Self::CallReports => "feature-call-reports-2",
             Self::CaUpdates => "feature-ca-updates",
             Self::HandshakeReports => "feature-handshake-reports",
+            Self::LossReports => "feature-loss-reports",
             Self::OnDemand => "feature-on-demand",
             Self::SplitListeners => "feature-split-listeners",
             Self::Spire => "feature-spire",

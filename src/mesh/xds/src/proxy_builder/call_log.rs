@@ -60,6 +60,12 @@ pub(super) fn add_loggers(set: &mut ResourceSet, metadata: &ProxyMetadata, has_d
         if is_strict && metadata.has(Feature::HandshakeReports) && listener.hcms_mut().next().is_some() {
             listener.listener.access_log.push(build_logger(LogFormat::Handshake, side, &port, None));
         }
+        // Only a permissive port passes a silent client on.
+        let is_permissive = side == CallSide::Inbound && listener.listener.continue_on_listener_filters_timeout;
+        if is_permissive && !listener.protocol.is_http() && metadata.has(Feature::LossReports) {
+            let logger = build_logger(LogFormat::EarlyClose, side, LOCAL_PORT, Some(CallerField::Address));
+            listener.listener.access_log.push(logger);
+        }
         for chain in listener.chains.iter_mut().filter(|chain| port != OTHER_PORTS || chain.terminates_tls()) {
             let caller = if chain.terminates_tls() { CallerField::SpiffeId } else { CallerField::Address };
             let caller = matches!(side, CallSide::Inbound | CallSide::Egress).then_some(caller);

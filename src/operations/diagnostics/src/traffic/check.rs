@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use api_types::checks::{CheckCode, CheckReport, CheckedTraffic, codes};
 use api_types::{CheckItem, ProxyCoverage, TrafficProblem};
-use call_stats::{CURRENT_S, CallTally, ProxyEvent, REPORT_INTERVAL_MAX_S, SeriesFilter, SeriesSubject};
+use call_stats::{CURRENT_S, CallTally, DroppedData, ProxyEvent, REPORT_INTERVAL_MAX_S, SeriesFilter, SeriesSubject};
 use model::registry::{self, MESH};
 use rbac::MeshFilter;
 use store::State;
@@ -130,6 +130,14 @@ impl Inspector {
                 let since = (code == codes::PROXY_LOST).then(|| collector.clock.to_timestamp(*time));
                 others.push((code, CheckItem { since, mesh: mesh.to_string(), ..item }));
             }
+        }
+        for (zone, DroppedData { proxy: ProxyEvent { mesh, name, time }, port, client }) in &collector.dropping {
+            let age_s = collector.clock.now.saturating_sub(*time);
+            let message = format!(
+                "port {port} of proxy {mesh}/{name} has dropped data of {client}, which closes right after sending, last {age_s}s ago"
+            );
+            let item = CheckItem::new(if self.status.site.zone().is_some() { "" } else { zone }, message);
+            others.push((codes::DATA_DROPPED, CheckItem { mesh: mesh.to_string(), ..item }));
         }
         let proxies = collector.count_proxies(state, mesh);
         for note in collector.describe_gaps(REPORT_INTERVAL_MAX_S, proxies) {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use analysis::traffic::{MeshDirectory, TrafficClock, TrafficFacts};
 use api_types::{ProxyCoverage, UnreachablePeer};
 use call_stats::{
-    MeshCoverage, PASSTHROUGH, PortSnapshot, ProxyEvent, ReportedPort, SeriesFilter, TrafficGap, TrafficQuery,
-    TrafficSnapshot, UnixSeconds,
+    DroppedData, MeshCoverage, PASSTHROUGH, PortSnapshot, ProxyEvent, ReportedPort, SeriesFilter, TrafficGap,
+    TrafficQuery, TrafficSnapshot, UnixSeconds,
 };
 use model::registry::DATAPLANE;
 use model::{Kri, Timestamp};
@@ -28,6 +28,7 @@ pub(super) struct TrafficCollector<'a> {
     /// With their zones.
     pub(super) lost: Vec<(Arc<str>, ProxyEvent)>,
     pub(super) overloaded: Vec<(Arc<str>, ProxyEvent)>,
+    pub(super) dropping: Vec<(Arc<str>, DroppedData)>,
     pub(super) unreachable: Vec<UnreachablePeer>,
 }
 
@@ -41,6 +42,7 @@ impl Inspector {
             gaps: BTreeMap::new(),
             lost: Vec::new(),
             overloaded: Vec::new(),
+            dropping: Vec::new(),
             unreachable: Vec::new(),
         }
     }
@@ -85,6 +87,8 @@ impl TrafficCollector<'_> {
                 let wanted = events.into_iter().filter(|proxy| mesh.is_none_or(|mesh| *proxy.mesh == *mesh));
                 all.extend(wanted.map(|proxy| (Arc::clone(&zone), proxy)));
             }
+            let dropping = snapshot.dropping.into_iter().filter(|it| mesh.is_none_or(|mesh| *it.proxy.mesh == *mesh));
+            self.dropping.extend(dropping.map(|it| (Arc::clone(&zone), it)));
             coverage.add(&snapshot.coverage);
             self.gaps.extend(snapshot.gaps.into_iter().map(|(gap, time)| ((Arc::clone(&zone), gap), time)));
             ports.extend(snapshot.ports.into_iter().map(|port| (Arc::clone(&zone), port)));

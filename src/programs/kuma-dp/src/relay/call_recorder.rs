@@ -6,7 +6,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use call_stats::{CallCollector, CallLine, CallerLog, ConnectionSample, LookupResult, UptimeSeconds};
+use call_stats::{
+    CallCollector, CallLine, CallerLog, ConnectionSample, EarlyCloses, LookupResult, LossyClient, UptimeSeconds,
+};
 use server::socket_table::{SocketEntry, SocketTransfer, list_transfers};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior};
@@ -23,12 +25,15 @@ pub(super) struct Unreported {
     pub(super) callers: CallerLog,
     /// Whether Envoy was short of memory.
     pub(super) was_overloaded: bool,
+    early_closes: EarlyCloses,
+    pub(super) lossy_client: Option<LossyClient>,
 }
 
 impl Unreported {
     /// Returns whether there are now calls to report, and there were none before.
     fn note_first_call(&mut self) -> bool {
-        let is_first = self.since.is_none() && (self.was_overloaded || !self.calls.is_empty());
+        let has_news = self.was_overloaded || self.lossy_client.is_some() || !self.calls.is_empty();
+        let is_first = self.since.is_none() && has_news;
         if is_first {
             self.since = Some(Instant::now());
         }
@@ -86,18 +91,36 @@ impl CallRecorder {
         while pipe.by_ref().take(READ_BYTES as u64).read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
             let text = String::from_utf8_lossy(&line);
             self.unreported.send_if_modified(|unreported| {
-                if let Some(line) = text.trim_end_matches('\n').strip_prefix(key).and_then(CallLine::parse) {
+                let text = text.trim_end_matches('\n').strip_prefix(key).unwrap_or_default();
+                if let Some(line) = CallLine::parse(text) {
                     line.find_unreachable_address().map(|address| failures.try_send(address));
                     let now = self.read_clock();
                     unreported.calls.add_line(now, &line);
                     unreported.callers.add_line(now, &line);
                     unreported.was_overloaded |= line.is_overload();
+                } else {
+                    unreported.early_closes.add_line(text);
                 }
                 // The lines of one write are reported together.
                 unreported.since.is_none() && !pipe.buffer().contains(&b'\n') && unreported.note_first_call()
             });
             line.clear();
         }
+    }
+
+    /// Looks for clients whose data a permissive port drops, until `stop`.
+    pub(crate) async fn watch_early_closes(self, stop: CancellationToken) -> anyhow::Result<()> {
+        let mut ticks = tokio::time::interval(Duration::from_secs(call_stats::EARLY_CLOSE_INTERVAL_S.into()));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+            let Some(aborts) = read_aborts() else { continue };
+            self.unreported.send_if_modified(|unreported| {
+                let Some(client) = unreported.early_closes.find_loss(aborts) else { return false };
+                unreported.lossy_client = Some(client);
+                unreported.note_first_call()
+            });
+        }
+        Ok(())
     }
 
     /// Counts the open TCP connections and their bytes at regular intervals, until `stop`.
@@ -123,6 +146,14 @@ impl CallRecorder {
         }
         Ok(())
     }
+}
+
+/// How many sockets of this network namespace were closed with unread data; `None` if the kernel does not tell.
+fn read_aborts() -> Option<u64> {
+    let text = std::fs::read_to_string("/proc/net/netstat").ok()?;
+    let mut rows = text.lines().filter(|line| line.starts_with("TcpExt:")).map(str::split_whitespace);
+    let (_, value) = rows.next()?.zip(rows.next()?).find(|(name, _)| *name == "TCPAbortOnClose")?;
+    value.parse().ok()
 }
 
 /// Only one end of a connection is listed if the application runs in a container. Either end tells the same.

@@ -95,14 +95,17 @@ impl CallReporter {
             () = self.stopping.cancelled(), if !self.has_reported_stop => self.has_reported_stop = true,
         }
         let mut report = CallReport { previous_table, is_stopping: self.has_reported_stop, ..CallReport::default() };
-        self.recorder.unreported.send_modify(|Unreported { calls, since, callers, was_overloaded }| {
-            report.has_gap = since.take().is_some_and(|since| since.elapsed() > AGE_MAX);
-            report.was_overloaded = std::mem::take(was_overloaded);
-            let now = self.recorder.read_clock();
-            let targets = calls.take_calls(now);
-            report.targets = if report.has_gap { Vec::new() } else { targets };
-            (report.callers, report.has_dropped_callers) = callers.take_due(now);
-        });
+        self.recorder.unreported.send_modify(
+            |Unreported { calls, since, callers, was_overloaded, lossy_client, .. }| {
+                report.has_gap = since.take().is_some_and(|since| since.elapsed() > AGE_MAX);
+                report.was_overloaded = std::mem::take(was_overloaded);
+                report.lossy_client = lossy_client.take();
+                let now = self.recorder.read_clock();
+                let targets = calls.take_calls(now);
+                report.targets = if report.has_gap { Vec::new() } else { targets };
+                (report.callers, report.has_dropped_callers) = callers.take_due(now);
+            },
+        );
         // A little early, so that the next report follows a write of Envoy at once.
         self.due = Instant::now() + Duration::from_secs(interval_s.into()).saturating_sub(Duration::from_millis(100));
         self.last_table = Some(table);
