@@ -1469,6 +1469,9 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
+              skipTcpPorts:
+                description: 'Accepts that the selected TCP ports stay open, because no request can be checked there. Default: false.'
+                type: boolean
               targetRef:
                 description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
@@ -1625,8 +1628,7 @@ spec:
                     description: Whether the server may renegotiate.
                     type: boolean
                   enabled:
-                    default: false
-                    description: Enables TLS.
+                    description: 'Whether to use TLS. It must be set: without `true`, the other fields have no effect.'
                     type: boolean
                   verification:
                     description: How the server is verified.
@@ -6367,6 +6369,9 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
+              skipTcpPorts:
+                description: 'Accepts that the selected TCP ports stay open, because no request can be checked there. Default: false.'
+                type: boolean
               targetRef:
                 description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
@@ -8019,7 +8024,7 @@ spec:
                       description: The callers. A `deny` in any policy wins, and a caller that no policy allows is denied.
                       properties:
                         allow:
-                          description: Callers that are allowed.
+                          description: Callers that are allowed. A new `Prefix` matches whole segments, unless it ends in one of `/ . - _`.
                           items:
                             description: Callers and their requests. All fields must match.
                             properties:
@@ -8036,6 +8041,9 @@ spec:
                                 - service
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
+                              includePlaintext:
+                                description: Whether a `deny` without a caller also stops plaintext requests to HTTP ports. A write sets it to true in a new entry. Not in Kuma.
+                                type: boolean
                               jwt:
                                 description: Matches a token that a MeshRequestAuthentication has verified. Not in Kuma.
                                 properties:
@@ -8135,6 +8143,9 @@ spec:
                                 - service
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
+                              includePlaintext:
+                                description: Whether a `deny` without a caller also stops plaintext requests to HTTP ports. A write sets it to true in a new entry. Not in Kuma.
+                                type: boolean
                               jwt:
                                 description: Matches a token that a MeshRequestAuthentication has verified. Not in Kuma.
                                 properties:
@@ -8234,6 +8245,9 @@ spec:
                                 - service
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
+                              includePlaintext:
+                                description: Whether a `deny` without a caller also stops plaintext requests to HTTP ports. A write sets it to true in a new entry. Not in Kuma.
+                                type: boolean
                               jwt:
                                 description: Matches a token that a MeshRequestAuthentication has verified. Not in Kuma.
                                 properties:
