@@ -90,8 +90,10 @@ pub(super) fn build_required(state: &State, settings: &Settings, ahead: &Arc<Key
 
 /// Whether no control plane has run on this store, and nothing was imported from one.
 fn is_unused(state: &State) -> bool {
-    let traces = [Key::global(GLOBAL_SECRET, INTER_CP_CA), MemberLedger::key(), Key::global(CONFIG, IMPORTED_AT)];
-    traces.iter().all(|key| state.get(key).is_none())
+    // An empty PostgreSQL database counts as imported too.
+    let is_imported = state.get(&Key::global(CONFIG, IMPORTED_AT)).is_some() && state.count(MESH) > 0;
+    let traces = [Key::global(GLOBAL_SECRET, INTER_CP_CA), MemberLedger::key()];
+    !is_imported && traces.iter().all(|key| state.get(key).is_none())
 }
 
 /// Generates a key and its resource. Takes most of a second.
@@ -227,4 +229,21 @@ fn admin_token(secret: Key, signing_key: &SigningKey) -> Result<Put> {
     let claims = UserClaims { name: ADMIN.to_owned(), groups: Some(vec![ADMIN.to_owned()]) };
     let token = issue_long_lived(&claims, signing_key, Timestamp::now())?;
     Ok(put(secret, Labels::new(), Spec::from_typed(Secret::new(token))?))
+}
+
+#[cfg(test)]
+mod tests {
+    use store::Txn;
+
+    use super::*;
+
+    #[test]
+    fn an_empty_database_is_unused_although_it_is_marked_as_imported() {
+        let mut state = State::new();
+        for (key, expected) in [(Key::global(CONFIG, IMPORTED_AT), true), (Key::global(MESH, "default"), false)] {
+            let spec = (key.kind.codec.decode)(serde_json::json!({})).unwrap();
+            state.apply(&Txn::new().put(key, Labels::new(), spec), Timestamp::UNIX_EPOCH, 1).unwrap();
+            assert_eq!(is_unused(&state), expected);
+        }
+    }
 }
