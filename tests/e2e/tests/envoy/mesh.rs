@@ -54,7 +54,9 @@ impl Mesh {
         let settings = Settings { site: Site::universal_zone(ZONE), ..Settings::default() };
         let api = api::router(ApiState::new(store.clone(), settings));
         let mesh = Self { store, api, control_plane, port };
-        mesh.put(&json!({"type": "Mesh", "name": MESH, "skipCreatingInitialPolicies": ["MeshTimeout", "MeshRetry", "MeshCircuitBreaker"]})).await?;
+        let skipped = ["MeshTimeout", "MeshRetry", "MeshCircuitBreaker"];
+        let spec = json!({"type": "Mesh", "name": MESH, "mode": "Plaintext", "skipCreatingInitialPolicies": skipped});
+        mesh.put(&spec).await?;
         Ok(mesh)
     }
 
