@@ -16,6 +16,9 @@ use super::write::Checked;
 use crate::request::call::Call;
 use crate::response::errors::Problem;
 
+const DECRYPTED: &str =
+    "this ends the mode Encrypted: every client can call the proxies that no MeshIdentity selects, without mTLS";
+
 /// The spec to store for a Mesh. Without a mode it keeps the stored one, and a new mesh gets the default. An import that replaces
 /// an unused mesh gets none, as it had none.
 pub(super) fn fill_mode(call: &Call, key: &Key, body: &Submission, state: &State) -> Result<Spec, serde_json::Error> {
@@ -65,7 +68,10 @@ pub(super) async fn add(
         (false, true) if !is_imported => {
             puts.extend(defaults.build_security(state, site).map_err(|e| Problem::internal(title, e))?);
         }
-        (true, false) => deleted.extend(defaults.list_unused_security(state)),
+        (true, false) => {
+            checked.warnings.push(DECRYPTED.to_owned());
+            deleted.extend(defaults.list_unused_security(state));
+        }
         _ => {}
     }
     deleted.iter().try_for_each(|key| call.check_write(state, key, None))?;

@@ -14,6 +14,8 @@ use crate::status_on_kubernetes::{self, OBJECTS};
 use crate::world::{SOON, identity};
 
 const DEFAULT_IDENTITY: &str = "/meshes/default/meshidentities/mesh-identity-all-default";
+/// The proxies to which the default permission applies.
+const PERMITTED: &str = "/meshes/default/meshtrafficpermissions/mesh-own-workloads-default/_resources/dataplanes";
 
 /// A service, and a client of it.
 struct Pair {
@@ -72,10 +74,10 @@ async fn its_workloads_call_each_other_until_an_identity_of_a_user_selects_the_s
     control_plane.start_again().await?;
     let later = ProxySettings::service("default", "ledger-2", "ledger", 1);
     let _later = Proxy::start(&sandbox, &control_plane, &later).await?;
-    let permitted = "/meshes/default/meshtrafficpermissions/mesh-own-workloads-default/_resources/dataplanes";
-    ensure!(!control_plane.get(permitted).await?["items"].to_string().contains(r#""name":"ledger-2""#));
+    ensure!(!control_plane.get(PERMITTED).await?["items"].to_string().contains(r#""name":"ledger-2""#));
     let explained = kumactl.run(&["explain", "request", "--from=ledger-client", "--to=ledger"], "").await?.1;
-    ensure!(explained.contains("Result:  Denied"), explained);
+    ensure!(explained.contains("Result:  Denied") && explained.contains("default permission ended"), explained);
+    check_export(&sandbox, &kumactl).await?;
 
     let refusal = control_plane.delete(DEFAULT_IDENTITY).await.err().context("the last identity was deleted")?;
     ensure!(format!("{refusal:#}").contains("mode: Plaintext"), refusal);
@@ -84,6 +86,21 @@ async fn its_workloads_call_each_other_until_an_identity_of_a_user_selects_the_s
 
     control_plane.apply(&json!({"type": "Mesh", "name": "default", "mode": "Plaintext"})).await?;
     eventually("plaintext is accepted", async || admits_stranger(&orders.server).await).await
+}
+
+/// In a control plane that gets an export, the default permission applies to `orders`, but not to `ledger`.
+async fn check_export(sandbox: &Sandbox, source: &Kumactl) -> Result<()> {
+    let (_, exported, _) = source.run(&["export", "--profile=all"], "").await?;
+    let copy = ControlPlaneProcess::start(sandbox, "copy", ControlPlaneSettings::with_encrypted_meshes()).await?;
+    let kumactl = Kumactl { binary: source.binary.clone(), config: sandbox.dir().join("copy-config") };
+    kumactl.ok(&["config", "control-planes", "add", "--name=copy", "--address", &copy.api()], "").await?;
+    let (code, _, errors) = kumactl.run(&["apply", "-f", "-"], &exported).await?;
+    ensure!(code == Some(0), errors);
+    let has_only_orders = |page: &Value| {
+        let lists = |name: &str| page["items"].as_array().into_iter().flatten().any(|item| item["name"] == name);
+        lists("orders") && !lists("ledger")
+    };
+    copy.until(PERMITTED, SOON, has_only_orders).await.map(drop)
 }
 
 #[tokio::test]
@@ -105,8 +122,6 @@ async fn its_zones_call_each_other_and_one_that_joins_later_knows_of_a_deleted_i
     let mut own = identity("24h");
     own["spec"]["selector"]["dataplane"]["matchLabels"] = json!({"kuma.io/workload": "orders"});
     global.apply(&own).await?;
-    let permitted = "/meshes/default/meshtrafficpermissions/mesh-own-workloads-default";
-    global.get(permitted).await?;
     Kumactl::for_control_plane(&sandbox, &global).await?.ok(&["wait", "-f", "-"], &own.to_string()).await?;
     global.delete("/meshes/default/meshidentities/identity").await?;
 

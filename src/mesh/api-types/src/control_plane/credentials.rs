@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use model::Timestamp;
 use model::kinds::mesh_trust::rollout::TrustStage;
+use model::{Labels, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +17,9 @@ pub struct IdentityReport {
     pub proxies: usize,
     /// The number of those that no MeshIdentity selects.
     pub without_identity: usize,
+    /// The `matchLabels` of deleted or edited MeshIdentities. The default permission does not apply to their proxies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_selectors: Vec<Labels>,
     /// Those of the mesh, its connected proxies and the control planes, most urgent first.
     pub credentials: Vec<CredentialGroup>,
     pub trust_domains: Vec<TrustDomainSummary>,

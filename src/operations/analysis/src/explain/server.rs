@@ -217,6 +217,9 @@ impl<'a> Instance<'a> {
             return empty_group(view, RequestVerdict::Unknown, "unknown: the Dataplane has no such inbound");
         };
         let mut group = empty_group(view, RequestVerdict::Denied, access.to_string());
+        if access.reason == AccessReason::NoPermission && self.has_lost_default_permission(view) {
+            group.message += "; the default permission ended here when a MeshIdentity of yours selected this server";
+        }
         if access.allowed {
             (group.verdict, group.values) = (RequestVerdict::Allowed, self.values_for(facts, caller));
             if access.depends_on_request() {
@@ -231,6 +234,11 @@ impl<'a> Instance<'a> {
             }
         }
         EndpointGroup { access: Some(access), ..group }
+    }
+
+    fn has_lost_default_permission(&self, view: &MeshView) -> bool {
+        let permissions = view.policies().for_kind(MESH_TRAFFIC_PERMISSION).into_iter().flat_map(|set| set.policies());
+        permissions.filter_map(|policy| policy.list_excluded()).any(|excluded| excluded.contains(&self.entry.labels))
     }
 
     /// The permissions of this instance that would decide about the caller, if they did not misspell it.

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use api_types::{CredentialGroup, IdentityFault, IdentityReport, TrustDomainSummary, UnappliedList, UnreachablePeer};
 use controllers::identities::coverage::has_identity;
 use identity::x509::{CaStage, validity_period};
+use model::kinds::mesh_identity::SelectedProxies;
 use model::kinds::mesh_trust::MeshTrust;
 use model::kinds::mesh_trust::rollout::TrustStage;
 use model::labels::ZONE;
-use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH_TRUST};
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH_IDENTITY, MESH_TRUST};
 use model::{Expiry, FaultReason, Key, Resource, Timestamp};
 use store::State;
 
@@ -71,6 +72,8 @@ impl StatusService {
         IdentityReport {
             proxies: dataplanes().count(),
             without_identity: dataplanes().filter(|dataplane| !has_identity(&state, dataplane)).count(),
+            former_selectors: SelectedProxies::read(mesh, |key| state.get(key))
+                .list_former(state.in_mesh(MESH_IDENTITY, mesh).filter(|it| !is_global || !it.is_local())),
             credentials: credentials::merge(credentials.into_iter()),
             trust_domains: summarize_trust_domains(&state, mesh, is_global),
             rotating_control_plane_ca: server_ca.is_some_and(|ca| ca.step.stage != CaStage::Done),

@@ -1,11 +1,12 @@
 //! `kumactl export`: the resources that another control plane needs.
 
 mod federation;
+mod former_identities;
 
 use anyhow::{Context, Result, bail};
 use api_types::{ControlPlaneIndex, ResourceTypes, ServedResourceType};
 use model::kinds::secret::{ENVOY_ADMIN_CA, INTER_CP_CA};
-use model::registry::{MESH_ROLLOUT, MESH_SUSPENSION, by_name};
+use model::registry::{MESH_ROLLOUT, MESH_SUSPENSION, MESH_TRAFFIC_PERMISSION, by_name};
 use model::{Form, Kind, Scope};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -102,7 +103,12 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
     } else if profile.is_federation() {
         federation::leave_out(&mut resources, flags.include_admin, client).await?;
     }
+    let mut stand_ins = former_identities::build(flags, &resources, client).await?;
     for (kind, document) in ordered(resources) {
+        // They come before the default permission, because `kubectl` writes one resource at a time.
+        if kind == MESH_TRAFFIC_PERMISSION {
+            stand_ins.drain(..).for_each(|text| print!("---\n{text}"));
+        }
         let original_name = document["labels"].get(model::labels::DISPLAY_NAME).cloned();
         let original_name = original_name.filter(|_| profile == Profile::FromGlobal);
         let mut document = edited(profile, kind, document);

@@ -86,6 +86,13 @@ impl SelectedProxies {
         self.0.iter().any(|selector| selector.matches(labels))
     }
 
+    /// The labels of the selectors that none of these identities covers any more.
+    pub fn list_former<'a>(self, identities: impl IntoIterator<Item = &'a Arc<Resource>>) -> Vec<Labels> {
+        let current = Self::default().with(identities);
+        let recorded = self.0.into_iter().map(|selector| selector.match_labels.unwrap_or_default());
+        recorded.filter(|labels| !current.contains(labels)).collect()
+    }
+
     /// Whether every Dataplane is among them.
     pub fn contains_all(&self) -> bool {
         self.0.iter().any(LabelSelector::is_empty)

@@ -109,6 +109,7 @@ mod tests {
         let report = IdentityReport {
             proxies: 2100,
             without_identity: 1,
+            former_selectors: Vec::new(),
             credentials: vec![credential],
             trust_domains: vec![TrustDomainSummary {
                 name: format!("default.{ZONE}.mesh.local"),
