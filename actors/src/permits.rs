@@ -65,7 +65,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_permit_is_returned_when_its_holder_is_done_or_slow() {
-        let (permits, started) = (Permits::for_responses(1), Instant::now());
+        let permits = Permits::for_responses(1);
+        let started = Instant::now();
         let mut held: Vec<_> = std::iter::from_fn(|| permits.try_acquire()).collect();
         assert_eq!(held.len(), 16);
         held.pop();

@@ -65,7 +65,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_stream_is_polled_for_its_own_events_and_wakes_its_last_task() {
-        let ((sender, mut receiver), mut polls) = (mpsc::unbounded_channel(), 0);
+        let (sender, mut receiver) = mpsc::unbounded_channel();
+        let mut polls = 0;
         let mut stream = WhenWoken::new(futures::stream::poll_fn(|cx| {
             polls += 1;
             receiver.poll_recv(cx)

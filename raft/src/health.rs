@@ -109,7 +109,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_disk_is_a_problem_until_a_sync_succeeds_in_time() {
-        let (health, stalled) = (HealthTracker::default(), Some(ReplicaProblem::DiskStalled { seconds: 5 }));
+        let health = HealthTracker::default();
+        let stalled = Some(ReplicaProblem::DiskStalled { seconds: 5 });
         let slow_sync = || {
             advance(STALLED_AFTER).now_or_never();
             assert_eq!(health.problem(0), stalled);

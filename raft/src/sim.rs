@@ -36,7 +36,8 @@ fn replay(seed: u64) -> String {
 
 #[test]
 fn no_promise_is_broken_under_faults() {
-    let (mut acknowledged, mut snapshots) = (0, 0);
+    let mut acknowledged = 0;
+    let mut snapshots = 0;
     for seed in seeds() {
         let outcome = run(seed, None);
         assert!(outcome.violations.is_empty(), "{}\n{}", replay(seed), outcome.violations.join("\n"));
@@ -52,7 +53,8 @@ fn no_promise_is_broken_under_faults() {
 #[test]
 fn a_seed_repeats_the_whole_run() {
     for seed in 0..20 {
-        let (one, other) = (run(seed, None), run(seed, None));
+        let one = run(seed, None);
+        let other = run(seed, None);
         assert_eq!((one.digest, one.snapshots_sent), (other.digest, other.snapshots_sent), "seed {seed}");
     }
 }

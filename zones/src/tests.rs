@@ -121,7 +121,9 @@ fn context_with(
         idle_timeout: SOON,
         subscriptions_max: 10,
     };
-    let (store, connected, arbiters) = (Arc::clone(store), connected.clone(), Arbiters::start(None).unwrap());
+    let store = Arc::clone(store);
+    let connected = connected.clone();
+    let arbiters = Arbiters::start(None).unwrap();
     GlobalContext::new(store, settings, connected, Arc::new(Instances(instances)), arbiters, CancellationToken::new())
 }
 

@@ -104,7 +104,8 @@ pub(crate) async fn admit(
     let raw_metadata = raw_metadata.ok_or(AdmissionError::NoMetadata)?;
     if let Some(key_hash) = &credential.standby_key_hash {
         let dataplane = check_standby(shared, &state, &id, inline.as_ref(), &grants, key_hash, metadata.agent_id())?;
-        let (slot, token) = (ConnectionSlot::standby(shared, id.clone()), StreamToken { id, token: credential });
+        let slot = ConnectionSlot::standby(shared, id.clone());
+        let token = StreamToken { id, token: credential };
         return Ok(Admitted { slot, metadata, raw_metadata, grants, dataplane, deferred: None, token });
     }
     // Release the snapshot: while the stream waits, it would keep old versions of all resources in memory.

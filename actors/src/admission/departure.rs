@@ -73,7 +73,8 @@ mod tests {
     #[tokio::test]
     async fn a_proxy_has_stopped_only_if_it_said_so_or_its_machine_does() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (open, closed) = (listener.local_addr().unwrap().port(), 1);
+        let open = listener.local_addr().unwrap().port();
+        let closed = 1;
         for (case, state, port, peer, is_closed_by_peer, expected) in [
             ("stop notice", "NotReady", open, "192.0.2.1", false, true),
             ("exit", "Ready", closed, "127.0.0.1", true, true),

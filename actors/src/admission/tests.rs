@@ -190,7 +190,8 @@ async fn a_signature_is_verified_again_only_for_other_secrets() {
 #[tokio::test]
 async fn a_replica_that_is_behind_stores_nothing_for_a_revoked_proxy() {
     let world = World::new().await;
-    let (store, token) = (&world.shared.store, world.token());
+    let store = &world.shared.store;
+    let token = world.token();
     let guarded = || {
         token.claims(&world.shared.settings, &store.snapshot(), "default").unwrap();
         token.guard(Txn::new(), &store.snapshot())
@@ -210,9 +211,12 @@ async fn a_replica_that_is_behind_stores_nothing_for_a_revoked_proxy() {
 async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected_elsewhere() {
     LocalSet::new()
         .run_until(async {
-            let (world, id) = (World::new().await, ProxyId::parse(WEB).unwrap());
+            let world = World::new().await;
+            let id = ProxyId::parse(WEB).unwrap();
             world.put_dataplane(&document(&json!([]))).await;
-            let (store, token, grants) = (&world.shared.store, world.token(), Grants::everything());
+            let store = &world.shared.store;
+            let token = world.token();
+            let grants = Grants::everything();
             let build_deregistration =
                 || register::build_deregistration(&world.shared, &store.snapshot(), &id, &grants, &token);
             let forwarded = build_deregistration().unwrap();
@@ -246,7 +250,8 @@ async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected
 async fn the_deregistration_delay_starts_again_when_another_stream_ends() {
     LocalSet::new()
         .run_until(async {
-            let (world, id) = (World::new().await, ProxyId::parse(WEB).unwrap());
+            let world = World::new().await;
+            let id = ProxyId::parse(WEB).unwrap();
             world.put(id.dataplane(), Labels::new(), json!({"networking": {"address": "10.0.0.1"}})).await;
             for (reconnects, is_kept) in [(true, true), (true, true), (false, false)] {
                 if reconnects {
@@ -293,7 +298,8 @@ async fn a_closed_stream_does_not_wait_for_its_slot() {
     let test = async {
         let world = World::new().await;
         let _former = ConnectionSlot::take(&world.shared, ProxyId::parse(WEB).unwrap()).await.unwrap();
-        let (first, token) = (first_request(Some(&document(&json!([])))), HeaderToken::Valid { _call: None });
+        let first = first_request(Some(&document(&json!([]))));
+        let token = HeaderToken::Valid { _call: None };
         let refused = admit(&world.shared, world.token(), &first, &token, async {}).await;
         assert!(matches!(refused, Err(AdmissionError::Closed)), "{refused:?}");
     };
@@ -304,14 +310,17 @@ async fn a_closed_stream_does_not_wait_for_its_slot() {
 async fn a_proxy_does_not_wait_for_the_slot_of_a_dataplane_that_it_may_not_replace() {
     let test = async {
         let world = World::new().await;
-        let (of_other, inline) = (InlineDataplane::parse(&egress()).unwrap(), document(&json!([])));
-        let (key, labels) = (of_other.id.dataplane(), of_other.stored_labels(&world.shared.settings));
+        let of_other = InlineDataplane::parse(&egress()).unwrap();
+        let inline = document(&json!([]));
+        let key = of_other.id.dataplane();
+        let labels = of_other.stored_labels(&world.shared.settings);
         // This Dataplane is stored as if another proxy had registered it: the mesh is its owner. Its zone egress role therefore
         // needs a grant from the token, and the test's token has no such grant.
         let txn = Txn::new().put_owned(key, labels, of_other.spec.clone(), Key::global(MESH, "default"));
         world.shared.store.commit(txn).await.unwrap();
         let _slot = ConnectionSlot::take(&world.shared, of_other.id).await.unwrap();
-        let (first, token) = (first_request(Some(&inline)), HeaderToken::Valid { _call: None });
+        let first = first_request(Some(&inline));
+        let token = HeaderToken::Valid { _call: None };
         let refused = admit(&world.shared, world.token(), &first, &token, async {}).await;
         assert!(matches!(refused, Err(AdmissionError::Registration(RegistrationError::Override))), "{refused:?}");
     };

@@ -144,7 +144,8 @@ mod tests {
     #[test]
     fn what_was_found_stays_until_something_else_is_refused() {
         let mut rejections = Nacks::default();
-        let (a, b) = (rejection("a", 1), rejection("b", 1));
+        let a = rejection("a", 1);
+        let b = rejection("b", 1);
         assert_eq!(update(&mut rejections, &[&a], &[]), vec![a.clone()]);
         let policy = Key::new(model::registry::MESH_PROXY_PATCH, "m", "p");
         assert!(rejections.blame(&a, [policy.clone()].into()));
@@ -180,7 +181,8 @@ mod tests {
 
     #[test]
     fn a_version_that_is_rejected_again_is_never_shown_without_its_causes() {
-        let (mut rejections, first) = (Nacks::default(), rejection("a", 1));
+        let mut rejections = Nacks::default();
+        let first = rejection("a", 1);
         update(&mut rejections, &[&first], &[]);
         let policy: Arc<[Key]> = [Key::new(model::registry::MESH_PROXY_PATCH, "m", "p")].into();
         rejections.blame(&first, Arc::clone(&policy));

@@ -254,7 +254,8 @@ mod tests {
 
     #[test]
     fn workloads_get_rsa_keys_only_if_their_ciphers_need_them() {
-        let (ecdsa, rsa) = ("ECDHE-ECDSA-AES128-GCM-SHA256", "ECDHE-RSA-AES128-GCM-SHA256");
+        let ecdsa = "ECDHE-ECDSA-AES128-GCM-SHA256";
+        let rsa = "ECDHE-RSA-AES128-GCM-SHA256";
         for (lists, expected) in [
             (vec![vec![ecdsa]], KeyAlgorithm::P256),
             (vec![vec![rsa, ecdsa]], KeyAlgorithm::P256),

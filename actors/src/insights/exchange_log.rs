@@ -88,7 +88,8 @@ mod tests {
         log.count_request(ResourceType::Secret, RequestKind::Ack, now);
         log.count_request(ResourceType::Secret, RequestKind::Stale, now);
         let status = log.status();
-        let (total, cds) = (status.total.unwrap(), status.cds.unwrap());
+        let total = status.total.unwrap();
+        let cds = status.cds.unwrap();
         assert_eq!((total.responses_sent, total.responses_acknowledged, total.responses_rejected), (2, 1, 1));
         assert_eq!((cds.responses_sent, cds.responses_acknowledged, cds.responses_rejected), (1, 0, 1));
     }

@@ -222,7 +222,8 @@ mod tests {
     #[test]
     fn names_are_replaced_when_they_are_found_and_keep_their_last_address() {
         let mut names = ResolvedNames::default();
-        let (numbered, named) = (dataplane("a", "10.0.0.1"), dataplane("b", "b.example"));
+        let numbered = dataplane("a", "10.0.0.1");
+        let named = dataplane("b", "b.example");
         assert_eq!(names.translated(&[put(&numbered)]), None, "nothing to do");
 
         let absent = names.translated(&[put(&numbered), put(&named)]).unwrap();

@@ -197,8 +197,9 @@ mod tests {
         };
         let outbound = json!({"port": 81, "backendRef": {"kind": "MeshService", "labels": {"app": "db"}, "port": 80}});
         let caller = json!({"networking": {"address": "10.0.1.1", "inbound": [{"port": 80}], "outbound": [outbound]}});
-        let (serving, pending, offline) =
-            (Presence::Serving, Presence::Pending, Presence::Offline(Timestamp::UNIX_EPOCH));
+        let serving = Presence::Serving;
+        let pending = Presence::Pending;
+        let offline = Presence::Offline(Timestamp::UNIX_EPOCH);
         let others = [service("tcp"), build_resource(DATAPLANE, "caller", caller, None)];
         for (case, running, after, expected) in [
             ("a further instance has started", 4, instance(9, 80, serving), vec![]),

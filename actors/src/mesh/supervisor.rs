@@ -146,7 +146,8 @@ mod tests {
         let arbiters = Arbiters::start(Some(1)).unwrap();
         let (neighbour, _lives) = mortal(&arbiters);
         let (heard, mut words) = mpsc::unbounded_channel();
-        let (deleted, mut starts) = (CancellationToken::new(), 0);
+        let deleted = CancellationToken::new();
+        let mut starts = 0;
         let draining = CancellationToken::new();
         let supervision = restart("m", &deleted, &draining, || {
             let (actor, ended) = mortal(&arbiters);

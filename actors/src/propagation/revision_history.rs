@@ -112,7 +112,8 @@ mod tests {
 
     #[test]
     fn each_of_the_revisions_that_were_applied_together_affects_their_proxies() {
-        let (mut history, at) = (RevisionHistory::default(), Instant::now());
+        let mut history = RevisionHistory::default();
+        let at = Instant::now();
         history.push(RevisionEffect { first: Revision(3), ..step(5, Touched::All) }, at);
         let affecting = (1..8).filter(|revision| history.seen(Revision(*revision)) != KnownEffect::Nobody);
         assert_eq!(Vec::from_iter(affecting), [3, 4, 5]);

@@ -47,7 +47,8 @@ fn touch(subscribers: &mut Subscribers<()>, revision: u64, names: &[&str]) {
 
 fn refusal(name: &str, spans: &[(u64, u64)]) -> RejectedResource {
     let spans = spans.iter().map(|(after, upto)| RevisionRange { after: *after, upto: *upto }).collect();
-    let (ty, version) = (xds::ResourceType::Cluster, xds::ContentHash(1));
+    let ty = xds::ResourceType::Cluster;
+    let version = xds::ContentHash(1);
     let rejection = Rejection { ty, name: name.into(), version, message: "no".into(), spans };
     RejectedResource { rejection, causes: Arc::default() }
 }

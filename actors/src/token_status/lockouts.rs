@@ -161,7 +161,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_an_authentic_token_causes_an_error_and_all_entries_are_bounded() {
-        let (lockouts, mut state) = (Lockouts::default(), State::new());
+        let lockouts = Lockouts::default();
+        let mut state = State::new();
         let mesh =
             Txn::new().put(Key::global(MESH, "m"), Labels::new(), Spec::from_typed(serde_json::json!({})).unwrap());
         state.apply(&mesh, Timestamp::default(), 1).unwrap();

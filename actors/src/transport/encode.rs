@@ -270,7 +270,8 @@ mod tests {
             upserts,
             removals: Vec::new(),
         };
-        let (mut encoder, mut wire) = (Encoder::new(response, "cp".into()), Vec::new());
+        let mut encoder = Encoder::new(response, "cp".into());
+        let mut wire = Vec::new();
         let len = encoder.remaining_len();
         while let Some(chunk) = encoder.next() {
             assert!(chunk.len() == CHUNK_LEN || encoder.remaining_len() == 0);

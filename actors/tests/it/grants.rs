@@ -26,7 +26,8 @@ pub(crate) async fn put_ready(world: &World, name: &str, mut spec: Value) {
     spec["provider"]["bundled"] = json!({"insecureAllowSelfSigned": true, "ca": ca});
     let ready = json!({"conditions": [{"type": "Ready", "status": "True", "reason": "Ready", "message": ""}]});
     let status = store::StatusChange::Set((MESH_IDENTITY.codec.decode_status)(ready).unwrap());
-    let (key, spec) = (Key::new(MESH_IDENTITY, "default", name), MESH_IDENTITY.codec.admit(spec).unwrap());
+    let key = Key::new(MESH_IDENTITY, "default", name);
+    let spec = MESH_IDENTITY.codec.admit(spec).unwrap();
     let put = store::Put { key, labels: model::Labels::new(), spec, status, owner: None, times: None };
     world.store.commit(Txn::new().put_with(put)).await.unwrap();
 }
@@ -261,10 +262,13 @@ async fn labels_that_a_proxy_changed_do_not_pass_for_those_of_the_user() {
     let deregistration_delay = Duration::from_secs(600);
     let (world, issue) = world_with_tokens(ActorSettings { deregistration_delay, ..settings() }).await;
     let token = issue(claims(|_| ()));
-    let (web, bank, selected) = (("app", "web"), ("app", "bank"), ("mtls", "on"));
+    let web = ("app", "web");
+    let bank = ("app", "bank");
+    let selected = ("mtls", "on");
     let by_app = json!({"path": r#"/app/{{ label "app" }}"#});
     put_ready(&world, "all", identity(json!({"mtls": "on"}), by_app.clone())).await;
-    let (key, spec) = (Key::new(DATAPLANE, "default", "web"), DATAPLANE.codec.admit(dataplane_spec()).unwrap());
+    let key = Key::new(DATAPLANE, "default", "web");
+    let spec = DATAPLANE.codec.admit(dataplane_spec()).unwrap();
     let written = [web, selected, ("env", "dev")].map(|(label, value)| (label.to_owned(), value.to_owned()));
     let subject = model::labels::LabelSubject::new(DATAPLANE, &spec, "default", "web");
     let site = model::labels::Site::Zone { name: settings().zone.to_string(), federated: false, kubernetes: false };
@@ -292,7 +296,8 @@ async fn labels_that_a_proxy_changed_do_not_pass_for_those_of_the_user() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proxy_does_not_join_a_service_by_avoiding_its_identity() {
     let (world, issue) = world_with_tokens(settings()).await;
-    let (unbound, bound) = (issue(claims(|_| ())), issue(claims(|c| c.workload = "pay".into())));
+    let unbound = issue(claims(|_| ()));
+    let bound = issue(claims(|c| c.workload = "pay".into()));
     put_ready(&world, "all", identity(json!({"mtls": "on"}), json!({}))).await;
     let not_selected = dataplane_document("web", &[("kuma.io/workload", "pay")]);
     let not_rendered =
@@ -308,7 +313,8 @@ async fn a_proxy_does_not_join_a_service_by_avoiding_its_identity() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proxy_does_not_hide_from_the_global_control_plane_by_its_name() {
     let (world, issue) = world_with_tokens(settings()).await;
-    let (name, of_mesh) = ("a".repeat(236), issue(claims(|c| c.name.clear())));
+    let name = "a".repeat(236);
+    let of_mesh = issue(claims(|c| c.name.clear()));
     let status =
         world.refusal(&format!("default.{name}"), &[(RESOURCE, &dataplane_document(&name, &[]))], &[&of_mesh]).await;
     assert!(status.message().contains("no more than 235 characters"), "{status}");
@@ -369,7 +375,8 @@ async fn what_a_revoked_token_has_registered_is_deleted() {
     for (name, token, registers) in
         [("thief", &stolen, true), ("stored", &stolen, false), ("renewed", &stolen, true), ("renewed", &new, true)]
     {
-        let (node, document) = (format!("default.{name}"), dataplane_document(name, &[]));
+        let node = format!("default.{name}");
+        let document = dataplane_document(name, &[]);
         let metadata = registers.then_some((RESOURCE, &*document));
         let mut proxy = Proxy::with(world.channel().await, Some(&node), metadata.as_slice(), &[token]).await;
         proxy.begin().await;
@@ -396,11 +403,13 @@ async fn a_stream_ends_when_its_dataplane_becomes_that_of_another_proxy() {
         (of_mesh, role, egress, "dataplane is a zone egress"),
     ] {
         let document = dataplane_document("web", &[("kuma.io/workload", "shop"), ("app", "shop")]);
-        let (channel, token) = (world.channel().await, issue(claims));
+        let channel = world.channel().await;
+        let token = issue(claims);
         let mut proxy = Proxy::with(channel, Some("default.web"), &[(RESOURCE, &document)], &[&token]).await;
         proxy.begin().await;
         proxy.next_clusters().await;
-        let (key, spec) = (Key::new(DATAPLANE, "default", "web"), DATAPLANE.codec.admit(spec).unwrap());
+        let key = Key::new(DATAPLANE, "default", "web");
+        let spec = DATAPLANE.codec.admit(spec).unwrap();
         let labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         world.store.commit(Txn::new().delete(key.clone()).put(key, labels, spec)).await.unwrap();
         let end = proxy.end().await;
@@ -415,7 +424,8 @@ async fn a_stream_ends_when_its_dataplane_becomes_that_of_another_proxy() {
 async fn a_token_of_the_mesh_neither_keeps_nor_deletes_a_dataplane_that_gets_an_identity() {
     let (world, issue) = world_with_tokens(settings()).await;
     put_ready(&world, "all", identity(json!({"app": "payments"}), json!({}))).await;
-    let (token, document) = (issue(claims(|c| c.name.clear())), dataplane_document("web", &[]));
+    let token = issue(claims(|c| c.name.clear()));
+    let document = dataplane_document("web", &[]);
     let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, &document)], &[&token]).await;
     proxy.begin().await;
     proxy.next_clusters().await;

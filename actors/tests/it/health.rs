@@ -96,7 +96,8 @@ async fn register(world: &World, inbound: Value, token_id: &str) {
     let status = StatusChange::Set(
         Spec::from_typed(Registration { token_id: token_id.to_owned(), ..Registration::default() }).unwrap(),
     );
-    let (key, spec) = (Key::new(DATAPLANE, "default", "web"), DATAPLANE.codec.admit(spec(inbound)).unwrap());
+    let key = Key::new(DATAPLANE, "default", "web");
+    let spec = DATAPLANE.codec.admit(spec(inbound)).unwrap();
     let owner = Some(Key::global(MESH, "default"));
     let put = Put { key, labels: Labels::new(), spec, status, owner, times: None };
     world.store.commit(Txn::new().put_with(put)).await.unwrap();
@@ -304,7 +305,8 @@ async fn a_proxy_reports_often_until_it_is_in_service() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_process_is_in_service_from_its_healthy_report_until_its_stop_notice() {
     let world = World::with(actors::ActorSettings { health: Some(Default::default()), ..settings() }).await;
-    let (id, headers) = (ProxyId::parse("default.web").unwrap(), http::HeaderMap::new());
+    let id = ProxyId::parse("default.web").unwrap();
+    let headers = http::HeaderMap::new();
     let state = async |agent| {
         world.control_plane.instance_state(&headers, &id, agent, std::time::Duration::ZERO).await.unwrap()
     };

@@ -64,7 +64,8 @@ fn is_degraded(control_plane: &ControlPlane) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_envoy_has_acknowledged_is_served_again_without_the_group() {
-    let (world, dir) = (World::new().await, tempfile::tempdir().unwrap());
+    let world = World::new().await;
+    let dir = tempfile::tempdir().unwrap();
     let log = dir.path().join("log");
     put_ingress(&world, json!({})).await;
     world.service("old", 80).await;
@@ -95,7 +96,8 @@ async fn what_envoy_has_acknowledged_is_served_again_without_the_group() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_group_learns_of_silence_rejections_and_a_failing_disk() {
-    let (world, dir) = (World::new().await, tempfile::tempdir().unwrap());
+    let world = World::new().await;
+    let dir = tempfile::tempdir().unwrap();
     put_ingress(&world, json!({})).await;
     put_patch(&world, "added").await;
     let revision = world.store.snapshot().revision();
@@ -110,7 +112,8 @@ async fn the_group_learns_of_silence_rejections_and_a_failing_disk() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_gets_no_secret_and_no_policy_of_others() {
-    let (world, dir) = (World::new().await, tempfile::tempdir().unwrap());
+    let world = World::new().await;
+    let dir = tempfile::tempdir().unwrap();
     put_ready(&world, "ca", identity(json!({}), json!({}))).await;
     world.put(SECRET, "hidden", secret_spec(b"hidden")).await;
     let external =
@@ -146,7 +149,8 @@ async fn a_replica_gets_no_secret_and_no_policy_of_others() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ingress_with_a_workload_gets_no_replica() {
-    let (world, dir) = (World::new().await, tempfile::tempdir().unwrap());
+    let world = World::new().await;
+    let dir = tempfile::tempdir().unwrap();
     put_ingress(&world, json!({"inbound": [{"port": 80}]})).await;
     let (_envoy, task) = start(&dir.path().join("log"), Some(world.channel().await)).await;
     let error = tokio::time::timeout(TIMEOUT, task).await.unwrap().unwrap();
@@ -251,7 +255,8 @@ async fn only_a_group_with_a_quorum_feeds_replicas() {
     };
     let cut_off = world_with(Atomicity::Transaction).await;
     assert_eq!(Hostile::open(&cut_off, "edge", "").await.next().await.unwrap_err().code(), Code::Unavailable);
-    let (kubernetes, dir) = (world_with(Atomicity::Resource).await, tempfile::tempdir().unwrap());
+    let kubernetes = world_with(Atomicity::Resource).await;
+    let dir = tempfile::tempdir().unwrap();
     let (_envoy, task) = start(&dir.path().join("log"), Some(kubernetes.channel().await)).await;
     let error = tokio::time::timeout(TIMEOUT, task).await.unwrap().unwrap();
     assert!(error.to_string().contains("has no Raft group"), "{error}");

@@ -72,7 +72,8 @@ async fn a_known_proxy_restarts_without_a_quorum_and_is_registered_later() {
     let settings = || ActorSettings { deregistration_delay: 2 * TIMEOUT, ..settings() };
     let (first, issue) = world_with_tokens(settings()).await;
     let claims = DataplaneClaims { name: "web".into(), mesh: "default".into(), ..Default::default() };
-    let (token, renewed) = (issue(claims.clone()), issue(claims));
+    let token = issue(claims.clone());
+    let renewed = issue(claims);
     start_agent(&first, "first", &token, &[]).await.next_clusters().await;
     first.control_plane.drain(TIMEOUT).await;
 
@@ -99,7 +100,8 @@ async fn a_known_proxy_restarts_without_a_quorum_and_is_registered_later() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_restore_a_running_proxy_serves_and_keeps_its_configuration_while_a_new_one_starts() {
-    let (store, period) = (Arc::new(MemoryStore::new()), ReconnectPeriod::AfterRestore.to_config());
+    let store = Arc::new(MemoryStore::new());
+    let period = ReconnectPeriod::AfterRestore.to_config();
     store
         .commit(Txn::new().put(ReconnectPeriod::key(), Labels::new(), Spec::from_typed(period).unwrap()))
         .await
@@ -107,8 +109,8 @@ async fn after_a_restore_a_running_proxy_serves_and_keeps_its_configuration_whil
     let world = World::serve(Arc::clone(&store), ControlPlane::start(store, settings()).unwrap()).await;
     let document = dataplane_document("running", &[]);
     let mut running = Proxy::open(world.channel().await, "default.running", &[(RESOURCE, &document)]).await;
-    let (type_url, initial_resource_versions) =
-        (ResourceType::Cluster.type_url().to_owned(), [("known".to_owned(), "1".to_owned())].into());
+    let type_url = ResourceType::Cluster.type_url().to_owned();
+    let initial_resource_versions = [("known".to_owned(), "1".to_owned())].into();
     running.send(DeltaDiscoveryRequest { type_url, initial_resource_versions, ..Default::default() }).await;
     world.until_serving("running").await;
     let mut new = world.settled_proxy("new").await.accept_all();

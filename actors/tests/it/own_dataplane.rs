@@ -69,7 +69,8 @@ async fn connect_standby(world: &World, token: &str, key: &'static str, document
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_stream_needs_the_key_the_token_and_the_dataplane_of_the_proxy() {
     let (world, issue) = world_with_tokens(settings()).await;
-    let (token, document) = (issue(claims("web")), dataplane_document("web", &[]));
+    let token = issue(claims("web"));
+    let document = dataplane_document("web", &[]);
     let mut main = Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, &document)], &[&token]).await;
     main.set_dynamic_metadata(STANDBY_KEY_HASH, &short_hash("key"));
     main.begin().await;
@@ -127,7 +128,8 @@ async fn a_proxy_whose_dataplane_is_deleted_registers_again_or_has_a_fault() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_token_without_a_name_neither_changes_nor_deletes_the_dataplane_of_a_user() {
     let (world, issue) = world_with_tokens(settings()).await;
-    let (token, document) = (issue(claims("")), dataplane_document("web", &[]));
+    let token = issue(claims(""));
+    let document = dataplane_document("web", &[]);
     let mut proxy = connect(&world, &token, Some(&document)).await;
     proxy.next_clusters().await;
     let stored = world.store.snapshot().get(&key()).cloned().unwrap();
@@ -174,7 +176,8 @@ async fn a_token_registers_no_more_dataplanes_than_its_quota() {
     let quotas =
         store::QuotaTracker::new(&model::labels::Site::universal_zone("default"), Default::default(), one_object);
     let (world, issue) = world_with_tokens(ActorSettings { quotas, ..settings() }).await;
-    let (token, document) = (issue(claims("")), dataplane_document("first", &[]));
+    let token = issue(claims(""));
+    let document = dataplane_document("first", &[]);
     let mut first =
         Proxy::with(world.channel().await, Some("default.first"), &[(RESOURCE, &document)], &[&token]).await;
     first.begin().await;

@@ -324,8 +324,10 @@ impl Proxy {
     /// Accepts everything from now on, as long as the result is kept.
     pub(crate) fn accept_all(mut self) -> Accepting {
         let (sender, clusters) = watch::channel(self.clusters.clone());
-        let (responses, bytes): (Arc<AtomicUsize>, Arc<AtomicUsize>) = (Arc::default(), Arc::default());
-        let (count, len) = (Arc::clone(&responses), Arc::clone(&bytes));
+        let responses: Arc<AtomicUsize> = Arc::default();
+        let bytes: Arc<AtomicUsize> = Arc::default();
+        let count = Arc::clone(&responses);
+        let len = Arc::clone(&bytes);
         let task = tokio::spawn(async move {
             while let Ok(Some(response)) = self.responses.message().await {
                 count.fetch_add(1, Ordering::Relaxed);

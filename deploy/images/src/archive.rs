@@ -98,7 +98,8 @@ pub fn write(image: &Image, name: &str, path: &Path) -> Result<String> {
 /// Reads all of it, and goes back to its start.
 fn hash_file(file: &mut File) -> Result<Blob> {
     file.rewind().context("could not read the layer")?;
-    let (mut hash, mut len) = (digest::Context::new(&digest::SHA256), 0);
+    let mut hash = digest::Context::new(&digest::SHA256);
+    let mut len = 0;
     let mut part = vec![0; 1 << 20];
     loop {
         let read = file.read(&mut part).context("could not read the layer")?;

@@ -21,7 +21,8 @@ pub(crate) async fn show(
     mistyped: &Value,
     steps: &Steps,
 ) -> Result<()> {
-    let (file, mut tasks) = (sandbox.dir().join("permission.json"), JoinSet::new());
+    let file = sandbox.dir().join("permission.json");
+    let mut tasks = JoinSet::new();
     std::fs::write(&file, mistyped.to_string())?;
     for _ in 0..CALLERS {
         tasks.spawn(send_requests(sandbox::http_client().build()?, client.outbound_port(0).context("no outbound")?));

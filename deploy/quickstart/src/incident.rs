@@ -23,7 +23,8 @@ pub(crate) async fn show(
     steps: &Steps,
 ) -> Result<()> {
     steps.say(format!("joining {NAME}, whose application answers every request with the status 500"));
-    let (listener, mut tasks) = (TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?, JoinSet::new());
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+    let mut tasks = JoinSet::new();
     let settings = ProxySettings {
         address: "127.0.0.2",
         inbound_port: Some(backend.inbound_port()),

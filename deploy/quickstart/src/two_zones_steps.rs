@@ -132,7 +132,8 @@ pub(crate) async fn zones_live_without_global(shown: &mut Federation, sandbox: &
     steps.say("the global control plane is killed");
     let zones = &shown.zones;
     let [east, west] = &zones.clients;
-    let (from_east, from_west) = (calls(east, TwoZones::ORDERS)?, calls(west, TwoZones::BACKEND)?);
+    let from_east = calls(east, TwoZones::ORDERS)?;
+    let from_west = calls(west, TwoZones::BACKEND)?;
     let before = [east.certificate().await?, west.certificate().await?];
     for zone in [&zones.east, &zones.west] {
         let joined = Instant::now();

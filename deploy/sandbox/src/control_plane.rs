@@ -188,7 +188,8 @@ impl ControlPlaneProcess {
     /// # Errors
     /// When it cannot be started.
     pub fn launch_again(&mut self) -> Result<()> {
-        let (program, arguments) = (Path::new(&self.command[0]), &self.command[1..]);
+        let program = Path::new(&self.command[0]);
+        let arguments = &self.command[1..];
         self.process = Process::start("kuma-cp", program, arguments, &self.variables, self.log.clone())?;
         Ok(())
     }
@@ -295,7 +296,8 @@ impl ControlPlaneProcess {
     pub async fn post(&self, path: &str, body: &Value) -> Result<Value> {
         let request = self.http.post(format!("{}{path}", self.api())).json(body);
         let answer = request.send().await.context("could not reach the API")?;
-        let (status, body) = (answer.status(), answer.text().await.context("could not read an answer")?);
+        let status = answer.status();
+        let body = answer.text().await.context("could not read an answer")?;
         if !status.is_success() {
             bail!("POST {path} answered {status}: {body}");
         }

@@ -28,10 +28,13 @@ impl TcpLoadBalancer {
         };
         let load_balancer =
             Self { ports: watch::Sender::default(), port: listener.local_addr().context("no address")?.port() };
-        let (ports, turn) = (load_balancer.ports.clone(), Arc::new(AtomicUsize::new(0)));
+        let ports = load_balancer.ports.clone();
+        let turn = Arc::new(AtomicUsize::new(0));
         tokio::spawn(async move {
             while let Ok((mut caller, _)) = listener.accept().await {
-                let (open_ports, mut closed, turn) = (ports.borrow().clone(), ports.subscribe(), Arc::clone(&turn));
+                let open_ports = ports.borrow().clone();
+                let mut closed = ports.subscribe();
+                let turn = Arc::clone(&turn);
                 tokio::spawn(async move {
                     let Some(mut callee) = anybody(&open_ports, &turn).await else { return };
                     tokio::select! {

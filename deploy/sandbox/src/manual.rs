@@ -19,7 +19,8 @@ pub fn missing_output(page: &str, output: &str) -> Option<String> {
         let is_count = |i, word: &str| (i == 0 || i == last) && word.parse::<std::num::NonZeroU64>().is_ok();
         line.split_whitespace().enumerate().map(|(i, word)| if is_count(i, word) { "1" } else { word }).collect()
     }
-    let (shown, mut printed) = (code_blocks(page, "text").concat(), output.lines().map(words));
+    let shown = code_blocks(page, "text").concat();
+    let mut printed = output.lines().map(words);
     let mut expected = shown.lines().filter(|line| line.trim() != "...");
     expected.find(|line| !printed.any(|found| found == words(line))).map(str::to_owned)
 }

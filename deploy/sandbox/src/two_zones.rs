@@ -92,7 +92,8 @@ impl TwoZones {
             Proxy::join(sandbox, &east.control_plane, "east-client", JoinRole::Client(&destinations)),
             Proxy::join(sandbox, &west.control_plane, "west-client", JoinRole::Client(&destinations)),
         )?;
-        let (backends, clients) = ([east_backend, west_backend], [east_client, west_client]);
+        let backends = [east_backend, west_backend];
+        let clients = [east_client, west_client];
         Ok(Self { east, west, backends, orders, clients, workloads })
     }
 

@@ -215,8 +215,10 @@ mod tests {
 
     #[test]
     fn an_interrupted_ca_rotation_continues_where_it_stopped() {
-        let (plain, trusting) = (trust("a", "", ""), trust("a", "b", ""));
-        let (showing, done) = (trust("b", "", "a"), trust("b", "", ""));
+        let plain = trust("a", "", "");
+        let trusting = trust("a", "b", "");
+        let showing = trust("b", "", "a");
+        let done = trust("b", "", "");
         let to_do = |own: &CaStatus, others: [&CaStatus; 2]| {
             let of = |trust: &CaStatus| ReplicaReport { trust: trust.clone(), ..ReplicaReport::default() };
             let others = (1..).zip(others).map(|(id, trust)| (id, (String::new(), of(trust)))).collect();

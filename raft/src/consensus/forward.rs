@@ -266,7 +266,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn after_a_long_time_without_leader_a_write_fails_quickly() {
-        let (none, second, long) = (Duration::ZERO, Duration::from_secs(1), Duration::from_secs(60));
+        let none = Duration::ZERO;
+        let second = Duration::from_secs(1);
+        let long = Duration::from_secs(60);
         assert_eq!(waited(none, None, long).await, (false, TIMEOUT));
         assert_eq!(waited(second, None, long).await, (false, TIMEOUT - second), "it has waited before");
         assert_eq!(waited(TIMEOUT, None, long).await, (false, WAIT_MIN));

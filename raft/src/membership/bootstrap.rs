@@ -297,7 +297,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_waiting_peer_does_not_answer_for_another_one() {
-        let (pki, settings) = (Pki::generate().unwrap(), RaftSettings::new("unused"));
+        let pki = Pki::generate().unwrap();
+        let settings = RaftSettings::new("unused");
         let connections = client::Peers::new(pki.client_tls(NO_ID, settings.certificate_renewal).unwrap());
         let client = JoinClient::with(&pki.token()).unwrap();
         for (is_asked_one, expected) in [(true, Ok(Presence::Waiting)), (false, Err(ProbeError::NoAnswer))] {
@@ -311,7 +312,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_authority_of_a_restored_group_is_known_as_another_one() {
-        let (generated, derived) = (Pki::generate().unwrap(), Pki::from_shared_secret("secret").unwrap());
+        let generated = Pki::generate().unwrap();
+        let derived = Pki::from_shared_secret("secret").unwrap();
         let settings = RaftSettings::new("unused");
         let address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
         let _server = WaitingServer::open(address, Waiting(0), &generated, &settings).unwrap();

@@ -14,7 +14,8 @@ use crate::format::raft_types::ReplicaId;
 
 /// Starts or ends one fault.
 pub(crate) async fn fail(group: &Group, rng: &mut StdRng) {
-    let (places, ids) = (group.places(), group.ids());
+    let places = group.places();
+    let ids = group.ids();
     let at = places[rng.random_range(0..places.len())];
     let one: ReplicaId = ids[rng.random_range(0..ids.len())];
     let other: ReplicaId = ids[rng.random_range(0..ids.len())];
@@ -89,7 +90,8 @@ fn change(group: &Group, rng: &mut StdRng) {
 
 /// Carries out a membership change in a background task, so that faults continue during the change.
 fn order(group: &Group, order: Order, change: tokio::sync::OwnedMutexGuard<()>, rng: &mut StdRng) {
-    let (group, mut rng) = (group.clone(), StdRng::seed_from_u64(rng.random()));
+    let group = group.clone();
+    let mut rng = StdRng::seed_from_u64(rng.random());
     tokio::spawn(async move {
         group.carry_out(order, &mut rng).await;
         drop(change);

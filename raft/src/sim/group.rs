@@ -220,7 +220,8 @@ impl Group {
         txn: impl FnOnce(&store::State) -> (Txn, Option<u64>),
     ) -> bool {
         let Some(running) = self.running(at) else { return false };
-        let (id, before) = (self.at(at).id, self.oracle().newest());
+        let id = self.at(at).id;
+        let before = self.oracle().newest();
         self.network.awake(id).await;
         let (txn, guard) = txn(&running.feed.snapshot());
         let (reply, outcome) = oneshot::channel();
@@ -242,7 +243,8 @@ impl Group {
     /// Makes a consistent read as a client.
     pub(crate) async fn read(&self, at: usize) {
         let Some(running) = self.running(at) else { return };
-        let (id, at_least) = (self.at(at).id, self.oracle().newest());
+        let id = self.at(at).id;
+        let at_least = self.oracle().newest();
         if self.bug == Some(Bug::StaleRead) {
             self.oracle().read(id, at_least, running.feed.snapshot().revision());
             return;

@@ -137,7 +137,8 @@ pub(crate) async fn open(
     let timeouts = ElectionTimeouts::from_settings(&settings);
     // A real replica measures the round-trip time through gossip, which is not simulated, so set the value directly.
     timeouts.record_round_trip(id, network.round_trip(), &[id].into());
-    let (granted, lease) = (network.granted(id), timeouts.lease());
+    let granted = network.granted(id);
+    let lease = timeouts.lease();
     let ask = move |other, last| {
         let network = network.clone();
         let answer = move |raft| async move { would_vote(&raft, lease, last).await };

@@ -114,7 +114,8 @@ fn a_lost_election_does_not_delay_the_next_one() {
     simulated(async {
         let group = founded(3).await;
         let (leader, others) = led(&group).await;
-        let (refused, behind) = (others[0], others[1]);
+        let refused = others[0];
+        let behind = others[1];
         // The follower `refused` receives nothing from the leader and starts an election. It loses, because the other
         // follower still receives heartbeats and has a longer log.
         group.network.cut(id(&leader), refused);
@@ -167,13 +168,15 @@ fn a_returning_follower_does_not_cause_an_election_timeout() {
 fn a_follower_that_does_not_hear_the_leader_does_not_depose_it() {
     // Each pair is a connection to cut, as (from, to): 0 is the leader, 1 is the follower that stops receiving
     // heartbeats, and 2 is the other follower.
-    let (deaf, apart): (&[_], &[_]) = (&[(0, 1)], &[(0, 1), (1, 0)]);
+    let deaf: &[_] = &[(0, 1)];
+    let apart: &[_] = &[(0, 1), (1, 0)];
     for cuts in [deaf, apart, &[(1, 0), (0, 1), (1, 2), (2, 1)]] {
         for writes in [0, 1] {
             simulated(async {
                 let group = founded(5).await;
                 let (leader, others) = led(&group).await;
-                let (ids, before) = ([id(&leader), others[0], others[1]], *leader.watches.leadership.borrow());
+                let ids = [id(&leader), others[0], others[1]];
+                let before = *leader.watches.leadership.borrow();
                 tokio::time::sleep(ELECTION_TIMEOUT_MIN).await;
                 cuts.iter().for_each(|(from, to)| group.network.cut(ids[*from], ids[*to]));
                 for _ in 0..writes {
@@ -197,7 +200,8 @@ fn distant_replicas_elect_keep_and_replace_a_leader() {
         simulated(async {
             let group = founded_apart(round_trip_ms, Duration::from_millis(round_trip_ms)).await;
             let (leader, others) = led(&group).await;
-            let (before, follower) = (*leader.watches.leadership.borrow(), running(&group, others[0]));
+            let before = *leader.watches.leadership.borrow();
+            let follower = running(&group, others[0]);
             let contact = *follower.watches.contact.borrow();
             for _ in 0..5 {
                 assert!(write(&leader).await.expect("it leads").is_ok());

@@ -58,7 +58,8 @@ async fn simulate(seed: u64, bug: Option<Bug>) -> Outcome {
     let group = Group::new(rng.random(), bug);
     group.start_all(&mut rng).await;
     group.found().await;
-    let (stop, values) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(1)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let values = Arc::new(AtomicU64::new(1));
     let clients: Vec<_> = (0..CLIENTS)
         .map(|_| tokio::spawn(client(group.clone(), rng.random(), Arc::clone(&stop), Arc::clone(&values))))
         .collect();
@@ -102,7 +103,8 @@ async fn client(group: Group, seed: u64, stop: Arc<AtomicBool>, values: Arc<Atom
         if rng.random_range(0..3) == 0 {
             group.read(at).await;
         } else {
-            let (name, guarded) = (rng.random_range(0..4u8), rng.random::<bool>());
+            let name = rng.random_range(0..4u8);
+            let guarded = rng.random::<bool>();
             write(&group, at, name, guarded, &values).await;
         }
         tokio::time::sleep(Duration::from_millis(rng.random_range(1..60))).await;

@@ -347,7 +347,9 @@ mod tests {
 
     #[test]
     fn a_received_snapshot_is_decoded_once_and_its_content_is_not_kept() {
-        let (dir, keys, written) = (tempfile::tempdir().unwrap(), Keyring::generate(), contents(2));
+        let dir = tempfile::tempdir().unwrap();
+        let keys = Keyring::generate();
+        let written = contents(2);
         let snapshots = SnapshotDir::open(dir.path().to_owned()).unwrap();
         let empty = snapshots.receive().unwrap().with_decoded(written.clone());
         same(&read(&empty, &keys).unwrap(), &written);
@@ -370,7 +372,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let keys = Keyring::generate();
         let snapshots = SnapshotDir::open(dir.path().to_owned()).unwrap();
-        let (old, new) = (contents(3), contents(12));
+        let old = contents(3);
+        let new = contents(12);
         let file = snapshots.write(&old.meta, &old.state, &keys).unwrap();
         snapshots.write(&new.meta, &new.state, &keys).unwrap();
         same(&read(&snapshots.newest().unwrap().unwrap(), &keys).unwrap(), &new);

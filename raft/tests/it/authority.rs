@@ -138,9 +138,11 @@ async fn the_ca_is_rotated_during_writes() {
         .iter()
         .enumerate()
         .map(|(n, (store, _))| {
-            let (store, stop) = (store.clone(), Arc::clone(&stop));
+            let store = store.clone();
+            let stop = Arc::clone(&stop);
             tokio::spawn(async move {
-                let (mut written, mut in_doubt) = (0, 0);
+                let mut written = 0;
+                let mut in_doubt = 0;
                 while !stop.load(Ordering::Acquire) {
                     match store.commit(put(config(&format!("c{n}")), number(written))).await {
                         Ok(_) => written += 1,
@@ -242,7 +244,8 @@ async fn a_ca_rotation_needs_all_replicas_in_the_new_version() {
     let mut group = Group::with(3, electing).await;
     let before = agreed(&group);
     let (away, dir) = group.replicas.remove(2);
-    let (id, address): (ReplicaId, SocketAddr) = (away.status().id, away.address().parse().unwrap());
+    let id: ReplicaId = away.status().id;
+    let address: SocketAddr = away.address().parse().unwrap();
     away.shutdown().await;
     drop(away);
     let refused = async |group: &Group, reason: &str| {
@@ -267,7 +270,8 @@ fn held(from: &str, to: &str, steps: usize) -> String {
         let key = rest.find("-----BEGIN PRIVATE").unwrap();
         (secret.to_owned(), rest[..key].to_owned(), rest[key..].to_owned())
     };
-    let ((secret, certificate, key), (_, next, next_key)) = (parts(from), parts(to));
+    let (secret, certificate, key) = parts(from);
+    let (_, next, next_key) = parts(to);
     let (text, generation) = secret.split_once(' ').unwrap_or((&secret, "0"));
     let newer = format!("{text} {}", generation.parse::<u64>().unwrap() + 1);
     match steps {
@@ -285,7 +289,8 @@ async fn an_interrupted_ca_rotation_is_continued() {
     for steps in [[1, 0, 0], [1, 1, 0], [1, 1, 1], [2, 1, 1], [1, 2, 2], [2, 2, 2], [2, 3, 2], [3, 2, 3]] {
         // Each time with another CA.
         rotated(&foreign.replicas[0].0).await;
-        let (from, to) = (agreed(&group), pki(&foreign.replicas[0].1));
+        let from = agreed(&group);
+        let to = pki(&foreign.replicas[0].1);
         for (at, steps) in steps.into_iter().enumerate() {
             let text = held(&from, &to, steps);
             restart(&mut group, at, |dir| std::fs::write(dir.join("cluster.pki"), text).unwrap()).await;
@@ -358,7 +363,8 @@ async fn two_concurrent_ca_rotations_both_succeed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_long_certificate_chain_is_refused_by_a_replica() {
     let group = Group::with_replicas(1).await;
-    let (pki, store) = (agreed(&group), &group.replicas[0].0);
+    let pki = agreed(&group);
+    let store = &group.replicas[0].0;
     for (intermediates, is_accepted) in [(4, true), (5, false)] {
         let is_believed =
             match Thief::with_chain(&pki, store.status().id, intermediates).connect(store.address(), &pki).await {
@@ -372,7 +378,8 @@ async fn a_long_certificate_chain_is_refused_by_a_replica() {
 #[tokio::test(flavor = "multi_thread")]
 async fn long_headers_are_refused_by_a_replica() {
     let group = Group::with_replicas(1).await;
-    let (pki, store) = (agreed(&group), &group.replicas[0].0);
+    let pki = agreed(&group);
+    let store = &group.replicas[0].0;
     let mut connection = Thief::with(&pki, store.status().id).connect(store.address(), &pki).await.unwrap();
     assert!(connection.is_believed_with_header(1024).await);
     assert!(!connection.is_believed_with_header(2048).await);

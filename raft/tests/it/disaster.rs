@@ -89,8 +89,10 @@ async fn a_directory_without_a_replica_has_nothing_to_recover() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_whose_disk_is_rolled_back_catches_up_under_the_same_leader() {
     let mut group = Group::with_replicas(3).await;
-    let ((follower, dir), snapshot) = (group.replicas.remove(2), tempfile::tempdir().unwrap());
-    let (leader, listen) = (group.leader().await, follower.address().parse().ok());
+    let (follower, dir) = group.replicas.remove(2);
+    let snapshot = tempfile::tempdir().unwrap();
+    let leader = group.leader().await;
+    let listen = follower.address().parse().ok();
     follower.shutdown().await;
     drop(follower);
     assert!(Command::new("cp").arg("-aT").args([dir.path(), snapshot.path()]).status().unwrap().success());

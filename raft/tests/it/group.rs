@@ -150,7 +150,8 @@ async fn an_anonymous_client_gets_nothing() {
     let other = Group::with_replicas(1).await;
     let dir = tempfile::tempdir().unwrap();
     // The right CA with the wrong secret.
-    let (token, foreign) = (group.invitation().token, other.invitation().token);
+    let token = group.invitation().token;
+    let foreign = other.invitation().token;
     let secret = foreign.rsplit_once('.').unwrap().1;
     let forged = format!("{}.{secret}", token.rsplit_once('.').unwrap().0);
     let join = Join { token: forged, ..group.invitation() };
@@ -258,7 +259,8 @@ async fn leadership_transfer_works_during_writes() {
     let stop = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(false));
     let writers: Vec<_> = (0..6)
         .map(|n| {
-            let (store, stop) = (group.replicas[n % 3].0.clone(), std::sync::Arc::clone(&stop));
+            let store = group.replicas[n % 3].0.clone();
+            let stop = std::sync::Arc::clone(&stop);
             tokio::spawn(async move {
                 let mut written = 0;
                 while !stop.load(std::sync::atomic::Ordering::Acquire) {

@@ -20,7 +20,8 @@ pub(crate) async fn soon<T>(event: impl Future<Output = T>) -> T {
 #[tokio::test(flavor = "multi_thread")]
 async fn all_replicas_return_with_new_addresses_and_find_each_other() {
     let group = Group::with(3, electing).await;
-    let (written, token) = (surely(group.leader().await, put(config("c"), number(1))).await, group.invitation().token);
+    let written = surely(group.leader().await, put(config("c"), number(1))).await;
+    let token = group.invitation().token;
     let addresses = free_addresses(3);
     let join = Join { addresses: addresses.iter().map(ToString::to_string).collect(), token };
     futures::future::join_all(group.replicas.iter().map(|(store, _)| store.shutdown())).await;
@@ -232,7 +233,8 @@ async fn messages_reach_all_other_replicas_and_missing_answers_are_marked() {
 #[tokio::test(flavor = "multi_thread")]
 async fn questions_that_wait_leave_streams_for_raft() {
     let group = Group::with_replicas(2).await;
-    let (leader, follower) = (group.leader().await, group.follower().await);
+    let leader = group.leader().await;
+    let follower = group.follower().await;
     follower.respond(std::sync::Arc::new(|_| Box::pin(std::future::pending())));
     let questions = (0..1100).flat_map(|_| leader.ask_others(&serde_json::Value::Null, TIMEOUT));
     let mut open: tokio::task::JoinSet<_> = questions.collect();
@@ -254,11 +256,13 @@ async fn messages_are_not_answered_on_the_threads_of_raft() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_non_voting_replica_is_promoted_only_on_request() {
-    let (mut group, dir) = (Group::with_replicas(1).await, TempDir::new().unwrap());
+    let mut group = Group::with_replicas(1).await;
+    let dir = TempDir::new().unwrap();
     let founding = RaftSettings { non_voting: true, ..listening(dir.path()) };
     assert!(matches!(RaftStore::open(founding.clone()).await, Err(OpenError::Settings(_))));
     let reader = RaftStore::open(RaftSettings { join: Some(group.invitation()), ..founding }).await.unwrap();
-    let (id, later) = (reader.status().id, group.join().await);
+    let id = reader.status().id;
+    let later = group.join().await;
     until(&reader, |status| status.members.iter().any(|member| member.id == later && member.voter)).await;
     let written = surely(&reader, put(config("c"), number(1))).await;
     applied(&reader, written.revision).await;

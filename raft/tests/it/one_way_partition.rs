@@ -22,7 +22,8 @@ async fn gate(to: SocketAddr) -> (SocketAddr, watch::Sender<bool>) {
     tokio::spawn(async move {
         while let Ok((from, _)) = listener.accept().await {
             let Ok(to) = TcpStream::connect(to).await else { continue };
-            let ((read, write), (read_back, write_back)) = (from.into_split(), to.into_split());
+            let (read, write) = from.into_split();
+            let (read_back, write_back) = to.into_split();
             tokio::spawn(pass(read, write_back, is_open.clone()));
             tokio::spawn(pass(read_back, write, is_open.clone()));
         }

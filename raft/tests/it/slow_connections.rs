@@ -51,7 +51,8 @@ async fn wire(to: SocketAddr, delay: watch::Receiver<Duration>, round_trip: Dura
                 let forward = async {
                     tokio::time::sleep(slow).await;
                     let mut to = TcpStream::connect(to).await?;
-                    let (from, to) = (from.split(), to.split());
+                    let from = from.split();
+                    let to = to.split();
                     tokio::try_join!(copy_late(from.0, to.1, round_trip / 2), copy_late(to.0, from.1, round_trip / 2))
                 };
                 tokio::select! {
@@ -95,7 +96,8 @@ async fn replicas_on_three_continents_work_with_the_default_election_timeout() {
     let round_trip = Duration::from_millis(400);
     let handshake = watch::Sender::new(round_trip);
     let group = wired_group(alone, handshake.subscribe(), round_trip).await;
-    let (first, second) = (group.leader().await, group.follower().await);
+    let first = group.leader().await;
+    let second = group.follower().await;
     let written = surely(second, put(config("c"), number(1))).await;
     assert!(second.consistent().await.unwrap().revision() >= written.revision);
     second.transfer_leadership(second.status().id).await.unwrap();

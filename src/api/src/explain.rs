@@ -51,9 +51,12 @@ async fn dataplane(call: Call) -> Answer {
 async fn request(call: Call) -> Answer {
     let query = &call.query;
     let to = query.get("to").ok_or_else(|| Problem::bad_request("to: expected the name of a service"))?.to_owned();
-    let (method, path) = (query.get("method").unwrap_or("GET"), query.get("path").unwrap_or("/"));
+    let method = query.get("method").unwrap_or("GET");
+    let path = query.get("path").unwrap_or("/");
     let request = SampleRequest::new(method, path, query.all("header")).map_err(problem)?;
-    let (state, mesh, inspector) = (call.state().await?, call.param("mesh"), &call.api.inspector);
+    let state = call.state().await?;
+    let mesh = call.param("mesh");
+    let inspector = &call.api.inspector;
     call.mesh_or_hint(&state, TITLE)?;
     let mut explanation =
         inspector.explain_request(&state, mesh, call.param("name"), to, request).await.map_err(problem)?;

@@ -108,7 +108,8 @@ async fn list(call: Call) -> Answer {
     let end = offset.saturating_add(paging::size(&call, TITLE)?);
     let mut filter = filter(&call, end)?;
     let (state, stale) = newest_state(&call).await;
-    let (mut only_zone, unknown_name) = (other_zone(&call, &state)?, filter.describe_unknown_name(&state));
+    let mut only_zone = other_zone(&call, &state)?;
+    let unknown_name = filter.describe_unknown_name(&state);
     if let Some((zone, name)) = filter.find_original(&state).filter(|_| call.api.status.zones.is_some()) {
         (only_zone, filter.name) = (Some(zone), Some(name));
     }
@@ -148,7 +149,8 @@ async fn list(call: Call) -> Answer {
 async fn change(call: Call) -> Answer {
     let revision = call.param("revision").parse().map_err(|_| Problem::bad_request("revision: expected a number"))?;
     let (state, stale) = newest_state(&call).await;
-    let (zone, filter) = (other_zone(&call, &state)?, filter(&call, 1)?);
+    let zone = other_zone(&call, &state)?;
+    let filter = filter(&call, 1)?;
     let filter = zone.as_ref().map(|zone| filter_for_zone(&call, &filter, zone)).unwrap_or(filter);
     let found = match &zone {
         None => call.api.inspector.history.change(&state, revision, &filter),

@@ -42,7 +42,8 @@ async fn answer(call: Call) -> Answer {
 }
 
 fn read_user(call: &Call) -> Result<User, Problem> {
-    let (name, groups) = (call.query.non_empty("user"), Vec::from_iter(call.query.all("group").map(str::to_owned)));
+    let name = call.query.non_empty("user");
+    let groups = Vec::from_iter(call.query.all("group").map(str::to_owned));
     if name.is_none() && groups.is_empty() {
         return Ok(call.user.clone());
     }

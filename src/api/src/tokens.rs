@@ -137,7 +137,8 @@ pub(crate) fn names_stored_key_holder(call: &Call, mesh: &str, name: &str, workl
 /// control plane, so it signs with a key of its own.
 pub(crate) async fn ensure_own_key(call: &Call, mesh: &str) -> Result<(), Problem> {
     let state = call.api.store.consistent().await.map_err(|e| Problem::from_read(&e))?;
-    let (ring, mesh) = (KeyRing::dataplane(mesh), Key::global(registry::MESH, mesh));
+    let ring = KeyRing::dataplane(mesh);
+    let mesh = Key::global(registry::MESH, mesh);
     if state.get(&mesh).is_none() || !lacks_signing_key(&state, &mesh.name) {
         return Ok(());
     }

@@ -54,9 +54,11 @@ async fn permissions(call: Call) -> Answer {
 }
 
 async fn services(call: Call) -> Answer {
-    let (state, options) = (call.state().await?, read_options(&call)?);
+    let state = call.state().await?;
+    let options = read_options(&call)?;
     call.mesh_or_hint(&state, TITLE)?;
-    let (size, offset) = (paging::size(&call, TITLE)?, paging::offset(&call, TITLE)?);
+    let size = paging::size(&call, TITLE)?;
+    let offset = paging::offset(&call, TITLE)?;
     let [name, namespace, zone] = ["name", "namespace", "zone"].map(|it| call.query.get(it).unwrap_or_default());
     let filter = TrafficFilter { name, namespace, zone, services: call.query.all("service").collect() };
     let page = offset..offset.saturating_add(size);
@@ -64,7 +66,8 @@ async fn services(call: Call) -> Answer {
 }
 
 async fn service(call: Call) -> Answer {
-    let (state, options) = (call.state().await?, read_options(&call)?);
+    let state = call.state().await?;
+    let options = read_options(&call)?;
     call.mesh_or_hint(&state, TITLE)?;
     let report = call.api.inspector.report_traffic(&state, call.param("mesh"), call.param("service"), options).await;
     json::bounded_response(&report.map_err(|error| Problem::not_found_because(TITLE, error.to_string()))?)

@@ -56,7 +56,8 @@ pub struct Felt {
 impl Felt {
     /// The operations that began within a span of the history, in nanoseconds since it began.
     pub(crate) fn from_history(fault: String, history: &[Operation], (from, to): (u64, u64)) -> Self {
-        let (mut writes, mut reads) = (Waits::default(), Waits::default());
+        let mut writes = Waits::default();
+        let mut reads = Waits::default();
         for operation in history.iter().filter(|operation| (from..to).contains(&operation.begin)) {
             match operation.asked {
                 Asked::Write { .. } => writes.add(operation),

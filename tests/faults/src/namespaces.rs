@@ -72,7 +72,8 @@ impl Namespaces {
 
     /// Makes a namespace; the program, with its arguments, that starts another one in it.
     pub(crate) fn room(&mut self, place: Place) -> Result<Vec<String>> {
-        let (name, wire) = (format!("{}-{place}", self.bridge), format!("wire-{place}"));
+        let name = format!("{}-{place}", self.bridge);
+        let wire = format!("wire-{place}");
         ip(&["netns", "add", &name])?;
         self.rooms.insert(
             place,

@@ -40,9 +40,11 @@ pub async fn run(plan: Plan) -> Result<Report> {
     let traffic = Traffic::start(&mut group).await?;
     let clients = Clients::start(&group.addresses, plan.seed)?;
     let mut nemesis = Nemesis { rng: StdRng::seed_from_u64(plan.seed), writes: plan.writes };
-    let (mut skipped, mut spans) = (Vec::new(), Vec::new());
+    let mut skipped = Vec::new();
+    let mut spans = Vec::new();
     for fault in &plan.faults {
-        let (before, begin) = (clients.acknowledged(), clients.history.now());
+        let before = clients.acknowledged();
+        let begin = clients.history.now();
         let start = std::time::Instant::now();
         let done = nemesis.inflict(&mut group, &clients, *fault).await;
         match done.with_context(|| format!("{fault:?} (seed {})", plan.seed))? {

@@ -96,7 +96,8 @@ impl Switchboard {
     async fn join(&self, caller: TcpStream, callee: TcpStream, from: Place, to: Place) {
         caller.set_nodelay(true).ok();
         callee.set_nodelay(true).ok();
-        let ((caller_in, caller_out), (callee_in, callee_out)) = (caller.into_split(), callee.into_split());
+        let (caller_in, caller_out) = caller.into_split();
+        let (callee_in, callee_out) = callee.into_split();
         // When one direction ends, so does the connection.
         tokio::select! {
             () = pump(caller_in, callee_out, || self.passes(from, to)) => {}

@@ -41,7 +41,8 @@ impl Traffic {
         };
         let client = launch(group, &client).await?;
         client.call_until(TIMEOUT, |status, _| status == 200).await.context("the client is not let in")?;
-        let (answered, stop) = (Arc::<AtomicU64>::default(), Arc::<AtomicBool>::default());
+        let answered = Arc::<AtomicU64>::default();
+        let stop = Arc::<AtomicBool>::default();
         let port = client.outbound_port(0).context("no outbound")?;
         let calls = tokio::spawn(call_on(port, Arc::clone(&answered), Arc::clone(&stop)));
         Ok(Self { calls, answered, stop, proxies: [backend, client], _workload: workload })

@@ -108,7 +108,8 @@ impl FleetMachine {
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             for index in 0_usize.. {
                 ticks.tick().await;
-                let (sender, started) = (sender.clone(), Instant::now());
+                let sender = sender.clone();
+                let started = Instant::now();
                 sender.send_modify(|calls| calls.push(Call { started, finished: None }));
                 tokio::spawn(async move {
                     let result = call(kind, port, CALL_TIMEOUT).await;

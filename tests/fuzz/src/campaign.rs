@@ -33,7 +33,8 @@ pub enum Length {
 /// # Errors
 /// When an input makes it panic or takes too long; the message names a file with the input.
 pub fn run_for(target: &Target, length: Length, seed: u64) -> Result<String> {
-    let (seeds, run) = ((target.seeds)(), target.run);
+    let seeds = (target.seeds)();
+    let run = target.run;
     let mut random = Random::new(seed);
     let (inputs, taken) = mpsc::sync_channel::<Vec<u8>>(0);
     let (done, results) = mpsc::channel();
@@ -45,7 +46,9 @@ pub fn run_for(target: &Target, length: Length, seed: u64) -> Result<String> {
             }
         }
     })?;
-    let (start, mut count, mut slowest) = (Instant::now(), 0u64, Duration::ZERO);
+    let start = Instant::now();
+    let mut count = 0u64;
+    let mut slowest = Duration::ZERO;
     while match length {
         Length::Time(time) => start.elapsed() < time,
         Length::Inputs(inputs) => count < inputs,

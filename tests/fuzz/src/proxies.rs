@@ -49,7 +49,8 @@ static CONTROL_PLANE: LazyLock<(Runtime, ControlPlane)> = LazyLock::new(|| {
 /// A stream of discovery requests, each with its length in two bytes before it.
 pub(crate) fn discover(data: &[u8]) {
     let (runtime, control_plane) = &*CONTROL_PLANE;
-    let (mut rest, mut body) = (data, BytesMut::new());
+    let mut rest = data;
+    let mut body = BytesMut::new();
     while let Some((length, after)) = rest.split_first_chunk() {
         let (message, after) = after.split_at(after.len().min(usize::from(u16::from_le_bytes(*length))));
         body.put_u8(0);

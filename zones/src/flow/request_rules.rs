@@ -157,7 +157,8 @@ mod tests {
             (json!({"deny": [reads]}), Some(json!({"deny": [web]}))),
             (json!({"deny": [{"method": "GET"}]}), Some(json!({"deny": list_all_callers()}))),
         ] {
-            let (key, meta) = (Key::new(MESH_TRAFFIC_PERMISSION, "m", "p"), Meta::new(Timestamp::UNIX_EPOCH));
+            let key = Key::new(MESH_TRAFFIC_PERMISSION, "m", "p");
+            let meta = Meta::new(Timestamp::UNIX_EPOCH);
             let policy = Resource { key, meta, spec: spec(conf), status: None };
             assert_eq!(to_zone(&policy, &ZonePeer::new("east")).unwrap().spec, policy.spec);
             let copy = to_zone(&policy, &ZonePeer { features: FeatureSet::default(), ..ZonePeer::new("east") });

@@ -349,7 +349,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_revoked_zone_gets_nothing_more_and_its_message_is_not_finished() {
-        let (ended, revoked) = (CancellationToken::new(), async { Status::unauthenticated("revoked") });
+        let ended = CancellationToken::new();
+        let revoked = async { Status::unauthenticated("revoked") };
         let why = ship_until_closed(revoked, async { panic!("changes are sent") }, ended.clone()).await;
         assert!(why.is_some() && ended.is_cancelled());
     }

@@ -185,7 +185,8 @@ mod tests {
     async fn a_long_nonce_ends_the_stream() {
         let inbox = Inbox::new(std::sync::Arc::new(store::MemoryStore::new()), Sender::Zone { name: "east".into() });
         let long = DeltaDiscoveryResponse { nonce: "1".repeat(NONCE_LEN_MAX + 1), ..Default::default() };
-        let (subscriber, own) = (Subscriber::new("east", Direction::ToGlobal), NodeMetadata::default());
+        let subscriber = Subscriber::new("east", Direction::ToGlobal);
+        let own = NodeMetadata::default();
         let end = subscribe(inbox, subscriber, &own, futures::stream::iter([Ok(long)]), |_| Ok(()), drop).await;
         assert!(matches!(end, StreamEnd::LongNonce));
     }

@@ -131,7 +131,8 @@ fn insights_with_many_values_are_not_read() {
 #[test]
 fn a_response_without_an_answer_keeps_no_resources_of_other_kinds() {
     let ResourceCopy { key, labels, spec, .. } = copy(CONFIG, json!({}));
-    let (txn, mut state) = (Txn::new().put(key.clone(), labels, spec), store::State::new());
+    let txn = Txn::new().put(key.clone(), labels, spec);
+    let mut state = store::State::new();
     state.apply(&txn, model::Timestamp::UNIX_EPOCH, 1).unwrap();
     let former = Arc::downgrade(state.get(&key).unwrap());
     let mut publisher = Publisher::new("global", Receiver::Zone(ZonePeer::new("east")), state.clone().into(), LEN_MAX);
@@ -484,7 +485,8 @@ async fn what_refers_to_a_secret_waits_while_that_waits() {
     let mut stream = world.to_zone().await;
     write(&world.global, MESH_EXTERNAL_SERVICE, "default", "one", &[], external("a")).await;
     let mut first = stream.publisher.advance(world.global.snapshot());
-    let (of_service, of_secret) = (first.remove(1), first.remove(0));
+    let of_service = first.remove(1);
+    let of_secret = first.remove(0);
     stream.respond(of_service).await;
     // The response with the first Secret has not been acknowledged yet.
     write(&world.global, MESH_EXTERNAL_SERVICE, "default", "two", &[], external("b")).await;

@@ -54,7 +54,8 @@ impl RefusedResource {
     /// anonymous clients can request the result.
     #[must_use]
     pub fn at_global(self, state: &State, zone: &str) -> Self {
-        let (peer, kind) = (ZonePeer::new(zone), registry::by_name(&self.kind));
+        let peer = ZonePeer::new(zone);
+        let kind = registry::by_name(&self.kind);
         let has_this_copy = |name: &Cow<'_, str>| {
             let sent = kind.and_then(|kind| state.get(&Key::new(kind, &self.mesh, name)));
             sent.and_then(|sent| name_in_zone(sent, &peer)).is_some_and(|(name, _)| name == self.name)

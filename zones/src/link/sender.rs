@@ -127,7 +127,8 @@ mod tests {
             spec: MESH_SERVICE.codec.admit(json!({})).unwrap(),
             status: None,
         };
-        let (mut state, of_east) = (State::new(), copy("default", "east"));
+        let mut state = State::new();
+        let of_east = copy("default", "east");
         let mesh = Txn::new().put(Key::global(MESH, "default"), Labels::new(), MESH.codec.admit(json!({})).unwrap());
         state.apply(&mesh.put(of_east.key, of_east.labels, of_east.spec), Timestamp::UNIX_EPOCH, 1).unwrap();
         let refusal = |mesh| Sender::Zone { name: "west".into() }.accept(copy(mesh, "west"), None, &state).err();

@@ -378,7 +378,8 @@ async fn only_one_connection_of_a_zone_stores_its_changes() {
 async fn no_position_gives_a_zone_secrets_that_it_would_not_get_now() {
     let global = World::new().await.global;
     let id = store_id(&*global).await.unwrap();
-    let (hidden, shown) = (json!({"data": "AAAA"}), json!({"data": "BBBB"}));
+    let hidden = json!({"data": "AAAA"});
+    let shown = json!({"data": "BBBB"});
     for name in ["deleted", "moved", "replaced"] {
         write(&global, SECRET, "default", name, TO_ALL, hidden.clone()).await;
     }
@@ -394,8 +395,8 @@ async fn no_position_gives_a_zone_secrets_that_it_would_not_get_now() {
     write(&global, SECRET, "default", "replaced", TO_ALL, shown.clone()).await;
     for revision in 0..global.snapshot().revision().0 {
         let fingerprint = global.snapshot().fingerprint_at(store::Revision(revision)).map(|it| it.0);
-        let (zone, position) =
-            (Receiver::Zone(ZonePeer::new("east")), Position { store: id.clone(), revision, fingerprint });
+        let zone = Receiver::Zone(ZonePeer::new("east"));
+        let position = Position { store: id.clone(), revision, fingerprint };
         let mut outbox = Outbox::new(Arc::clone(&global), id.clone(), zone, Some(position));
         let mut specs = Vec::new();
         while let Some(message) = outbox.next_ready().await {

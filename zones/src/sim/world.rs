@@ -309,11 +309,13 @@ impl World {
 
     /// Deletes, changes or adds a copy directly in the store, without changing the stored position.
     async fn damage(&mut self, side: Option<usize>) {
-        let (state, origin) = (self.store(side).snapshot(), side.map_or(ORIGIN_ZONE, |_| ORIGIN_GLOBAL));
+        let state = self.store(side).snapshot();
+        let origin = side.map_or(ORIGIN_ZONE, |_| ORIGIN_GLOBAL);
         let of_kinds = KINDS.into_iter().flat_map(|kind| state.list_kind(kind));
         let copies: Vec<_> = of_kinds.filter(|resource| resource.label(ORIGIN) == Some(origin)).collect();
         let Some(copy) = copies.choose(&mut self.random) else { return };
-        let (key, mut labels) = (copy.key.clone(), copy.meta.labels.clone());
+        let key = copy.key.clone();
+        let mut labels = copy.meta.labels.clone();
         labels.insert(DISPLAY_NAME.to_owned(), "damaged".to_owned());
         let txn = match self.random.random_range(0..3) {
             0 => Txn::new().delete(key),
@@ -415,7 +417,8 @@ impl World {
                     let differs = one.iter().filter(|(written, spec)| other.get(written) != Some(spec));
                     differs.map(|found| format!("  {found:?}\n")).collect::<String>()
                 };
-                let (lacks, has) = (only(&expected, &found), only(&found, &expected));
+                let lacks = only(&expected, &found);
+                let has = only(&found, &expected);
                 return Err(format!("{name} lacks\n{lacks}{name} has instead\n{has}"));
             }
         }

@@ -31,7 +31,8 @@ async fn a_second_zone_of_the_same_name_takes_nothing_from_the_first() {
         let connected_to_other = ConnectedZones::default();
         let other = &["global-2", "global-1"];
         let other = serve_as(other, &global, &connected_to_other, protocol, ZoneAuthentication::None).await;
-        let (first, second) = (zone_with("first").await, zone_with("second").await);
+        let first = zone_with("first").await;
+        let second = zone_with("second").await;
         let mut status = connect("east", &first, &address, None);
         until(&global, "the first zone is there", |state| state.count(DATAPLANE) == 1).await;
         for address in [address, other] {

@@ -35,7 +35,8 @@ async fn a_zone_is_told_that_its_position_is_of_another_history() {
     let channel = tonic::transport::Endpoint::new(listen(&context, Protocol::Link).await.replace("grpc", "http"));
     let mut client = ZoneLinkClient::new(channel.unwrap().connect_lazy());
     let store = format!("{} false ", crate::link::store_id(&*global).await.unwrap());
-    let (revision, own) = (global.snapshot().revision().0, global.snapshot().fingerprint().0);
+    let revision = global.snapshot().revision().0;
+    let own = global.snapshot().fingerprint().0;
     for (zone, fingerprint, resumes) in [("same", Some(own), true), ("other", Some(!own), false), ("old", None, false)]
     {
         let received = Some(Position { store: store.clone(), revision, fingerprint });

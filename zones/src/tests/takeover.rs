@@ -17,7 +17,8 @@ fn store() -> Arc<dyn Store> {
 /// for that timeout.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_leader_of_a_zone_takes_over_at_once_from_any_instance() {
-    let (global, zone) = (store(), store());
+    let global = store();
+    let zone = store();
     write(&global, MESH, "", "default", json!({})).await;
     let mut addresses = Vec::new();
     for instances in [&["global-1", "global-2"], &["global-2", "global-1"]] {
@@ -53,7 +54,8 @@ async fn the_name_of_an_instance_does_not_displace_a_zone() {
 async fn a_zone_whose_global_instance_died_connects_to_another_one() {
     for protocol in [Protocol::Link, Protocol::Kds] {
         let global = store();
-        let (instance, since) = ("global-0".to_owned(), Some(Timestamp::UNIX_EPOCH.into()));
+        let instance = "global-0".to_owned();
+        let since = Some(Timestamp::UNIX_EPOCH.into());
         let stream = KdsStream { global_instance_id: instance.clone(), connect_time: since };
         let subscription = KdsSubscription { global_instance_id: instance, connect_time: since, ..Default::default() };
         let insight = ZoneInsight {
@@ -87,7 +89,8 @@ async fn a_zone_sends_everything_again_after_somebody_has_sent_for_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_instance_that_is_slow_to_answer_loses_its_zone_only_to_that_zone() {
-    let (global, zone) = (store(), store());
+    let global = store();
+    let zone = store();
     let mut addresses = Vec::new();
     for instances in [&["silent", "global-2"], &["global-2", "silent"]] {
         let connected = ConnectedZones::default();

@@ -57,10 +57,8 @@ async fn a_connection_ends_with_its_zone_token() {
         let global = Global::new().await;
         write(&global.store, model::registry::MESH, "", "default", json!({})).await;
         let address = serve(&global.store, &ConnectedZones::default(), protocol, ZoneAuthentication::ZoneToken).await;
-        let (revoked, short) = (
-            global.token("revoked", SignedDuration::from_hours(1)),
-            global.token("short", SignedDuration::from_secs(4)),
-        );
+        let revoked = global.token("revoked", SignedDuration::from_hours(1));
+        let short = global.token("short", SignedDuration::from_secs(4));
         let mut status = connect("east", &store(), &address, Some(revoked.clone()));
         until_status(&mut status, |status| status.connected).await;
         global.revoke(&revoked).await;
@@ -81,7 +79,8 @@ async fn with_a_zone_token_comes_only_the_public_half_of_keys() {
         (ZoneAuthentication::ZoneToken, "dataplane-token-signing-public-key-default-1"),
         (ZoneAuthentication::None, "dataplane-token-signing-key-default-1"),
     ] {
-        let (global, zone) = (Global::new().await, store());
+        let global = Global::new().await;
+        let zone = store();
         let key = KeyRing::dataplane("default").secret("1");
         write(&global.store, SECRET, "default", &key.name, secret_spec(global.key.key.to_pem().unwrap().as_bytes()))
             .await;
@@ -98,7 +97,8 @@ async fn with_a_zone_token_comes_only_the_public_half_of_keys() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_thief_has_planted_is_gone_when_the_zone_has_a_new_token() {
-    let (global, zone) = (Global::new().await, store());
+    let global = Global::new().await;
+    let zone = store();
     write(&global.store, model::registry::MESH, "", "default", json!({})).await;
     let address = serve(&global.store, &ConnectedZones::default(), Protocol::Link, ZoneAuthentication::ZoneToken).await;
     let [stolen, new] = ["stolen", "new"].map(|name| global.token(name, SignedDuration::from_hours(1)));
@@ -119,7 +119,8 @@ async fn what_a_thief_has_planted_is_gone_when_the_zone_has_a_new_token() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refused_list_of_revoked_tokens_arrives_when_that_of_the_zone_is_deleted() {
-    let (global, zone) = (store(), store());
+    let global = store();
+    let zone = store();
     let list = Key::new(SECRET, "default", "dataplane-token-revocations-default");
     for (store, id) in [(&global, b"global"), (&zone, b"of-own")] {
         write(store, model::registry::MESH, "", "default", json!({})).await;

@@ -8,7 +8,8 @@ use super::*;
 
 #[tokio::test]
 async fn a_name_that_the_machine_has_chosen_gives_it_no_identity() {
-    let (world, key) = (World::new().await, JoinedMember::key("default", "db-1"));
+    let world = World::new().await;
+    let key = JoinedMember::key("default", "db-1");
     let of_member = JoinedMember::new_token_id(&key);
     let record = json!({
         "name": "db-1", "grant": {"workload": {"mesh": "default", "workload": "web"}}, "tokenId": of_member,
@@ -17,7 +18,8 @@ async fn a_name_that_the_machine_has_chosen_gives_it_no_identity() {
     world.put(key, Labels::new(), json!({"config": record.to_string()})).await;
     let document = r#"{"type": "Dataplane", "mesh": "default", "name": "db-1", "labels": {"kuma.io/workload": "web"},
         "networking": {"address": "10.0.0.1"}}"#;
-    let (inline, settings) = (InlineDataplane::parse(document).unwrap(), &world.shared.settings);
+    let inline = InlineDataplane::parse(document).unwrap();
+    let settings = &world.shared.settings;
     let labels = inline.stored_labels(settings);
     let claims =
         DataplaneClaims { name: "db-1".into(), mesh: "default".into(), workload: "web".into(), ..Default::default() };

@@ -26,7 +26,8 @@ impl World {
 
     /// Runs `events` while a stream is open. Returns why the stream ended and after how long, or `None` if it stayed open.
     async fn end_during(&self, events: impl Future<Output = ()>) -> Option<(String, Duration)> {
-        let (token, started) = (self.stream_token(), Instant::now());
+        let token = self.stream_token();
+        let started = Instant::now();
         tokio::select! {
             biased;
             error = token.end(&self.shared) => Some((error.to_string(), started.elapsed())),

@@ -152,7 +152,8 @@ fn a_restore_brings_no_provided_authority_back() {
         ] {
             // Both states trust the old CA. That does not prove that the CA is safe to restore, because a zone can send a
             // MeshTrust with any CA.
-            let (backup, current) = (mesh_with(&[old], &["old"]), mesh_with(today, &["old"]));
+            let backup = mesh_with(&[old], &["old"]);
+            let current = mesh_with(today, &["old"]);
             let expected = if is_restored { &backup } else { &current };
             assert_eq!(contents(&with_current_secrets(&backup, &backup, &current)), contents(expected), "{today:?}");
             assert_eq!(meshes_with_changed_authorities(&backup, &current) == ["m"], is_named, "{today:?}");
@@ -170,7 +171,8 @@ fn a_restore_brings_a_generating_identity_back_and_names_other_trusts() {
         assert_eq!(contents(&wanted), contents(&mesh_with(&[("a", &generated)], trusted)));
         assert_eq!(meshes_with_changed_authorities(&backup, &current) == ["m"], is_named, "{trusted:?}");
     }
-    let (mut current, key) = (backup.clone(), Key::new(registry::MESH_TRUST, "m", "all"));
+    let mut current = backup.clone();
+    let key = Key::new(registry::MESH_TRUST, "m", "all");
     let trust = json!({"trustDomain": "other", "caBundles": [{"type": "Pem", "pem": {"value": "old"}}]});
     let trust = (registry::MESH_TRUST.codec.restore)(&trust.to_string()).unwrap();
     current.apply(&Txn::new().put(key, Labels::new(), trust), Timestamp::UNIX_EPOCH, 1).unwrap();
@@ -182,7 +184,8 @@ fn a_restore_makes_no_revoked_token_and_no_replaced_key_valid_again() {
     let global =
         |name: &str, value| Txn::new().put(Key::global(registry::GLOBAL_SECRET, name), Labels::new(), spec(value));
     let mesh = |name: &str, value| {
-        let (mesh, secret) = (Key::global(registry::MESH, name), Key::new(registry::SECRET, name, name));
+        let mesh = Key::global(registry::MESH, name);
+        let secret = Key::new(registry::SECRET, name, name);
         Txn::new().put(mesh.clone(), Labels::new(), spec("")).put_owned(secret, Labels::new(), spec(value), mesh)
     };
     let backup = state(&[global("deleted", "old"), global("same", "old"), mesh("lost", "old"), mesh("rotated", "old")]);

@@ -62,7 +62,8 @@ fn a_newer_join_secret_replaces_the_older_one() {
     let (dir, pki) = founded();
     let file = file_in(dir.path());
     let former = JoinToken::parse(&pki.token()).unwrap();
-    let (generation, secret) = (generation_after(pki.generation()).unwrap(), rand::random());
+    let generation = generation_after(pki.generation()).unwrap();
+    let secret = rand::random();
     assert!(pki.take_secret(generation, secret, &file).unwrap());
     assert!(!pki.take_secret(generation, [7; 32], &file).unwrap() && !pki.take_secret(0, [7; 32], &file).unwrap());
     assert!(pki.admits(&secret) && !pki.admits(&former.secret));
@@ -84,10 +85,12 @@ fn replicas_with_the_same_secret_have_the_same_ca() {
 
 #[test]
 fn two_replicas_rotate_the_ca_step_by_step() {
-    let (dirs, pki) = ([tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()], Pki::generate().unwrap());
+    let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let pki = Pki::generate().unwrap();
     let replicas = [copy(&pki), copy(&pki)];
     let each = |step: &CaRotationStep| replicas.iter().zip(&dirs).for_each(|(pki, dir)| take(pki, dir, step).unwrap());
-    let (old, token) = (pki.trusted()[0], pki.token());
+    let old = pki.trusted()[0];
+    let token = pki.token();
     let (new, trust) = replicas[0].trust_step().unwrap();
     each(&trust);
     for replica in &replicas {

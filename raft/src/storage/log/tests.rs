@@ -163,7 +163,8 @@ async fn the_committed_mark_is_never_after_the_last_entry() {
 
 #[tokio::test]
 async fn the_committed_mark_is_synced_without_a_further_write() {
-    let (dir, synced) = (tempfile::tempdir().unwrap(), Arc::default());
+    let dir = tempfile::tempdir().unwrap();
+    let synced = Arc::default();
     let _log = filled(&dir, 4, Uncut(Wal::open(dir.path()).unwrap(), Arc::clone(&synced))).await;
     tokio::time::timeout(std::time::Duration::from_secs(30), synced.notified()).await.unwrap();
 }

@@ -261,7 +261,10 @@ proptest! {
     fn it_equals_a_map_and_keeps_synced_data_after_crashes(steps in prop::collection::vec(step(), 1..60)) {
         let dir = tempfile::tempdir().unwrap();
         let mut log = Wal::with_segments(dir.path(), 1000).unwrap();
-        let (mut model, mut synced, mut next, mut purged) = (BTreeMap::new(), 0, 1, 0);
+        let mut model = BTreeMap::new();
+        let mut synced = 0;
+        let mut next = 1;
+        let mut purged = 0;
         for (number, step) in steps.into_iter().enumerate() {
             match step {
                 Step::Append(sizes) => {

@@ -39,7 +39,8 @@ pub(crate) fn add(routes: &mut Routes) {
 /// Reports on the rotation in the parameter `rotation`, or on the last one.
 async fn progress(call: Call) -> Answer {
     let state = call.acknowledged_state().await?;
-    let (mesh, rotation) = (call.param("mesh"), time_label(&*call.mesh(&state)?, ROTATION));
+    let mesh = call.param("mesh");
+    let rotation = time_label(&*call.mesh(&state)?, ROTATION);
     let asked = call.query.get("rotation").map_or(Ok(rotation), str::parse);
     let asked = asked.map_err(|_| Problem::bad_request("rotation: expected a number"))?;
     let is_outdated = |trust: &Resource, rotation: i64| predates(trust, rotation.max(time_label(trust, REQUESTED)));
@@ -75,9 +76,11 @@ async fn request(call: Call) -> Answer {
     if call.settings().read_only {
         return Err(Problem::read_only("the API is read-only (apiServer.readOnly)"));
     }
-    let (state, now) = (call.acknowledged_state().await?, Timestamp::now().as_second());
+    let state = call.acknowledged_state().await?;
+    let now = Timestamp::now().as_second();
     let mesh = call.mesh(&state)?;
-    let (mut labels, mut rotation) = (mesh.meta.labels.clone(), time_label(&mesh, ROTATION));
+    let mut labels = mesh.meta.labels.clone();
+    let mut rotation = time_label(&mesh, ROTATION);
     let started = !is_set("resume") && !is_in_progress(&call, &state, rotation);
     let mut txn = Txn::new().require_as_in(&state, mesh.key.clone());
     if started {

@@ -69,10 +69,12 @@ pub(super) fn editable_kind(name: &str) -> Result<Kind, Problem> {
 /// `GET /_manifest`.
 pub(super) async fn read(call: Call) -> Answer {
     let param = |name| call.query.get(name).unwrap_or_default();
-    let (kind, settings) = (editable_kind(param("type"))?, call.settings());
+    let kind = editable_kind(param("type"))?;
+    let settings = call.settings();
     let key = Key::new(kind, if kind.scope == Scope::Mesh { param("mesh") } else { "" }, param("name"));
     call.check_read(&key)?;
-    let (state, kubernetes) = (call.state().await?, call.api.preview.objects.is_some());
+    let state = call.state().await?;
+    let kubernetes = call.api.preview.objects.is_some();
     let shown = state.get(&key).map(|stored| sources::redact_for_client(&call, stored)).transpose()?;
     let no_labels = Labels::new();
     let labels = shown.as_ref().map_or(&no_labels, |shown| &shown.meta.labels);

@@ -25,7 +25,8 @@ const TITLE: &str = "Could not list policies";
 
 pub(super) async fn list(call: Call) -> Answer {
     let param = |name| call.query.non_empty(name);
-    let (offset, size) = (paging::offset(&call, TITLE)?, paging::size(&call, TITLE)?);
+    let offset = paging::offset(&call, TITLE)?;
+    let size = paging::size(&call, TITLE)?;
     let wanted = param("state").map(|name| serde_json::from_value::<PolicyState>(name.into())).transpose();
     let wanted = wanted.map_err(|error| Problem::invalid_field(TITLE, "state", error.to_string()))?;
     let kinds: Vec<Kind> = match param("type") {
@@ -49,7 +50,8 @@ pub(super) async fn list(call: Call) -> Answer {
         fault.origins.iter().filter_map(NamedResource::key).for_each(|key| faults.entry(key).or_default().push(fault));
     }
     let faults_of = |key: &Key| faults.get(key).map(Vec::as_slice).unwrap_or_default();
-    let (name, is_exact) = (param("name").unwrap_or_default(), param("exact") == Some("true"));
+    let name = param("name").unwrap_or_default();
+    let is_exact = param("exact") == Some("true");
     let matches = |key: &Key| {
         let has_name = if is_exact { *key.name == *name } else { key.name.contains(name) };
         has_name && param("mesh").is_none_or(|mesh| key.mesh.is_empty() || *key.mesh == *mesh)
@@ -58,7 +60,8 @@ pub(super) async fn list(call: Call) -> Answer {
     let is_unexplained = |it: &&UnappliedStatus| it.reason == FaultReason::RejectedByEnvoy && it.origins.is_empty();
     let in_doubt: BTreeSet<&str> = unapplied.items.iter().filter(is_unexplained).map(|it| it.mesh.as_str()).collect();
     let mut selection = SelectionCheck::new(&state, call.api.inspector.view_settings.trusts_producers);
-    let (mut counts, mut rows) = (BTreeMap::new(), Vec::new());
+    let mut counts = BTreeMap::new();
+    let mut rows = Vec::new();
     for resource in kinds
         .iter()
         .flat_map(|kind| state.list_kind(*kind))
@@ -96,7 +99,8 @@ fn policy_of(resource: &Arc<Resource>) -> Option<Policy> {
 fn item(call: &Call, resource: &Arc<Resource>, state: PolicyState, faults: &[&UnappliedStatus]) -> PolicyStateItem {
     let mut groups = BTreeMap::new();
     for &fault in faults {
-        let (warning, message) = (fault.reason.is_warning(), fault.dataplane.is_empty().then_some(&fault.message));
+        let warning = fault.reason.is_warning();
+        let message = fault.dataplane.is_empty().then_some(&fault.message);
         let group = groups.entry((warning, fault.reason, &fault.zone, message));
         group.or_insert_with(|| PolicyFaultGroup { first: fault.clone(), count: 0, warning }).count += 1;
     }

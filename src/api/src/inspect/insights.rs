@@ -82,7 +82,8 @@ struct OnlineCounts {
 /// `GET /mesh-insights`.
 pub(crate) async fn mesh_insights(call: Call) -> Answer {
     let title = "Could not retrieve resources";
-    let (size, filters) = (paging::size(&call, title)?, Filters::parse(&call, registry::MESH_INSIGHT, title)?);
+    let size = paging::size(&call, title)?;
+    let filters = Filters::parse(&call, registry::MESH_INSIGHT, title)?;
     let offset = paging::offset(&call, title)?;
     let state = call.state().await?;
     let all: Vec<_> = state
@@ -117,7 +118,8 @@ fn compute_insight(state: &State, mesh: &Resource) -> Option<Arc<Resource>> {
 
 fn count(state: &State, mesh: &str) -> MeshInsight {
     let mut all = DataplaneStat::default();
-    let (mut versions, mut mtls) = (DpVersions::default(), MeshMtlsStat::default());
+    let mut versions = DpVersions::default();
+    let mut mtls = MeshMtlsStat::default();
     for dataplane in state.in_mesh(registry::DATAPLANE, mesh) {
         let Some(spec) = dataplane.spec::<Dataplane>() else { continue };
         let insight = state.get(&Key::new(registry::DATAPLANE_INSIGHT, mesh, &dataplane.key.name));

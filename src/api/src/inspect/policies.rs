@@ -138,7 +138,8 @@ pub(crate) async fn list_for_outbound(call: Call) -> Answer {
 pub(crate) async fn list_for_route(call: Call) -> Answer {
     let state = call.state().await?;
     let view = view(&call, &state)?;
-    let (outbound, route) = (kri(&call, "outbound")?, kri(&call, "route")?);
+    let outbound = kri(&call, "outbound")?;
+    let route = kri(&call, "route")?;
     let kinds = policy_kinds().filter(|kind| !registry::ROUTES.contains(kind));
     policies(confs(&view, kinds, |rules| {
         rules.for_route(&route, &outbound).or_else(|| rules.for_destination(&outbound).cloned())

@@ -136,7 +136,8 @@ pub(crate) async fn policies_of(call: Call) -> Answer {
 }
 
 fn older_meta(policy: &Resource) -> PolicyMetadata {
-    let (key, meta) = (&policy.key, &policy.meta);
+    let key = &policy.key;
+    let meta = &policy.meta;
     PolicyMetadata {
         creation_time: meta.creation_time.to_string(),
         kri: Kri::from_resource(policy).to_string(),

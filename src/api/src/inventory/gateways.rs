@@ -13,7 +13,8 @@ use crate::request::routes::Answer;
 use crate::response::json;
 
 pub(super) async fn list(call: Call) -> Answer {
-    let (state, mesh) = (call.state().await?, call.param("mesh"));
+    let state = call.state().await?;
+    let mesh = call.param("mesh");
     call.mesh(&state)?;
     let gateways = StoredGateways::new(|kind| state.in_mesh(kind, mesh), |key| state.is_proxy_online(key));
     let items = gateways.summarize(|gateway, name| {

@@ -19,7 +19,8 @@ pub(super) fn status_page<T, S: Copy + Ord + std::fmt::Debug + DeserializeOwned,
     unknown: &[UnreachablePeer],
     render: impl Fn(R) -> T,
 ) -> Result<StatusPage<T>, Problem> {
-    let (size, offset) = (paging::size(call, TITLE)?, paging::offset(call, TITLE)?);
+    let size = paging::size(call, TITLE)?;
+    let offset = paging::offset(call, TITLE)?;
     let wanted = call.query.non_empty("status").map(|text| serde_json::from_value::<S>(json!(text))).transpose();
     let wanted = wanted.map_err(|error| Problem::bad_request(format_args!("status: {error}")))?;
     let zones: BTreeSet<_> = rows.iter().map(|(_, zone, _)| *zone).filter(|zone| !zone.is_empty()).collect();

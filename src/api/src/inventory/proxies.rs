@@ -33,7 +33,8 @@ struct Proxy<'a> {
 }
 
 pub(super) async fn list(call: Call) -> Answer {
-    let (state, mesh) = (call.state().await?, call.param("mesh"));
+    let state = call.state().await?;
+    let mesh = call.param("mesh");
     call.mesh(&state)?;
     let service = call.query.non_empty("service").map(|name| selection::find(&call, &state, name)).transpose()?;
     let mut dataplanes: Vec<&Resource> = state.in_mesh(DATAPLANE, mesh).map(AsRef::as_ref).collect();
@@ -66,7 +67,9 @@ async fn summarize(call: &Call, proxies: &[Proxy<'_>], reports: &ProxyReports<'_
 }
 
 pub(super) async fn one(call: Call) -> Answer {
-    let (state, mesh, name) = (call.state().await?, call.param("mesh"), call.param("name"));
+    let state = call.state().await?;
+    let mesh = call.param("mesh");
+    let name = call.param("name");
     call.mesh(&state)?;
     let stored = state.get(&Key::new(DATAPLANE, mesh, name));
     let found =
@@ -165,7 +168,8 @@ impl<'a> Proxy<'a> {
         let message = outdated.unwrap_or(message);
         let label = |name: &str| dataplane.and_then(|it| it.label(name)).unwrap_or_default().to_owned();
         let stream = insight.and_then(DataplaneInsight::last_subscription);
-        let (version, mtls) = (stream.and_then(|it| it.version.as_ref()), insight.and_then(|it| it.mtls.as_ref()));
+        let version = stream.and_then(|it| it.version.as_ref());
+        let mtls = insight.and_then(|it| it.mtls.as_ref());
         let role = match stored.spec.zip(dataplane).map(|(spec, it)| spec.role(&it.meta.labels)) {
             Some(ProxyRole::Sidecar) => "Sidecar",
             Some(ProxyRole::ZoneProxy) => "Zone proxy",

@@ -15,13 +15,15 @@ use crate::response::json;
 const TEXT_BYTES_MAX: usize = 4096;
 
 pub(super) async fn answer(call: Call) -> Answer {
-    let (api, text) = (&call.api, call.query.get("q").unwrap_or_default());
+    let api = &call.api;
+    let text = call.query.get("q").unwrap_or_default();
     if text.len() > TEXT_BYTES_MAX {
         return Err(Problem::bad_request(format!(
             "q: expected at most {TEXT_BYTES_MAX} bytes; search for one line at a time"
         )));
     }
-    let (terms, state) = (SearchTerms::parse(text), call.state().await?);
+    let terms = SearchTerms::parse(text);
+    let state = call.state().await?;
     let zones = if terms.depends_on_zone() { api.status.zone_names(&state) } else { Vec::new() };
     let Gathered { answers, unreachable: unknown } =
         api.status.ask_zones(zones, &SearchQuestion(text.to_owned())).await;

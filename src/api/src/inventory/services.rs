@@ -75,7 +75,8 @@ impl<'a> ServiceFacts<'a> {
     }
 
     fn summary(&self, service: &Arc<Resource>) -> ServiceSummary {
-        let (kri, (status, message)) = (Kri::from_resource(service), self.health(service));
+        let kri = Kri::from_resource(service);
+        let (status, message) = self.health(service);
         let warnings =
             self.plaintext_warnings.iter().filter(|it| it.origins.iter().any(|origin| origin.is(&service.key)));
         let message = warnings.fold(message, |text, warning| format!("{text}; {:.500}", warning.message));

@@ -46,7 +46,8 @@ pub fn router(api: &Arc<ApiState>) -> Router {
 pub fn readmit_members(api: &ApiState, routes: Router) -> Router {
     let joining = Arc::clone(&api.joining);
     routes.layer(map_request(move |request: Request| {
-        let (joining, header) = (Arc::clone(&joining), request.headers().get(AUTHORIZATION).cloned());
+        let joining = Arc::clone(&joining);
+        let header = request.headers().get(AUTHORIZATION).cloned();
         async move {
             let token = header.as_ref().and_then(|value| value.to_str().ok()).unwrap_or_default();
             if let Err(error) = joining.readmit(token).await {

@@ -60,7 +60,8 @@ async fn revoke_in_zone(call: &Call, zone: &str, machine: &MachineRevocation) ->
 }
 
 async fn commit_revocation(call: &Call, request: &RevokeRequest) -> Result<RevokeResponse, Problem> {
-    let (settings, mut attempts) = (call.settings(), 1..ATTEMPTS_MAX);
+    let settings = call.settings();
+    let mut attempts = 1..ATTEMPTS_MAX;
     loop {
         let state = call.api.store.consistent().await.map_err(|error| Problem::from_read(&error))?;
         let (response, txn) =

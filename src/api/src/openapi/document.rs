@@ -24,7 +24,9 @@ const PATH_PARAMETERS: [(&str, &str); 10] = [
 
 /// The document for these operations.
 pub(crate) fn generate<'a>(operations: impl Iterator<Item = &'a RestOperation>) -> Value {
-    let (mut schemas, mut paths, mut tags) = (NamedSchemas::new(), json!({}), Vec::new());
+    let mut schemas = NamedSchemas::new();
+    let mut paths = json!({});
+    let mut tags = Vec::new();
     for operation in operations.filter(|operation| !operation.always_fails) {
         paths[&operation.path][operation.method.as_str().to_lowercase()] = describe(operation, &mut schemas);
         let tag = json!({"name": operation.section});

@@ -42,7 +42,8 @@ impl NamedSchemas {
                 json!({"oneOf": kinds.map(|kind| self.describe(Payload::Resource(*kind))).collect::<Value>()})
             }
             Payload::Overview(kind) => self.named(kind.overview.to_owned(), |all| {
-                let (mut schema, field) = (metadata(kind, kind.overview), kind.name.to_lowercase());
+                let mut schema = metadata(kind, kind.overview);
+                let field = kind.name.to_lowercase();
                 require(&mut schema, &field, all.spec(kind));
                 if let Some(insight) = registry::by_name(kind.insight) {
                     schema["properties"][format!("{field}Insight")] = all.spec(insight);

@@ -61,7 +61,8 @@ impl AuditLine {
     /// `None` if the request is not audited. `path` is without the base path, and `author` is the user with the ID of their token,
     /// or `None` for an invalid credential.
     pub(crate) fn begin(request: &Request, path: &str, author: Option<(&User, Option<&str>)>) -> Option<Self> {
-        let (method, key) = (request.method(), key_in(path));
+        let method = request.method();
+        let key = key_in(path);
         let reads_secrets = SECRET_READS.contains(&path) || key.as_ref().is_some_and(|key| key.kind.admin_only);
         // A sign-in writes its own line, because only its result names the user.
         let changes_nothing = method.is_safe() || path == "/preview" || path.starts_with("/oidc/");

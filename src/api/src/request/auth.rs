@@ -154,7 +154,8 @@ fn identify_by_token(api: &ApiState, token: &str) -> Result<(User, Credential), 
 
 /// Lets `identify` find a user by the connection of a request.
 fn identify_by_connection<T>(request: &Request, identify: impl FnOnce(&LocalRequest<'_>) -> Option<T>) -> Option<T> {
-    let (headers, peer) = (request.headers(), request.extensions().get::<Connection>()?.peer);
+    let headers = request.headers();
+    let peer = request.extensions().get::<Connection>()?.peer;
     let server_name = request.extensions().get::<TlsServerName>().map(|name| &*name.0);
     let values = |name: &str| {
         let all = headers.get_all(name).iter();
@@ -259,8 +260,8 @@ impl Call {
 
     /// Sets the user as the author of a transaction. It then fails if they, their token or their role are revoked before it is applied.
     pub(crate) fn authorize(&self, txn: Txn) -> Result<Txn, Problem> {
-        let (state, read) =
-            (self.api.store.snapshot(), RefCell::new(Vec::from_iter(self.permissions.sources().clone())));
+        let state = self.api.store.snapshot();
+        let read = RefCell::new(Vec::from_iter(self.permissions.sources().clone()));
         self.check_same_roles(&state)?;
         read.borrow_mut().extend(self.credential.check_user(&self.user, &state)?);
         if let Credential::Token { text, .. } = &self.credential {

@@ -56,7 +56,8 @@ impl Needs {
         path: &PathParams,
         state: &State,
     ) -> Result<(), AccessDenied> {
-        let (mesh, name) = (path.get("mesh"), path.get("name"));
+        let mesh = path.get("mesh");
+        let name = path.get("name");
         let check_named = |verb: &AccessVerb, kind| permissions.check_stored(verb, &Key::new(kind, mesh, name), state);
         match self {
             Self::Nothing => Ok(()),

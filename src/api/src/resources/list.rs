@@ -96,7 +96,9 @@ async fn page(call: Call, kind: Kind, form: ItemForm) -> Answer {
         ItemForm::Overview => insight_of(&state, resource),
     }));
     let live = call.api.status.collect_live_insights(&insights).await;
-    let (mut items, mut len, mut next) = (Vec::new(), 0, page.next);
+    let mut items = Vec::new();
+    let mut len = 0;
+    let mut next = page.next;
     for resource in &page.items {
         if len >= PAGE_LEN_MAX {
             next = Some(query.offset + items.len());

@@ -307,7 +307,9 @@ fn replaces_generated(stored: &Resource, spec: &Spec) -> bool {
 
 /// The transaction of a write.
 fn transaction(call: &Call, put: Put, stored: Option<&Resource>) -> Txn {
-    let (key, site, mut txn) = (put.key.clone(), &call.settings().site, Txn::new());
+    let key = put.key.clone();
+    let site = &call.settings().site;
+    let mut txn = Txn::new();
     if !key.mesh.is_empty() {
         txn = txn.require_present(Key::global(registry::MESH, &key.mesh));
     }

@@ -178,7 +178,8 @@ pub(crate) fn check_received_keys(call: &Call, mesh: &str) -> Result<(), Problem
 /// Whether the client may read Secrets, or write this resource here. Copies from another control plane are written by nobody.
 /// Credentials for Vault are for administrators alone.
 fn may_see_keys(call: &Call, resource: &Resource) -> bool {
-    let (kind, settings) = (resource.key.kind, call.settings());
+    let kind = resource.key.kind;
+    let settings = call.settings();
     let is_writable = !is_read_only(kind, settings) && settings.site.is_origin_of(&resource.meta.labels);
     let may_write = is_writable && call.permissions.allows(&Right::on_key(AccessVerb::Update, &resource.key));
     (may_write || call.permissions.allows(&read_secret(&resource.key.mesh, "")))

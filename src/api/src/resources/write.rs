@@ -34,7 +34,8 @@ where
     F: Future<Output = Result<Checked, Problem>>,
 {
     check_not_internal(key)?;
-    let (mut state, expected) = (call.api.store.snapshot(), call.expected_revision()?);
+    let mut state = call.api.store.snapshot();
+    let expected = call.expected_revision()?;
     // This replica may be behind, and not know yet what the client has read from another one.
     if expected.is_some_and(|revision| revision > state.revision().0) {
         state = call.acknowledged_state().await?;

@@ -42,7 +42,8 @@ pub(crate) async fn compress(
         return Response::from_parts(parts, compressed.clone().into());
     }
     let compressed = async {
-        let (plain, (pool, key)) = (to_bytes(body, usize::MAX).await?, pool);
+        let plain = to_bytes(body, usize::MAX).await?;
+        let (pool, key) = pool;
         let work = move || cache.unwrap_or(&OnceLock::new()).get_or_init(|| encode(&plain)).clone();
         // A write has been made by now, so a full queue must not refuse its response.
         pool.wait_and_run(&key, work).await.map_err(axum::Error::new)

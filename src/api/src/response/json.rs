@@ -155,8 +155,8 @@ mod tests {
             pretty,
             "{\n \"a\": \"x{\\\"[\",\n \"b\": [],\n \"c\": {},\n \"d\": [\n  \"]\",\n  {\n   \"e\": 1\n  }\n ]\n}\n"
         );
-        let (a, b): (serde_json::Value, serde_json::Value) =
-            (serde_json::from_str(compact).unwrap(), serde_json::from_str(&pretty).unwrap());
+        let a: serde_json::Value = serde_json::from_str(compact).unwrap();
+        let b: serde_json::Value = serde_json::from_str(&pretty).unwrap();
         assert_eq!(a, b);
     }
 

@@ -237,7 +237,8 @@ fn kind_routes(routes: &mut Routes, kind: Kind, path: &str, settings: &Settings)
     };
     // For a mesh itself, the name is the parameter `name`. Below a mesh it is `mesh`.
     let item = format!("{collection}/{{name}}");
-    let (first, is_computed) = (routes.all.len(), kind == registry::MESH_INSIGHT);
+    let first = routes.all.len();
+    let is_computed = kind == registry::MESH_INSIGHT;
     let list = if is_computed {
         routes.get(&collection, Needs::Read(kind), insights::mesh_insights)
     } else {

@@ -61,7 +61,8 @@ fn not_found(path: &str) -> Response {
 
 /// All that comes before and after routing. It is one layer, because each layer copies the inner ones for each request.
 async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: Request, next: Next) -> Response {
-    let (started, method) = (Instant::now(), method_label(request.method()));
+    let started = Instant::now();
+    let method = method_label(request.method());
     let answer = async move {
         if auth::has_several_hosts(request.headers()) {
             Refusal::SeveralHosts.into()

@@ -52,7 +52,8 @@ const BINDINGS: [(&str, &str, &str); 4] =
     [("o", "admin", "y"), ("v", "viewer", "x"), ("e", "editor", "x"), ("m", "admin", "x")];
 
 async fn router(anonymous: &str) -> Router {
-    let (store, mut tree) = (Arc::new(MemoryStore::new()), SettingsTree::defaults().clone());
+    let store = Arc::new(MemoryStore::new());
+    let mut tree = SettingsTree::defaults().clone();
     tree.set(keys::ACCESS_ANONYMOUS, anonymous);
     for (name, role, mesh) in BINDINGS {
         let binding = json!({"subjects": [{"type": "User", "name": name}], "roles": [role], "meshes": [mesh]});
@@ -64,7 +65,8 @@ async fn router(anonymous: &str) -> Router {
 }
 
 async fn send(router: &Router, route: &Route, query: &str, user: User) -> StatusCode {
-    let (method, template) = (&route.operation.method, route.operation.path.as_str());
+    let method = &route.operation.method;
+    let template = route.operation.path.as_str();
     let segments = template.split('/').map(|segment| match segment {
         "{type}" => "xds",
         parameter if parameter.starts_with('{') => "x",
@@ -104,7 +106,8 @@ async fn admitted([closed, readable, writable]: &[Router; 3], route: &Route, que
 
 /// The path and the permission, with `{kind}` in place of an ordinary kind of a mesh.
 fn generalize(route: &Route) -> (String, String) {
-    let (path, needs) = (&route.operation.path, format!("{:?}", route.needs));
+    let path = &route.operation.path;
+    let needs = format!("{:?}", route.needs);
     let Some(kind) = route.operation.kind.filter(|kind| !kind.admin_only && kind.scope == Scope::Mesh) else {
         return (path.clone(), needs);
     };
@@ -121,7 +124,8 @@ async fn every_route_admits_the_stored_clients() {
         let queries = QUERIES.iter().filter(|(path, _)| *path == route.operation.path).map(|(_, query)| *query);
         for query in queries.chain([""]) {
             let letters = admitted(&routers, route, query).await;
-            let ((path, needs), reach) = (generalize(route), format!("{:?}", route.reach));
+            let (path, needs) = generalize(route);
+            let reach = format!("{:?}", route.reach);
             let method = route.operation.method.as_str();
             let row = format!("{letters}  {reach:<9}  {method:<6}  {path}{query}  {needs}\n");
             rows.insert((path, method.to_owned(), row));

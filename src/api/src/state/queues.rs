@@ -84,7 +84,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_anonymous_flood_gets_429_even_if_it_disconnects_and_users_are_served() {
-        let (queues, client) = (Queues::default(), Client::default());
+        let queues = Queues::default();
+        let client = Client::default();
         let read = || {
             run_read(
                 queues.pool(&User::anonymous(), &client),

@@ -37,7 +37,8 @@ async fn read_awaited(call: &Call) -> Result<Awaited, Problem> {
 /// soon as nothing is pending or a proxy has rejected something, and at the latest after that time.
 pub(crate) async fn propagation(call: Call) -> Answer {
     let deadline = Instant::now() + call.query.duration("wait")?.unwrap_or_default().min(WAIT_MAX);
-    let (awaited, timeout) = (read_awaited(&call).await?, call.query.duration("timeout")?);
+    let awaited = read_awaited(&call).await?;
+    let timeout = call.query.duration("timeout")?;
     let meshes = call.readable_meshes();
     let mut total = call.api.status.await_propagation(awaited.clone(), &meshes, deadline, timeout).await?;
     if awaited.reaches_beyond(&call.api.store.snapshot(), &meshes) {

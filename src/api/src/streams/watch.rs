@@ -62,7 +62,8 @@ async fn watch(call: Call, kind: Kind) -> Answer {
     let from = call.query.get("from").map(|from| from.parse().map(Revision)).transpose();
     let from =
         from.map_err(|_| Problem::bad_request("from: expected a revision, such as the Kuma-Revision of a list"))?;
-    let (filters, mesh) = (Filters::parse(&call, kind, TITLE)?, call.param("mesh").to_owned());
+    let filters = Filters::parse(&call, kind, TITLE)?;
+    let mesh = call.param("mesh").to_owned();
     let subscription = Subscription::open(call).await?;
     if let Some(stale) = subscription.stale() {
         return Err(Problem::unavailable(stale));
@@ -167,7 +168,8 @@ impl WatchSource {
 
     /// The next events; none if there is no change, or a bookmark comes first.
     fn take_chunk(&mut self, state: &State, is_bookmark_due: bool) -> Result<Vec<UnsentEvent>, StreamEnd> {
-        let (mut chunk, mut len) = (Vec::new(), 0);
+        let mut chunk = Vec::new();
+        let mut len = 0;
         while len < CHUNK_LEN {
             if self.unsent.is_empty() && !is_bookmark_due {
                 self.advance(state)?;
@@ -196,7 +198,8 @@ impl EventSource for WatchSource {
             }
             if self.bookmark_at <= Instant::now() {
                 self.bookmark_at = Instant::now() + HEARTBEAT;
-                let (revision, epoch) = (Some(self.read.0), epoch(&state, self.read));
+                let revision = Some(self.read.0);
+                let epoch = epoch(&state, self.read);
                 return Ok(frame(&ListEvent { revision, epoch, ..ListEvent::default() }));
             }
             drop(state);

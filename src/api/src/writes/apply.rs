@@ -37,7 +37,8 @@ pub(crate) fn add(routes: &mut Routes) {
 }
 
 async fn apply(call: Call) -> Answer {
-    let (request, mut attempts) = (read_request(&call).await?, 1..ATTEMPTS_MAX);
+    let request = read_request(&call).await?;
+    let mut attempts = 1..ATTEMPTS_MAX;
     loop {
         // A replica that is cut off must not report that nothing has to change.
         let base = call.acknowledged_state().await?;

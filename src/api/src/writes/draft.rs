@@ -170,7 +170,8 @@ impl<'a> DraftWrites<'a> {
             let text = |paths: [&str; 2]| {
                 paths.iter().find_map(|it| document.pointer(it)?.as_str()).unwrap_or_default().to_owned()
             };
-            let (kind, name) = (text(["/kind", "/type"]), text(["/name", "/metadata/name"]));
+            let kind = text(["/kind", "/type"]);
+            let name = text(["/name", "/metadata/name"]);
             let named = NamedResource { kind, mesh: text(["/mesh", "/metadata/labels/kuma.io~1mesh"]), name };
             let written = match self.key(document, &named) {
                 Ok(Some(key)) => self.write(verb, &key, document.clone()).await.map_err(|it| ((&key).into(), it)),
@@ -190,7 +191,8 @@ impl<'a> DraftWrites<'a> {
         self.call
             .permissions
             .check_some_verb(if verb == Verb::Apply { &PUT_VERBS } else { &[AccessVerb::Delete] }, key)?;
-        let (state, before) = (self.draft.state(), self.draft.state().get(key).cloned());
+        let state = self.draft.state();
+        let before = self.draft.state().get(key).cloned();
         if let Some(set) = self.request.set.as_ref().filter(|_| verb == Verb::Apply) {
             apply_set::add_label(&mut document, key.kind, set, before.as_deref())?;
         }
@@ -225,7 +227,8 @@ impl<'a> DraftWrites<'a> {
     }
 
     async fn check(&self, verb: Verb, key: &Key, document: Value) -> Result<Checked, Problem> {
-        let (settings, state) = (self.call.settings(), self.draft.state());
+        let settings = self.call.settings();
+        let state = self.draft.state();
         check_not_internal(key)?;
         let is_for_kubectl = is_object(&document) || verb == Verb::Delete && settings.read_only;
         if let Some(objects) = self.objects.filter(|_| is_for_kubectl) {
@@ -253,7 +256,8 @@ impl<'a> DraftWrites<'a> {
         key: &Key,
         object: Value,
     ) -> Result<Checked, Problem> {
-        let (state, title) = (self.draft.state(), admission::TITLE);
+        let state = self.draft.state();
+        let title = admission::TITLE;
         let existed = state.get(key).is_some();
         if verb == Verb::Delete {
             self.call.check_write(state, key, None)?;

@@ -63,7 +63,9 @@ async fn preview(call: Call) -> Answer {
     if !has_effects {
         let effects =
             ZoneEffects { not_covered: vec!["all effects: effects=false".to_owned()], ..ZoneEffects::default() };
-        let (revision, derived, unknown) = (draft.base().revision().0, Excerpt::new([]), Vec::new());
+        let revision = draft.base().revision().0;
+        let derived = Excerpt::new([]);
+        let unknown = Vec::new();
         return json::bounded_response(&PreviewReport {
             revision,
             complete: false,
@@ -144,7 +146,9 @@ fn report(
     effects
         .not_covered
         .extend(skipped.iter().map(|kind| format!("objects of kind {kind}: only Kuma resources are previewed")));
-    let (changes, mut queries, mut withheld) = (draft.changes(), Vec::new(), BTreeSet::new());
+    let changes = draft.changes();
+    let mut queries = Vec::new();
+    let mut withheld = BTreeSet::new();
     for zone in api.status.zone_names(draft.state()) {
         let peer = api.preview.global.as_ref().map_or_else(|| ZonePeer::new(&zone), |global| global.peer(&zone));
         let (copies, secrets) = ProposedCopies::between(&peer, draft.base(), draft.state(), &changes);

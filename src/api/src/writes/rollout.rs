@@ -74,7 +74,8 @@ pub(super) fn create(
     strategy: &RolloutStrategy,
     accept: &[CallPair],
 ) -> Result<(Option<NamedResource>, Txn), Problem> {
-    let (changes, home) = (draft.changes(), call.rollouts(draft.base()));
+    let changes = draft.changes();
+    let home = call.rollouts(draft.base());
     let Some(first) = changes.first().map(|change| &change.key) else { return Ok((None, Txn::new())) };
     let meshes = Vec::from_iter(BTreeSet::from_iter(changes.iter().map(|change| &*change.key.mesh)));
     if meshes.len() > 1 {
@@ -245,8 +246,8 @@ fn check_steering(call: &Call, state: &State, key: &Key, steering: Steering) -> 
         }
     };
     if is_read_only(MESH_ROLLOUT, call.settings()) {
-        let (name, namespace) =
-            (display_name(stored), stored.label(NAMESPACE).unwrap_or(&call.settings().system_namespace));
+        let name = display_name(stored);
+        let namespace = stored.label(NAMESPACE).unwrap_or(&call.settings().system_namespace);
         let command = format!("kubectl -n {namespace} patch meshrollout {name} --type merge -p '{patch}'");
         return Err(Problem::read_only(&format!("this API is read-only. On Kubernetes, run `{command}`")));
     }

@@ -276,8 +276,8 @@ async fn a_secret_that_replaces_a_generated_one_belongs_to_its_writer() {
     let write_identity =
         async || server.remote("PUT /meshes/m/meshidentities/corp", Some(identity.clone()), &john).await.status;
     assert_eq!(write_identity().await, 201);
-    let (key, spec) =
-        (model::Key::new(SECRET, "m", "corp-private-key"), SECRET.codec.admit(json!({"data": "YQ=="})).unwrap());
+    let key = model::Key::new(SECRET, "m", "corp-private-key");
+    let spec = SECRET.codec.admit(json!({"data": "YQ=="})).unwrap();
     let generated = Txn::new().put_owned(key, model::Labels::new(), spec, model::Key::new(MESH_IDENTITY, "m", "corp"));
     server.store.commit(generated).await.unwrap();
     for (data, is_warned, status) in [("YQ==", false, 200), ("Yg==", true, 403)] {
@@ -298,7 +298,8 @@ async fn a_secret_that_replaces_a_generated_one_belongs_to_its_writer() {
 async fn an_identity_that_a_user_has_changed_is_marked_until_an_administrator_removes_the_label() {
     let server = Server::with(Settings { site: Site::Global, ..Settings::default() });
     server.mesh("m").await;
-    let (bearer, path) = (bearer_of_john(&server).await, "/meshes/m/meshidentities/corp");
+    let bearer = bearer_of_john(&server).await;
+    let path = "/meshes/m/meshidentities/corp";
     let put = format!("PUT {path}");
     for (is_admin, team, is_marked) in
         [(false, "a", true), (false, "a", true), (true, "a", false), (false, "a", false), (false, "b", true)]
@@ -336,7 +337,8 @@ async fn an_identity_that_guesses_the_name_of_a_later_secret_sends_it_to_no_zone
 
 #[tokio::test]
 async fn an_error_quotes_little_of_a_long_request() {
-    let (server, long) = (Server::new(), "x".repeat(20_000));
+    let server = Server::new();
+    let long = "x".repeat(20_000);
     server.mesh("m").await;
     let to = json!([{"targetRef": {"kind": "Mesh"}, "default": {"idleTimeout": long}}]);
     let timeout = json!({"type": "MeshTimeout", "mesh": "m", "name": "t", "spec": {"to": to}});
@@ -424,7 +426,8 @@ async fn a_key_behind_the_certificate_of_a_trust_is_neither_taken_nor_shown() {
     assert!(refused.status == 400 && refused.text.contains("private key"), "{}", refused.text);
 
     let kind = model::registry::MESH_TRUST;
-    let (key, spec) = (model::Key::new(kind, "default", "a"), kind.codec.admit(spec).unwrap());
+    let key = model::Key::new(kind, "default", "a");
+    let spec = kind.codec.admit(spec).unwrap();
     store::Store::commit(&*server.store, store::Txn::new().put(key, model::Labels::new(), spec)).await.unwrap();
     for request in ["GET /meshes/default/meshtrusts/a", "GET /meshes/default/meshtrusts"] {
         let seen = server.remote(request, None, &[]).await.text;

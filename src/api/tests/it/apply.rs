@@ -43,7 +43,8 @@ async fn refuse(server: &Server, request: Value, text: &str) {
 
 #[tokio::test]
 async fn all_documents_are_one_revision_with_a_record_each_and_a_second_run_writes_nothing() {
-    let (server, mut probed) = (&Server::new(), dataplane("shop", "web"));
+    let server = &Server::new();
+    let mut probed = dataplane("shop", "web");
     probed["networking"]["inbound"][0]["serviceProbe"] = json!({"tcp": {}});
     refuse(server, json!({"apply": [mesh(), timeout("a", "1s"), timeout("b", "-1s")]}), r#""name": "b""#).await;
 

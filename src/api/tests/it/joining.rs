@@ -80,7 +80,8 @@ pub(crate) async fn join(port: &Server, token: &JoinToken, name: &str) -> Value 
 }
 
 fn is_revoked(api: &Server, proof: &Value) -> bool {
-    let (state, id) = (api.store.snapshot(), token_id(proof["token"].as_str().unwrap()));
+    let state = api.store.snapshot();
+    let id = token_id(proof["token"].as_str().unwrap());
     KeyRing::dataplane("default").has_revoked(&id, &|key| secret_data(state.get(key)?))
 }
 
@@ -112,10 +113,12 @@ async fn a_join_token_needs_a_permission_and_a_usable_grant() {
 async fn a_revocation_covers_all_tokens_of_a_member() {
     let (api, port) = zone().await;
     let token = join_token(&api, 3).await;
-    let (first, other) = (join(&port, &token, "a").await, join(&port, &token, "b").await);
+    let first = join(&port, &token, "a").await;
+    let other = join(&port, &token, "b").await;
     assert_eq!(post(&port, "renew", &first).await.json()["token"], first["token"]);
 
-    let (name, pem) = ("dataplane-token-signing-key-default-2", RsaPrivateKey::generate().unwrap().to_pem().unwrap());
+    let name = "dataplane-token-signing-key-default-2";
+    let pem = RsaPrivateKey::generate().unwrap().to_pem().unwrap();
     let key = json!({"type": "Secret", "mesh": "default", "name": name, "data": secret_spec(pem.as_bytes())["data"]});
     assert_eq!(api.local(&format!("PUT /meshes/default/secrets/{name}"), Some(key)).await.status, 201);
     let second = json!({"token": post(&port, "renew", &first).await.json()["token"], "secret": first["secret"]});

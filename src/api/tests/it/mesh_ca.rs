@@ -37,7 +37,8 @@ async fn users_neither_set_nor_remove_the_labels_of_a_rotation() {
 
 #[tokio::test]
 async fn no_stored_label_hides_an_old_ca() {
-    let (server, now) = (Server::new(), Timestamp::now());
+    let server = Server::new();
+    let now = Timestamp::now();
     let [old, new, other] =
         ["a"; 3].map(|it| generate_authority(CertificateSubject::TrustDomain(it), now).unwrap().certificate_pem);
     let trust = Key::new(MESH_TRUST, "m", "main");

@@ -34,15 +34,17 @@ async fn preview(server: &Server, request: Value) -> Value {
 
 /// Returns whether the write was accepted.
 async fn write(server: &Server, method: &str, resource: &Value) -> bool {
-    let (kind, name) =
-        (registry::by_name(resource["type"].as_str().unwrap()).unwrap(), resource["name"].as_str().unwrap());
+    let kind = registry::by_name(resource["type"].as_str().unwrap()).unwrap();
+    let name = resource["name"].as_str().unwrap();
     server.local(&format!("{method} /meshes/default/{}/{name}", kind.path), Some(resource.clone())).await.status < 300
 }
 
 /// Runs the controllers on all resources, until they write nothing.
 pub(crate) async fn reconcile(server: &Server) {
     loop {
-        let (state, settings, mut all) = (server.store.snapshot(), ControllerSettings::default(), WorkSet::default());
+        let state = server.store.snapshot();
+        let settings = ControllerSettings::default();
+        let mut all = WorkSet::default();
         let index = Index::from_state(&state, &settings, &mut all);
         let mut pass = Pass::new(state, index, all, Timestamp::now());
         reconcile_all(&mut pass, false, &settings, &mut ReconcileState::default());
@@ -77,8 +79,11 @@ fn random_resource(seed: &str) -> Value {
     let pick = |what: &str, count: u64| {
         usize::try_from(ContentHash::from_content(format!("{seed}{what}").as_bytes()).0 % count).unwrap()
     };
-    let (own, other, name) = (WORKLOADS[pick("own", 3)], WORKLOADS[pick("other", 3)], ["a", "b"][pick("name", 2)]);
-    let (labels, mesh) = (json!({"kuma.io/workload": own}), json!({"kind": "Mesh"}));
+    let own = WORKLOADS[pick("own", 3)];
+    let other = WORKLOADS[pick("other", 3)];
+    let name = ["a", "b"][pick("name", 2)];
+    let labels = json!({"kuma.io/workload": own});
+    let mesh = json!({"kind": "Mesh"});
     let target = if pick("target", 3) == 0 { mesh.clone() } else { json!({"kind": "Dataplane", "labels": labels}) };
     let service = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": other}});
     let inbound = |kind, conf: Value| resource(kind, name, &json!({"targetRef": target, "rules": [{"default": conf}]}));
@@ -118,9 +123,11 @@ struct Served {
 fn served(server: &Server) -> Served {
     let settings = ApiState::new(server.store.clone(), Settings::default()).inspector.view_settings;
     let view = MeshView::build("default", server.store.snapshot().iter(), &settings);
-    let (mut configs, mut allowed) = (BTreeMap::new(), BTreeMap::new());
+    let mut configs = BTreeMap::new();
+    let mut allowed = BTreeMap::new();
     for entry in view.dataplanes() {
-        let (name, id) = (entry.name().to_string(), identity_of(&view, entry));
+        let name = entry.name().to_string();
+        let id = identity_of(&view, entry);
         for called in view.dataplanes() {
             let caller = CallerIdentity { spiffe_id: id.as_deref(), server_name: None };
             let allows = InboundAccess::all(&view, called).values().all(|access| access.allows(caller));
@@ -167,7 +174,9 @@ fn compare(report: &Value, before: &Served, after: &Served) -> [usize; 2] {
 
 #[tokio::test]
 async fn a_preview_equals_the_difference_after_the_real_writes() {
-    let (server, mut totals, mut accepted) = (start(Settings::default()).await, [0, 0], BTreeSet::new());
+    let server = start(Settings::default()).await;
+    let mut totals = [0, 0];
+    let mut accepted = BTreeSet::new();
     let mut before = served(&server);
     for step in 0..60 {
         let apply: Vec<_> = (0..=step % 2).map(|at| random_resource(&format!("{step}/{at}"))).collect();
@@ -194,7 +203,8 @@ async fn a_preview_equals_the_difference_after_the_real_writes() {
 async fn a_preview_needs_the_right_to_write_and_counts_its_own_quota() {
     let quota = Quota::new(|name| usize::from(name == "objects"));
     let quotas = QuotaTracker::new(&Settings::default().site, quota, Quota::default());
-    let (server, mesh) = (start(Settings { quotas, ..Settings::default() }).await, json!({"kind": "Mesh"}));
+    let server = start(Settings { quotas, ..Settings::default() }).await;
+    let mesh = json!({"kind": "Mesh"});
     let both = ["a", "b"].map(|name| timeout(name, &mesh, &mesh, "1s"));
     assert_eq!(server.remote("POST /preview", Some(json!({"apply": both})), &[]).await.status, 403);
     let report = preview(&server, json!({"apply": both})).await;

@@ -34,7 +34,8 @@ impl Noted {
 impl ReplicaPeers for Noted {
     fn ask(&self, question: &Value, _: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>> {
         let ask = |other: &Arc<StatusService>| {
-            let (other, question) = (Arc::clone(other), question.clone());
+            let other = Arc::clone(other);
+            let question = question.clone();
             let reply = async move {
                 let answer = Ok(other.answer_replica(&question).await);
                 ReplicaReply { id: 8, address: "b:1".to_owned(), answer }

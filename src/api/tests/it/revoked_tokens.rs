@@ -132,7 +132,8 @@ async fn a_zone_does_not_replace_the_revocations_of_the_global_control_plane() {
     let zone = Server::with(Settings { site, ..Settings::default() });
     let name = "dataplane-token-revocations-m";
     let list = json!({ "type": "GlobalSecret", "name": name, "data": "YQ==" });
-    let (key, labels) = (Key::global(registry::GLOBAL_SECRET, name), [("kuma.io/origin".into(), "global".into())]);
+    let key = Key::global(registry::GLOBAL_SECRET, name);
+    let labels = [("kuma.io/origin".into(), "global".into())];
     let spec = (key.kind.codec.decode)(json!({ "data": "Yg==" })).unwrap();
     zone.store.commit(Txn::new().put(key, labels.into(), spec)).await.unwrap();
     for (method, body) in [("PUT", Some(list)), ("DELETE", None)] {

@@ -77,7 +77,8 @@ async fn a_watch_follows_its_filter_and_resumes_between_revisions() {
 }
 
 fn restart_with(state: State) -> Server {
-    let (store, settings) = (Arc::new(MemoryStore::with_state(state)), Settings::default());
+    let store = Arc::new(MemoryStore::with_state(state));
+    let settings = Settings::default();
     let status = settings.new_status(Arc::clone(&store) as Arc<dyn Store>);
     Server::with_state(store, ApiState::with_status(Arc::new(status), settings))
 }
@@ -86,7 +87,8 @@ fn restart_with(state: State) -> Server {
 async fn a_lost_revision_is_neither_resumed_nor_awaited() {
     let server = Server::new();
     server.mesh("m").await;
-    let (backup, mut watch) = (server.store.snapshot(), Events::open(&server, WATCH, LOCAL).await);
+    let backup = server.store.snapshot();
+    let mut watch = Events::open(&server, WATCH, LOCAL).await;
     let resume =
         |event: &Value| format!("{WATCH}&from={}&epoch={}", event["revision"], event["epoch"]).replace('"', "");
     let kept = resume(&watch.next().await[0]);
@@ -110,7 +112,8 @@ async fn a_lost_revision_is_neither_resumed_nor_awaited() {
 async fn only_a_client_that_stops_reading_falls_behind() {
     let server = Server::with_open_reads();
     server.mesh("m").await;
-    let (mut watch, mut live) = (Events::open(&server, WATCH, "").await, Events::open(&server, "/_live", "").await);
+    let mut watch = Events::open(&server, WATCH, "").await;
+    let mut live = Events::open(&server, "/_live", "").await;
     live.next().await;
     for revision in [1, 3001, 6001] {
         assert_eq!(watch.summary().await, format!("BOOKMARK {revision}"));
@@ -138,8 +141,8 @@ async fn only_a_client_that_stops_reading_falls_behind() {
 async fn a_stream_ends_with_its_token_and_shows_no_later_secret() {
     let (server, bearer) = with_administrator().await;
     let mut secrets = Events::open(&server, "/globalsecrets?watch=true", &bearer).await;
-    let (mut live, mut anonymous) =
-        (Events::open(&server, "/_live", &bearer).await, Events::open(&server, "/_live", "").await);
+    let mut live = Events::open(&server, "/_live", &bearer).await;
+    let mut anonymous = Events::open(&server, "/_live", "").await;
     assert_eq!(secrets.summary().await, "ADDED user-token-signing-key-1");
     anonymous.next().await;
     replace_key(&server).await;

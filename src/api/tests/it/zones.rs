@@ -147,7 +147,8 @@ async fn faults_of_a_missing_resource_are_not_found() {
 #[tokio::test]
 async fn it_is_shown_how_zones_do() {
     let shown = global().await.local("GET /zones/_vitals", None).await.json();
-    let (east, west) = (&shown["items"][0], &shown["items"][1]);
+    let east = &shown["items"][0];
+    let west = &shown["items"][1];
     assert_eq!((&east["online"], &east["replicas"], &east["enabled"]), (&json!(true), &json!(3), &json!(true)));
     assert_eq!(
         east["refusedByZone"][0],
@@ -184,7 +185,8 @@ async fn propagation_covers_the_proxies_of_all_zones() {
 #[tokio::test]
 async fn answers_of_a_zone_get_limited_memory() {
     let store = global().await.store;
-    let (labels, spec) = ([(ZONE_LABEL, "west")], json!({"networking": {"address": "10.0.0.1"}}));
+    let labels = [(ZONE_LABEL, "west")];
+    let spec = json!({"networking": {"address": "10.0.0.1"}});
     put(&store, Key::new(DATAPLANE, "default", "large"), &labels, spec).await;
     let settings = Settings { site: Site::Global, ..Settings::default() };
     let mut status = settings.new_status(Arc::clone(&store) as Arc<dyn Store>);
@@ -200,8 +202,8 @@ async fn a_zone_confirms_no_guess_of_a_secret_that_it_is_not_sent() {
     use model::registry::{MESH_EXTERNAL_SERVICE, SECRET};
 
     let server = global().await;
-    let (labels, dataplane) =
-        ([(DISPLAY_NAME, "guesses"), (ZONE_LABEL, "east")], json!({"networking": {"address": "10.0.0.1"}}));
+    let labels = [(DISPLAY_NAME, "guesses"), (ZONE_LABEL, "east")];
+    let dataplane = json!({"networking": {"address": "10.0.0.1"}});
     put(&server.store, Key::new(DATAPLANE, "default", "guesses-1"), &labels, dataplane).await;
     put(&server.store, Key::new(SECRET, "default", "pin"), &[], json!({"data": "MTIzNA=="})).await;
     let pin = json!({"type": "Secret", "secretRef": {"kind": "Secret", "name": "pin"}});

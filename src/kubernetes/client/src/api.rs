@@ -221,7 +221,8 @@ impl KubernetesApi {
         collection: &Collection,
         admits: fn(&str) -> bool,
     ) -> Result<ObjectList<T>, ApiError> {
-        let (mut all, mut page_size) = (ObjectList::default(), PAGE_SIZE);
+        let mut all = ObjectList::default();
+        let mut page_size = PAGE_SIZE;
         let mut retries = Retries::new(self.retry_limit);
         loop {
             let path = collection.list_path(&all.metadata.next, page_size);

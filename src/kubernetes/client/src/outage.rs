@@ -51,7 +51,8 @@ impl Outage {
     /// Registers a watch that is not established yet, until the result is dropped.
     pub(crate) fn register(&self, path: &str) -> WatchHealth {
         let first = Interruption { path: path.to_owned(), began: Instant::now(), ended: None, error: None };
-        let (health, mut observed) = (Arc::new(Mutex::new(first)), lock(&self.0));
+        let health = Arc::new(Mutex::new(first));
+        let mut observed = lock(&self.0);
         observed.watches.retain(|watch| watch.strong_count() > 0);
         observed.watches.push(Arc::downgrade(&health));
         WatchHealth(health)

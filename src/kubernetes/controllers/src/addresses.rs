@@ -212,7 +212,8 @@ mod tests {
     }
 
     fn stored(kind: Kind, spec: Value) -> Resource {
-        let (key, spec) = (Key::new(kind, "default", "web.evil"), (kind.codec.decode)(spec).unwrap());
+        let key = Key::new(kind, "default", "web.evil");
+        let spec = (kind.codec.decode)(spec).unwrap();
         let labels = [(model::labels::SERVICE_ACCOUNT.to_owned(), "web".to_owned())].into();
         Resource { key, meta: Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) }, spec, status: None }
     }
@@ -227,7 +228,8 @@ mod tests {
 
     #[test]
     fn a_released_address_is_urgent_until_no_resource_has_it() {
-        let (mut addresses, work) = (Addresses::default(), Work::service("evil", "web"));
+        let mut addresses = Addresses::default();
+        let work = Work::service("evil", "web");
         let [own, other] = ["evil", "shop"].map(|namespace| service(namespace, "10.0.0.1"));
         let resource = mesh_service("10.0.0.1", false);
         addresses.take_service(None, Some(&own));
@@ -247,7 +249,8 @@ mod tests {
 
     #[test]
     fn an_address_belongs_to_the_pod_that_got_it_last() {
-        let (early, late) = ("2026-01-01T10:00:00Z", "2026-01-01T10:00:01Z");
+        let early = "2026-01-01T10:00:00Z";
+        let late = "2026-01-01T10:00:01Z";
         let network =
             |time| json!([{"type": "PodReadyToStartContainers", "status": "True", "lastTransitionTime": time}]);
         let containers = json!([{"state": {"running": {"startedAt": late}}}]);
@@ -260,7 +263,8 @@ mod tests {
             ("shop", true, json!({"startTime": late}), false),
             ("evil", false, json!({"startTime": late}), false),
         ] {
-            let (mut stale, work) = (pod("evil", &["10.0.0.1"]), Work::pod("evil", "web"));
+            let mut stale = pod("evil", &["10.0.0.1"]);
+            let work = Work::pod("evil", "web");
             stale.status.start_time = Some(early.to_owned());
             status["podIP"] = json!("10.0.0.1");
             let metadata = json!({"namespace": namespace, "name": "db"});
@@ -293,10 +297,11 @@ mod tests {
 
     #[test]
     fn the_second_address_of_a_former_pod_is_urgent_while_there_is_a_dataplane() {
-        let (mut addresses, work) = (Addresses::default(), Work::pod("evil", "web"));
+        let mut addresses = Addresses::default();
+        let work = Work::pod("evil", "web");
         let [former, new] = ["fd00::1", "fd00::2"].map(|second| pod("evil", &["10.0.0.1", second]));
-        let (dataplane, headless) =
-            (stored(DATAPLANE, json!({"networking": {"address": "10.0.0.1"}})), mesh_service("fd00::1", true));
+        let dataplane = stored(DATAPLANE, json!({"networking": {"address": "10.0.0.1"}}));
+        let headless = mesh_service("fd00::1", true);
         addresses.take_pod(None, Some(&former));
         for resource in [&dataplane, &headless] {
             assert_eq!(addresses.take_stored(None, Some(resource)), None);

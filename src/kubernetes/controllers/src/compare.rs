@@ -217,7 +217,8 @@ mod tests {
     }
 
     fn stored(object: &Value) -> Resource {
-        let (kind, metadata) = (MESH_SERVICE, &object["metadata"]);
+        let kind = MESH_SERVICE;
+        let metadata = &object["metadata"];
         let mut labels: Labels = read(&metadata["labels"]).unwrap();
         labels.extend(read::<Labels>(&metadata["annotations"]).unwrap());
         Resource {

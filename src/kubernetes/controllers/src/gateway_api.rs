@@ -62,10 +62,13 @@ async fn follow(
     // `None` says that the store is closed.
     let stored = stored.map(|event| Some(RouteNews::Stored(event))).chain(stream::iter([None]));
     let mut news = stream::select(Cluster::watch(api, served).map(Some), stored.boxed()).ready_chunks(NEWS_MAX);
-    let (mut cluster, mut queue) = (Cluster::default(), FairQueue::default());
+    let mut cluster = Cluster::default();
+    let mut queue = FairQueue::default();
     let (sources, applied) = Default::default();
     let mut reconciler = Reconciler { api, store, settings, served, sources, applied };
-    let (mut failed, mut backoff, mut retry_at) = (BTreeSet::new(), API_BACKOFF, None);
+    let mut failed = BTreeSet::new();
+    let mut backoff = API_BACKOFF;
+    let mut retry_at = None;
     loop {
         let has_work = cluster.is_known(served) && !queue.is_empty();
         let ready = tokio::select! {

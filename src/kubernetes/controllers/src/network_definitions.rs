@@ -33,9 +33,12 @@ pub(crate) async fn run(api: &KubernetesApi, has_cni_plugin: bool) {
 
 async fn follow(api: &KubernetesApi) {
     let named = Collection::new(format!("{API}/{PLURAL}")).with_field("metadata.name", NAME);
-    let (mut definitions, mut namespaces) = (watch(api, named), watch(api, Collection::new("/api/v1/namespaces")));
-    let (mut there, mut spaces) = (Known::<MetadataView>::default(), Known::<MetadataView>::default());
-    let (mut backoff, mut retry_at) = (API_BACKOFF, None);
+    let mut definitions = watch(api, named);
+    let mut namespaces = watch(api, Collection::new("/api/v1/namespaces"));
+    let mut there = Known::<MetadataView>::default();
+    let mut spaces = Known::<MetadataView>::default();
+    let mut backoff = API_BACKOFF;
+    let mut retry_at = None;
     loop {
         tokio::select! {
             Some(event) = definitions.next() => drop(there.take(event)),

@@ -86,7 +86,9 @@ pub(crate) struct Plan {
 impl Plan {
     fn report_invalid(&mut self) {
         if let Some((note, (kind, object))) = self.invalid.take().and_then(|note| Some((note, self.source.clone()?))) {
-            let (reason, action, reporter) = ("InvalidKumaResource", "FailedToGenerate", "k8s.kuma.io/controller");
+            let reason = "InvalidKumaResource";
+            let action = "FailedToGenerate";
+            let reporter = "k8s.kuma.io/controller";
             self.fault = Some(Report { kind, object, is_warning: true, reason, action, note, reporter });
         }
     }
@@ -294,8 +296,8 @@ impl Planner<'_> {
             return plan;
         };
         let stored = services.iter().find(|it| short_name(&it.key) == name && it.label(GATEWAY_BACKEND).is_none());
-        let (slices, stored_endpoints) =
-            (space.find_slices(name), stored.and_then(|it| ServiceEndpoints::from_service(it)));
+        let slices = space.find_slices(name);
+        let stored_endpoints = stored.and_then(|it| ServiceEndpoints::from_service(it));
         let machines = service.machine_workload().into_iter().flat_map(|it| self.view.members.list(DATAPLANE, "", it));
         let facts = MeshServiceFacts {
             find_mesh_service: &|name| self.find_mesh_service(namespace, name),
@@ -407,7 +409,8 @@ impl Planner<'_> {
         let mut kept = BTreeSet::new();
         let mut invalid = None;
         for object in wanted {
-            let (kind, name) = (object.kind, object.name.clone());
+            let kind = object.kind;
+            let name = object.name.clone();
             match Wanted::new(object, self.settings) {
                 Ok(wanted) => {
                     kept.insert((kind, Arc::clone(&wanted.key.name)));

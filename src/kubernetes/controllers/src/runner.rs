@@ -78,7 +78,8 @@ pub async fn run(
     sidecars: Arc<dyn Sidecars>,
     settings: KubernetesControllerSettings,
 ) {
-    let (store, settings) = (&store, &settings);
+    let store = &store;
+    let settings = &settings;
     let mut view = ClusterView::new(settings.dataplane.ignored_selector_labels.clone(), settings.cni_pods.clone());
     view.port_names = port_names::decide(store, settings.protocol_from_port_name).await;
     let (work, queue, running, unfinished, later, faults, warnings) = Default::default();
@@ -241,7 +242,8 @@ impl Runner<'_> {
         }
         let state = self.store.snapshot();
         self.view.members.catch_up(&state);
-        let (settings, zone) = (&self.settings.dataplane, self.settings.zone.as_str());
+        let settings = &self.settings.dataplane;
+        let zone = self.settings.zone.as_str();
         let allowed_namespaces = &self.settings.allowed_namespaces;
         let planner = Planner { view: &self.view, state: &state, settings, allowed_namespaces, zone };
         if let Some(mut progress) = self.unfinished.remove(work) {
@@ -332,7 +334,8 @@ impl Runner<'_> {
 
     /// Queues the work that the change of a resource causes.
     fn take_change(&mut self, change: &StoredChange) {
-        let (before, after) = (change.before.as_deref(), change.after.as_deref());
+        let before = change.before.as_deref();
+        let after = change.after.as_deref();
         if change.key.kind == MESH {
             if before.is_none() || after.is_none() {
                 self.view.mesh_changed(&change.key.name, &mut self.work);
@@ -365,7 +368,8 @@ impl Runner<'_> {
         let workload = |name: &str| Work::Workload { namespace: namespace.to_owned(), name: name.to_owned() };
         if change.key.kind == DATAPLANE {
             let name_of = |resource: &Resource| resource.label(WORKLOAD_LABEL).map(str::to_owned);
-            let (old, new) = (before.and_then(name_of), after.and_then(name_of));
+            let old = before.and_then(name_of);
+            let new = after.and_then(name_of);
             if old != new || before.map(|r| &r.key.mesh) != after.map(|r| &r.key.mesh) {
                 self.work.extend([old, new].iter().flatten().map(|name| workload(name)));
             }
@@ -424,7 +428,8 @@ mod tests {
                 RunningTask { priority: Priority::Normal, progress, abort: AbortHandle::new_pair().0 },
             )
         };
-        let (running, mut queue) = (Running(["a", "b"].map(slow).into()), FairQueue::default());
+        let running = Running(["a", "b"].map(slow).into());
+        let mut queue = FairQueue::default();
         queue.extend([Work::pod("evil", "c"), Work::pod("shop", "web")]);
         queue.add(Work::service("evil", "gone"), Priority::High);
         let begun =

@@ -51,7 +51,8 @@ impl TaskContext {
         }
         let mut outcome = Outcome::Done;
         for change in &plan.changes {
-            let (kind, name) = (change.key().kind, &change.key().name);
+            let kind = change.key().kind;
+            let name = &change.key().name;
             let report = |reason, is_warning, note| {
                 let (source, object) = plan.source.clone()?;
                 let action = if is_warning { "Conflict" } else { "Create" };
@@ -89,8 +90,8 @@ impl TaskContext {
         }
         if let Some((kind, object)) = &plan.source {
             for ObjectWarning { reason, note } in plan.warnings {
-                let (object, reporter) =
-                    (object.clone(), reporter(if *kind == "Pod" { DATAPLANE } else { MESH_SERVICE }));
+                let object = object.clone();
+                let reporter = reporter(if *kind == "Pod" { DATAPLANE } else { MESH_SERVICE });
                 self.report(&Report { kind, object, is_warning: true, reason, action: "Convert", note, reporter })
                     .await;
             }

@@ -167,7 +167,8 @@ impl ClusterView {
         match news {
             ClusterNews::Pods(event) => {
                 let mut rivals = BTreeSet::new();
-                let (cni_pods, mut is_cni_changed) = (self.cni_pods.take(), false);
+                let cni_pods = self.cni_pods.take();
+                let mut is_cni_changed = false;
                 let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
                     work::queue_for_pod(space, old, new, work);
                     rivals.extend(addresses.take_pod(old, new));
@@ -261,7 +262,8 @@ impl ClusterView {
                 }
                 listed.keys().for_each(|namespace| _ = self.namespaces.entry(namespace.clone()).or_default());
                 for (namespace, space) in &mut self.namespaces {
-                    let (old, new) = (std::mem::take(list(space)), listed.remove(namespace).unwrap_or_default());
+                    let old = std::mem::take(list(space));
+                    let new = listed.remove(namespace).unwrap_or_default();
                     let mut old: BTreeMap<_, _> = old.iter().map(|object| (&object.metadata().name, object)).collect();
                     new.iter().for_each(|new| concerns(space, old.remove(&new.metadata().name), Some(new), work));
                     old.into_values().for_each(|old| concerns(space, Some(old), None, work));
@@ -327,8 +329,8 @@ impl ClusterView {
         let addresses = |nodes: &[NodeView]| -> Vec<String> {
             nodes.iter().flat_map(|node| &node.status.addresses).map(|address| address.address.clone()).collect()
         };
-        let (names_before, addresses_before) =
-            (self.nodes.iter().map(|node| node.metadata.name.clone()).collect::<BTreeSet<_>>(), addresses(&self.nodes));
+        let names_before = self.nodes.iter().map(|node| node.metadata.name.clone()).collect::<BTreeSet<_>>();
+        let addresses_before = addresses(&self.nodes);
         self.nodes.retain(|node| !gone.contains(&node.metadata.name));
         self.nodes.extend(new);
         // The first one counts, so their order must not depend on who changed last.
@@ -368,7 +370,8 @@ mod tests {
 
     #[test]
     fn a_list_replaces_all_objects_and_leaves_the_search_for_the_turn_of_their_namespace() {
-        let (mut view, mut work) = (ClusterView::default(), BTreeSet::new());
+        let mut view = ClusterView::default();
+        let mut work = BTreeSet::new();
         for names in [0..50_000, 49_999..50_001] {
             let slice = |name: u32| {
                 let metadata = ObjectMeta { namespace: "shop".into(), name: name.to_string(), ..ObjectMeta::default() };
@@ -383,7 +386,8 @@ mod tests {
 
     #[test]
     fn a_pod_that_has_lost_its_address_leaves_its_services() {
-        let (mut view, mut work) = (ClusterView::default(), BTreeSet::new());
+        let mut view = ClusterView::default();
+        let mut work = BTreeSet::new();
         for (namespace, start) in [("old", "2026-01-01T10:00:00Z"), ("new", "2026-01-01T10:00:01Z")] {
             let pod = json!({"metadata": {"namespace": namespace, "name": "web"},
                 "status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}], "startTime": start}});
@@ -418,7 +422,8 @@ mod tests {
 
     #[test]
     fn objects_outlast_their_namespace_and_nothing_outlasts_them() {
-        let (mut view, mut work) = (ClusterView::default(), BTreeSet::new());
+        let mut view = ClusterView::default();
+        let mut work = BTreeSet::new();
         let named = |namespace: &str, name: &str| ObjectMeta {
             namespace: namespace.into(),
             name: name.into(),

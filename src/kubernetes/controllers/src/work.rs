@@ -131,7 +131,8 @@ pub(crate) fn queue_for_pod(
     work: &mut BTreeSet<Work>,
 ) {
     let Some(pod) = new.or(old) else { return };
-    let (namespace, name) = (&pod.metadata.namespace, &pod.metadata.name);
+    let namespace = &pod.metadata.namespace;
+    let name = &pod.metadata.name;
     work.insert(Work::pod(namespace, name));
     let addresses = |pod: &PodView| (pod.status.pod_ips.clone(), pod.status.has_ended());
     if old.map(addresses) != new.map(addresses) {
@@ -157,7 +158,9 @@ pub(crate) fn queue_for_service(
     work: &mut BTreeSet<Work>,
 ) {
     let Some(service) = new.or(old) else { return };
-    let (namespace, name, selector) = (&service.metadata.namespace, &service.metadata.name, &service.spec.selector);
+    let namespace = &service.metadata.namespace;
+    let name = &service.metadata.name;
+    let selector = &service.spec.selector;
     work.extend([Work::service(namespace, name), Work::Search { namespace: namespace.clone() }]);
     let Unsearched { services, all, .. } = &mut view.unsearched;
     let had_other = [old, services.get(name)].into_iter().flatten().any(|former| former.spec.selector != *selector);
@@ -257,7 +260,9 @@ mod tests {
 
     #[test]
     fn the_pods_of_a_service_are_searched_in_the_turn_of_its_namespace() {
-        let (none, b, c) = (json!({}), json!({"app": "b"}), json!({"app": "c"}));
+        let none = json!({});
+        let b = json!({"app": "b"});
+        let c = json!({"app": "c"});
         for (versions, expected) in [
             (vec![Some(&none), Some(&none)], "a"),
             (vec![None, Some(&b), Some(&b)], "b"),
@@ -265,7 +270,8 @@ mod tests {
             (vec![Some(&b), Some(&c)], "abc"),
             (vec![Some(&b), None, Some(&c)], "abc"),
         ] {
-            let (mut view, mut work) = (namespace(), BTreeSet::new());
+            let mut view = namespace();
+            let mut work = BTreeSet::new();
             for pair in versions.windows(2) {
                 queue_for_service(&mut view, pair[0].map(service).as_ref(), pair[1].map(service).as_ref(), &mut work);
             }
@@ -277,7 +283,8 @@ mod tests {
 
     #[test]
     fn names_in_endpoints_bring_work_only_for_objects_that_exist() {
-        let (mut view, mut work) = (namespace(), BTreeSet::new());
+        let mut view = namespace();
+        let mut work = BTreeSet::new();
         let slice = view.slices[0].clone();
         queue_for_slice(&view, None, Some(&slice), &mut work);
         assert_eq!(std::mem::take(&mut work), [Work::pod("shop", "a")].into());

@@ -78,7 +78,8 @@ impl<'a> Annotations<'a> {
     /// # Errors
     /// [`AnnotationError::TooLarge`].
     pub fn check_size(self) -> Result<(), AnnotationError> {
-        let (mut len, mut items) = (0, 0);
+        let mut len = 0;
+        let mut items = 0;
         for (key, value) in
             self.0.iter().filter(|(key, _)| key.contains("kuma.io/") || key.ends_with("cncf.io/networks"))
         {

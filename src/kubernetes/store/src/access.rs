@@ -45,7 +45,8 @@ pub enum KubernetesStoreError {
 
 /// Sorts the errors of the first lists by what fixes them.
 pub(crate) fn diagnose(errors: Vec<(Kind, ApiError)>) -> Result<(), KubernetesStoreError> {
-    let (mut definitions, mut rights) = (Vec::new(), Vec::new());
+    let mut definitions = Vec::new();
+    let mut rights = Vec::new();
     for (kind, error) in errors {
         match error.status() {
             Some(status) if status.is_not_found() => definitions.push(format!("{}.{GROUP}", crd::plural(kind))),

@@ -42,7 +42,8 @@ impl ObjectConversion {
         };
         let stored = StoredObject::deserialize(object).map_err(failed)?;
         let Some(kind) = kinds.into_iter().find(|kind| stored.is_resource(*kind)) else { return Ok(None) };
-        let (name, namespace) = (&stored.metadata.name, &stored.metadata.namespace);
+        let name = &stored.metadata.name;
+        let namespace = &stored.metadata.namespace;
         if is_builtin(kind) && **namespace != *self.0.system_namespace {
             return Err(failed(format!("metadata.namespace: must be {}", self.0.system_namespace)));
         }

@@ -46,7 +46,8 @@ pub(crate) fn changes(
 ) -> Vec<Value> {
     let mut operations = Vec::new();
     let mut set = |path: String, value: Value| operations.push(json!({"op": "add", "path": path, "value": value}));
-    let ((old_labels, old_annotations), (labels, annotations)) = (split_labels(before), split_labels(after));
+    let (old_labels, old_annotations) = split_labels(before);
+    let (labels, annotations) = split_labels(after);
     if old_labels != labels {
         set("/metadata/labels".to_owned(), labels.into());
     }

@@ -206,12 +206,14 @@ impl KnownObjects {
             return self.forget(&id);
         }
         let owner = object.owner(&self.locations);
-        let (uid, version) = (object.metadata.uid.clone(), version(&object));
+        let uid = object.metadata.uid.clone();
+        let version = version(&object);
         let has_annotations = object.metadata.annotations.is_some();
         let is_applied = object.is_applied();
         let key = Key::new(id.kind, &object.mesh(id.kind), &id.name);
         let policy = model::crd::has_ready_condition(id.kind).then(|| {
-            let (generation, status) = (object.metadata.generation, object.status.clone());
+            let generation = object.metadata.generation;
+            let status = object.status.clone();
             (id.clone(), Arc::new(PolicyObject { key: key.clone(), uid: uid.clone(), generation, version, status }))
         });
         let mut resource = match object.into_resource(&id, &self.locations) {

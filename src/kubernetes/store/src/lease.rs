@@ -201,7 +201,8 @@ impl Candidate {
     async fn wait_until_taken(&self) -> Lease {
         let collection = Collection::new(&self.directory).with_field("metadata.name", NAME);
         let mut watcher = Watcher::<Lease>::new(self.api.clone(), collection);
-        let (mut current, duration) = (None::<Lease>, self.settings.lease_duration);
+        let mut current = None::<Lease>;
+        let duration = self.settings.lease_duration;
         let mut due = Instant::now();
         // The first event is the list. Nothing can be taken before it.
         let mut event = Some(watcher.next().await);

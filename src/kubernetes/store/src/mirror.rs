@@ -36,7 +36,8 @@ impl Mirror {
         lists: Vec<(Kind, ObjectList<StoredObject>)>,
     ) -> Self {
         let revision = Revision(u64::try_from(Timestamp::now().as_microsecond()).unwrap_or_default());
-        let (mut known, empty) = (KnownObjects::new(locations.clone()), State::new());
+        let mut known = KnownObjects::new(locations.clone());
+        let empty = State::new();
         let mut resources = Vec::new();
         for (kind, list) in lists {
             let list = WatchEvent::Relisted(list);
@@ -255,7 +256,8 @@ mod tests {
         let list = |version: u64, items| {
             from_value(json!({"metadata": {"resourceVersion": version.to_string()}, "items": items})).unwrap()
         };
-        let (mirror, object) = (mirror(), |version| from_value(mesh(version)).unwrap());
+        let mirror = mirror();
+        let object = |version| from_value(mesh(version)).unwrap();
         let count = || mirror.feed.snapshot().count(MESH);
         mirror.see(MESH, WatchEvent::Applied(object(1)));
         mirror.see(MESH, WatchEvent::Deleted(object(3)));
@@ -275,7 +277,8 @@ mod tests {
 
     #[test]
     fn the_deletion_of_a_mesh_waits_for_no_object_of_a_user() {
-        let (mirror, mesh) = (mirror(), Key::global(MESH, "m"));
+        let mirror = mirror();
+        let mesh = Key::global(MESH, "m");
         let mut txn = Txn::new().put(mesh.clone(), Labels::new(), MESH.codec.admit(json!({})).unwrap());
         for name in ["a.kuma-system", "a.shop"] {
             let spec = MESH_TIMEOUT.codec.admit(json!({})).unwrap();

@@ -152,7 +152,8 @@ mod tests {
     #[test]
     fn the_two_parts_of_a_status_keep_each_other() {
         let resolved = |reason| json!({"conditions": [Condition::holds("BackendRefsResolved", reason, "")]});
-        let (key, status) = (Key::new(MESH_TRACE, "default", "a.b"), json!({"observedGeneration": -1}));
+        let key = Key::new(MESH_TRACE, "default", "a.b");
+        let status = json!({"observedGeneration": -1});
         let mut object = PolicyObject { key, uid: String::new(), generation: 1, version: 1, status };
         assert_eq!((object.ready(), extract_resource_status(object.status.clone())), (None, Value::Null));
 

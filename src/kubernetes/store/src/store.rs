@@ -68,7 +68,8 @@ impl KubernetesStore {
             let list = retrying.list::<StoredObject>(&locations.collection(*kind)).await;
             (*kind, list)
         }));
-        let (mut listed, mut errors) = (Vec::new(), Vec::new());
+        let mut listed = Vec::new();
+        let mut errors = Vec::new();
         for (kind, list) in lists.await {
             match list {
                 Ok(list) => listed.push((kind, list)),

@@ -81,7 +81,8 @@ fn list_rights<'a>(spec: &'a Spec, system_namespace: &'a str) -> BTreeSet<Needed
 }
 
 async fn check_right(cluster: &dyn ClusterReader, user: &UserInfo, right: &NeededRight<'_>) -> Result<(), Refusal> {
-    let (UserInfo { username, groups, uid, extra }, NeededRight { verb, resource, namespace, why, .. }) = (user, right);
+    let UserInfo { username, groups, uid, extra } = user;
+    let NeededRight { verb, resource, namespace, why, .. } = right;
     let review = json!({"user": username, "groups": groups, "uid": uid, "extra": extra, "resourceAttributes": right});
     if cluster.is_allowed(review).await.map_err(unreadable)? {
         return Ok(());

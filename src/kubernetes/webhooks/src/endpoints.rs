@@ -45,7 +45,8 @@ pub fn router(webhooks: &Arc<Webhooks>, served: &[Webhook]) -> Router {
     };
     let mut router = Router::new();
     for webhook in served.iter().copied() {
-        let (webhooks, queues) = (Arc::clone(webhooks), queues.clone());
+        let webhooks = Arc::clone(webhooks);
+        let queues = queues.clone();
         let answer = move |request: Request| receive(webhooks, queues, webhook, request);
         router = router.route(webhook.path(), post(answer));
     }
@@ -58,8 +59,8 @@ async fn receive(webhooks: Arc<Webhooks>, queues: Queues, webhook: Webhook, requ
         Ok(read) => read,
         Err(error) => return refuse(webhook, to_status(&error), error.to_string()),
     };
-    let (queue, key) =
-        (if parsed_len <= SMALL_BYTES_MAX { queues.small } else { queues.large }, client.address().to_string());
+    let queue = if parsed_len <= SMALL_BYTES_MAX { queues.small } else { queues.large };
+    let key = client.address().to_string();
     let permit = match queue.acquire(&key).await {
         Ok(permit) => permit,
         Err(full) => return pool_error_response(&full.into()),
@@ -90,7 +91,9 @@ fn refuse(webhook: Webhook, status: StatusCode, reason: String) -> Response {
 
 async fn answer(webhooks: &Webhooks, webhook: Webhook, sender: IpAddr, request: &AdmissionRequest) -> Response {
     let started = Instant::now();
-    let (kind, namespace, name) = (&request.kind.kind, &request.namespace, &request.name);
+    let kind = &request.kind.kind;
+    let namespace = &request.namespace;
+    let name = &request.name;
     let span = tracing::info_span!("admission", path = webhook.path(), kind, namespace, name);
     let review = webhooks.review(webhook, request).instrument(span);
     let outcome = tokio::time::timeout(TIMEOUT, review).await.unwrap_or_else(|_| {
@@ -115,8 +118,11 @@ async fn answer(webhooks: &Webhooks, webhook: Webhook, sender: IpAddr, request: 
 /// Writers are told why they are refused; the operator is told when the API server does not answer. Kuma's code for a Pod
 /// that cannot be injected is 500.
 fn log(webhook: Webhook, request: &AdmissionRequest, refusal: &Refusal) {
-    let (namespace, name, user) = (&request.namespace, &request.name, &request.user_info.username);
-    let (kind, path) = (&request.kind.kind, webhook.path());
+    let namespace = &request.namespace;
+    let name = &request.name;
+    let user = &request.user_info.username;
+    let kind = &request.kind.kind;
+    let path = webhook.path();
     if matches!(refusal, Refusal::Failed { code: 501.., .. }) && REFUSALS.allows() {
         tracing::warn!(path, kind, namespace, name, user, %refusal, "could not admit an object");
     } else {
@@ -150,7 +156,8 @@ enum ReviewError {
 
 fn parse(body: &[u8]) -> Result<AdmissionRequest, ReviewError> {
     let review: Value = serde_json::from_slice(body)?;
-    let (version, kind) = (&review["apiVersion"], &review["kind"]);
+    let version = &review["apiVersion"];
+    let kind = &review["kind"];
     if version != "admission.k8s.io/v1" || kind != "AdmissionReview" {
         return Err(ReviewError::WrongKind { kind: kind.to_string(), version: version.to_string() });
     }

@@ -106,7 +106,8 @@ impl SharedLists {
 
     /// The result of a list that begins after this call.
     async fn next(&self, cluster: &dyn ClusterReader) -> Result<Arc<DataplaneMeshes>, ClusterReadError> {
-        let (asked, last) = (Instant::now(), || self.last.lock().unwrap_or_else(PoisonError::into_inner));
+        let asked = Instant::now();
+        let last = || self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let _turn = self.turn.acquire().await;
         if let Some((_, meshes)) = last().clone().filter(|(began, _)| *began > asked) {
             return Ok(meshes);
@@ -164,7 +165,8 @@ mod tests {
 
     #[tokio::test]
     async fn reviews_that_wait_share_one_list_of_dataplanes() {
-        let (cluster, lists) = (Counting(AtomicUsize::new(0)), SharedLists::new());
+        let cluster = Counting(AtomicUsize::new(0));
+        let lists = SharedLists::new();
         futures::future::try_join_all((0..20).map(|_| lists.next(&cluster))).await.unwrap();
         assert_eq!(cluster.0.load(Ordering::Relaxed), 2, "the first one began before the others came");
     }

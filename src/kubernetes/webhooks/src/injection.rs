@@ -131,7 +131,8 @@ impl Webhooks {
         request: &AdmissionRequest,
         namespace_labels: &Labels,
     ) -> Result<RequiredObjects, ClusterReadError> {
-        let (cluster, system) = (self.cluster.as_ref(), self.settings.admission.system_namespace.as_str());
+        let cluster = self.cluster.as_ref();
+        let system = self.settings.admission.system_namespace.as_str();
         let pod = metadata(&request.object);
         let mut objects = RequiredObjects::default();
         let mesh = mesh_of(&pod.labels, namespace_labels);

@@ -199,7 +199,8 @@ impl Webhooks {
         let Some((_, store)) = self.quotas.as_ref().filter(|_| policy.key.kind.is_policy) else {
             return Vec::new();
         };
-        let (state, mesh) = (store.snapshot(), Arc::clone(&policy.key.mesh));
+        let state = store.snapshot();
+        let mesh = Arc::clone(&policy.key.mesh);
         policy::warnings::for_write(policy, |kind| state.in_mesh(kind, &mesh))
     }
 

@@ -144,7 +144,8 @@ impl TargetCalls {
         calls: impl IntoIterator<Item = (Option<SocketAddr>, CallTally)>,
         samples: &[FailureSample],
     ) -> Self {
-        let (mut target, mut total) = (Self { side: side.into(), port, ..Self::default() }, CallTally::default());
+        let mut target = Self { side: side.into(), port, ..Self::default() };
+        let mut total = CallTally::default();
         for (address, tally) in calls {
             total.add(&tally);
             if let Some(address) = address {

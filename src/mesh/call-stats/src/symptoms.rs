@@ -326,8 +326,8 @@ impl Judge<'_> {
     fn find_evidence(&self, share: f64, count: impl Fn(&CallTally) -> MeasuredCalls) -> Option<UnixSeconds> {
         self.timeline.since(window_start(self.now, CURRENT_S)).iter().find(|bucket| count(&bucket.tally).bad > 0.0)?;
         let buckets = self.timeline.since(window_start(self.now, LOOK_BACK_S));
-        let (sums, parts) =
-            (Vec::from_iter(MeasuredCalls::accumulate(buckets, count)), f64::from(self.thresholds.replicas));
+        let sums = Vec::from_iter(MeasuredCalls::accumulate(buckets, count));
+        let parts = f64::from(self.thresholds.replicas);
         let index = sums.iter().position(|sum| {
             sum.bad * parts >= f64::from(self.thresholds.calls_min) && sum.deviation(share) * parts.sqrt() > DEVIATIONS
         })?;
@@ -347,7 +347,8 @@ impl Judge<'_> {
     ) -> Option<Episode> {
         let evidence = MeasuredCalls::accumulate(self.timeline.since(evidence_start), &count).last()?;
         let half = evidence.bad / evidence.all / 2.0;
-        let (mut first, mut best) = (None, 0.0);
+        let mut first = None;
+        let mut best = 0.0;
         for (sum, bucket) in MeasuredCalls::accumulate(&self.timeline.0, &count).zip(self.timeline.0.iter().rev()) {
             let excess = sum.bad - sum.all * half;
             if excess > best {

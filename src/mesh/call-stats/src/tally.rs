@@ -259,7 +259,8 @@ impl CallTally {
         let mut rest = self.responses() * share;
         for (class, count) in self.latency_classes() {
             if rest <= count as f64 {
-                let (lower, upper) = (lower_bound_ms(class), lower_bound_ms(class + 1));
+                let lower = lower_bound_ms(class);
+                let upper = lower_bound_ms(class + 1);
                 return Some(lower + (upper - lower) * rest / count as f64);
             }
             rest -= count as f64;
@@ -296,7 +297,8 @@ mod tests {
             let merged = CallTally::sum(&[with_latencies(&all[..cut]), with_latencies(&all[cut..])]);
             prop_assert_eq!(&merged, &with_latencies(&all));
             all.sort_unstable();
-            let (exact, estimate) = (all[10] as f64, merged.latency_ms(0.5).unwrap());
+            let exact = all[10] as f64;
+            let estimate = merged.latency_ms(0.5).unwrap();
             prop_assert!((estimate - exact).abs() <= 1.0 + exact / 4.0, "{estimate} for {exact}");
         }
     }

@@ -242,7 +242,8 @@ impl StoredTimeline {
 
     /// Whether the newest bucket meets a condition, or the sum of the newest two, and so on back to `start`.
     pub(crate) fn has_recent_sum(&self, start: UnixSeconds, condition: impl Fn(&CallTally) -> bool) -> bool {
-        let (mut sum, mut older) = (self.open.tally.clone(), Vec::from_iter(self.iter_closed(start)));
+        let mut sum = self.open.tally.clone();
+        let mut older = Vec::from_iter(self.iter_closed(start));
         while !condition(&sum) {
             let Some(bucket) = older.pop() else { return false };
             sum.add_packed(bucket.tally);

@@ -190,7 +190,8 @@ fn claims(destination: &Resource, rendered: &[Rendered]) -> BTreeSet<(String, Ho
     let claim = |(rank, made): &Rendered| {
         let hostname = made.as_ref().ok()?;
         let is_new = !held(destination).any(|held| held == hostname);
-        let (created, key) = (destination.meta.creation_time, destination.key.clone());
+        let created = destination.meta.creation_time;
+        let key = destination.key.clone();
         Some((hostname.clone(), HostnameClaim { rank: *rank, is_new, created, key }))
     };
     rendered.iter().filter_map(claim).collect()

@@ -79,10 +79,12 @@ pub fn reconcile(
     if timed {
         changed.extend(expiry.due(pass));
     }
-    let (mut created, mut had_their_turn) = (0, Vec::new());
+    let mut created = 0;
+    let mut had_their_turn = Vec::new();
     for mesh in waiting.take_with(changed) {
         expiry.0.remove(&mesh);
-        let (created_before, mut waits) = (created, false);
+        let created_before = created;
+        let mut waits = false;
         rotation::clean_orphans(pass, &mesh);
         let is_first = rotation::published(pass.state(), &mesh).next().is_none();
         for identity in pass.in_mesh(MESH_IDENTITY, &mesh) {

@@ -75,7 +75,8 @@ impl Index {
 
     /// Applies a change, and adds what it can affect to the work set.
     pub fn follow(&mut self, change: &Change, state: &State, work_set: &mut WorkSet) {
-        let (key, kind) = (&change.key, change.key.kind);
+        let key = &change.key;
+        let kind = change.key.kind;
         work_set.token_secrets |= (kind == SECRET || kind == GLOBAL_SECRET) && is_reserved_for_tokens(&key.name);
         if kind == DATAPLANE {
             work_set.presences.insert(key.clone());
@@ -190,7 +191,8 @@ impl Index {
         let online = |resource: &Option<Arc<Resource>>| {
             resource.as_ref().and_then(|r| r.spec::<DataplaneInsight>()).is_some_and(DataplaneInsight::is_online)
         };
-        let (was, is) = (online(&change.before), online(&change.after));
+        let was = online(&change.before);
+        let is = online(&change.after);
         if is && !was {
             work_set.came.insert(change.key.clone());
         } else if change.after.as_deref().is_some_and(has_left) {
@@ -336,7 +338,8 @@ mod tests {
 
     #[test]
     fn nothing_stays_of_a_mesh_without_resources() {
-        let (mut state, mut work_set) = (State::new(), WorkSet::default());
+        let mut state = State::new();
+        let mut work_set = WorkSet::default();
         let mut index = Index::from_state(&state, &ControllerSettings::default(), &mut work_set);
         let mut meshes_after = |txn: Txn| {
             let batch = state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();

@@ -227,9 +227,12 @@ impl Leader {
     /// Runs one pass, and says when the next one is due without a change. Its work set is kept until the changes are committed.
     async fn pass(&mut self, timed: bool) -> (PassOutcome, Option<Timestamp>) {
         let snapshot = self.store.snapshot();
-        let (settings, cache) = (self.settings.clone(), self.cache.clone());
-        let (mut reconcile_state, indexed) = (std::mem::take(&mut self.reconcile_state), self.indexed.take());
-        let (now, system_time) = (self.clock.now(), Timestamp::now());
+        let settings = self.settings.clone();
+        let cache = self.cache.clone();
+        let mut reconcile_state = std::mem::take(&mut self.reconcile_state);
+        let indexed = self.indexed.take();
+        let now = self.clock.now();
+        let system_time = Timestamp::now();
         let retried = self.refused.due(now);
         let started = Instant::now();
         let computed = tokio::task::spawn_blocking(move || {
@@ -269,7 +272,8 @@ impl Leader {
     }
 
     async fn commit(&mut self, txn: Txn, now: Timestamp) -> PassOutcome {
-        let (store, state) = (&*self.store, self.store.snapshot());
+        let store = &*self.store;
+        let state = self.store.snapshot();
         let committed = self.refused.commit_pass(txn, &state, now, store.atomicity(), |part| store.commit(part)).await;
         match committed {
             Ok(()) => PassOutcome::Done,

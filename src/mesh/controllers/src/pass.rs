@@ -33,7 +33,9 @@ impl Pass {
     /// A pass over `work_set`, on the state `base` with its `index`, at the time `now`.
     pub fn new(base: Snapshot, index: Index, work_set: WorkSet, now: Timestamp) -> Self {
         let scratch = (*base).clone();
-        let (guards, ops, errors) = (BTreeMap::new(), Vec::new(), Vec::new());
+        let guards = BTreeMap::new();
+        let ops = Vec::new();
+        let errors = Vec::new();
         Self {
             base,
             scratch,

@@ -91,7 +91,9 @@ impl AllocatedVips {
 
     /// An address in a former block is replaced, because proxies may name it as an endpoint now. Kubernetes gives its services theirs.
     fn needs_address(&self, destination: &Resource) -> bool {
-        let (settings, kind, own) = (&self.settings, destination.key.kind, vips(destination));
+        let settings = &self.settings;
+        let kind = destination.key.kind;
+        let own = vips(destination);
         let is_of_kubernetes = settings.kubernetes
             && kind == MESH_SERVICE
             && destination.is_local()
@@ -175,7 +177,8 @@ impl LastAssigned {
 
 /// The free addresses of a block: those after `last`, then the others.
 fn free_addresses(block: IpNet, taken: OrdMap<IpAddr, usize>, last: Option<IpAddr>) -> impl Iterator<Item = IpAddr> {
-    let (first, end) = (block.network(), block.broadcast());
+    let first = block.network();
+    let end = block.broadcast();
     let last = last.filter(|last| block.contains(last)).unwrap_or(end);
     between(last, end).skip(1).chain(between(first, last)).filter(move |ip| !taken.contains_key(ip))
 }

@@ -27,7 +27,8 @@ pub fn convert_resources(documents: &[Value], system_namespace: &str, accepted: 
     let (foreign, own): (Vec<_>, Vec<_>) = documents.iter().partition(|document| is_foreign(document));
     let cluster = ClusterObjects::read(&foreign);
     let resources: Vec<_> = own.iter().map(|document| OldResource::read(document, system_namespace)).collect();
-    let (refusals, warnings) = (cluster.refusals.clone(), cluster.warnings.clone());
+    let refusals = cluster.refusals.clone();
+    let warnings = cluster.warnings.clone();
     let mut conversion = Conversion { refusals, warnings, ..Conversion::default() };
     let generated = resources.iter().filter(|old| old.is_generated()).map(|old| old.kind.as_str());
     for kind in foreign.iter().map(|object| object["kind"].as_str().unwrap_or("document")).chain(generated) {
@@ -146,7 +147,8 @@ fn convert(job: &mut ResourceJob<'_>) -> Result<()> {
 
 /// Several resources can need the same new one, such as the MeshService of a subset. It is returned once.
 fn documents_of<'a>(jobs: impl Iterator<Item = &'a ResourceJob<'a>>) -> Vec<Value> {
-    let (mut seen, mut documents) = (BTreeSet::new(), Vec::new());
+    let mut seen = BTreeSet::new();
+    let mut documents = Vec::new();
     for job in jobs.filter(|job| job.refusal.is_none()) {
         let drafts = job.drafts.iter().filter(|draft| seen.insert((draft.kind, &draft.name, &draft.namespace)));
         documents.extend(drafts.map(|draft| draft.document(job.old)).chain(job.unchanged.clone()));

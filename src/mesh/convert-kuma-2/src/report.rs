@@ -98,7 +98,8 @@ impl<'a> Acceptance<'a> {
         remedy: &str,
     ) -> Result<()> {
         if !self.accepted.contains(&difference) {
-            let (name, effect) = (difference.name(), difference.effect());
+            let name = difference.name();
+            let effect = difference.effect();
             return refuse(field, format!("{reason}: {remedy}. With --accept {name}, {effect}"));
         }
         let used = (difference, violation(field, reason));

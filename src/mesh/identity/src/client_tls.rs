@@ -300,7 +300,8 @@ mod tests {
     #[test]
     fn a_client_sends_no_session_ticket() {
         let pair = self_signed_ca("localhost");
-        let (server, client) = (server_config(&pair), client_config(&Trust::Pem(pair.0), None).unwrap());
+        let server = server_config(&pair);
+        let client = client_config(&Trust::Pem(pair.0), None).unwrap();
         for _ in 0..2 {
             assert_eq!(connect(&server, &client, "localhost"), Ok(Some(HandshakeKind::Full)));
         }

@@ -155,8 +155,10 @@ mod tests {
     #[test]
     fn no_verifier_searches_a_long_chain() {
         let authority = generate_authority(CertificateSubject::ENVOY_ADMIN, Timestamp::now()).unwrap().certificate_pem;
-        let (own, large) = (der(&authority), CertificateDer::from(vec![0; (16 << 10) + 1]));
-        let (name, now) = ("localhost".try_into().unwrap(), UnixTime::now());
+        let own = der(&authority);
+        let large = CertificateDer::from(vec![0; (16 << 10) + 1]);
+        let name = "localhost".try_into().unwrap();
+        let now = UnixTime::now();
         let of_clients = [client_verifier, optional_client_verifier].map(|verifier| verifier(&authority).unwrap());
         let of_servers = [Trust::Pem(authority), Trust::System].map(|trust| server_verifier(&trust).unwrap());
         for (chain, is_long) in [(vec![own.clone(); 4], false), (vec![own.clone(); 5], true), (vec![large], true)] {

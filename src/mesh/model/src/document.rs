@@ -131,7 +131,9 @@ fn read_proto_form(kind: Kind, mut fields: Map<String, Value>) -> Result<Submiss
         Some(Value::String(text)) => Ok(text),
         Some(other) => Err(bad_metadata(&other, name, "string")),
     };
-    let (type_name, mesh, name) = (text("type")?, text("mesh")?, text("name")?);
+    let type_name = text("type")?;
+    let mesh = text("mesh")?;
+    let name = text("name")?;
     let mut labels = Labels::new();
     match fields.remove("labels") {
         None | Some(Value::Null) => {}

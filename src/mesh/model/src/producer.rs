@@ -47,7 +47,8 @@ pub fn validate(kind: Kind, spec: &Spec, namespace: &str) -> Violations {
 /// Whether a stored producer policy must not apply outside of its namespace. Policies from zones, and those that Kuma has
 /// stored, have not passed [`validate`].
 pub fn is_confined(policy: &Resource) -> bool {
-    let (kind, namespace) = (policy.key.kind, policy.label(NAMESPACE).unwrap_or_default());
+    let kind = policy.key.kind;
+    let namespace = policy.label(NAMESPACE).unwrap_or_default();
     let is_from_other_zone = policy.label(ORIGIN) == Some(ORIGIN_GLOBAL);
     is_from_other_zone && stays_in_zone(kind) || !unsafe_fields(kind, &parse(&policy.spec), namespace).is_empty()
 }

@@ -55,7 +55,8 @@ fn specificity(matched: Option<&Match>) -> (u8, bool) {
 impl InboundRules {
     /// Builds the rules from policies of `set`, which are in order of precedence.
     pub(crate) fn build(set: &PolicySet, policies: &[u32]) -> Self {
-        let (mut rules, mut memory) = (Vec::new(), 0);
+        let mut rules = Vec::new();
+        let mut memory = 0;
         for index in policies {
             let Some(policy) = set.policies().get(*index as usize) else { continue };
             for (rule_index, item) in policy.spec.rules.iter().enumerate() {

@@ -201,7 +201,8 @@ impl ResolvedSet {
                 let rule = built.entry((kri.clone(), ranks.clone())).or_insert_with(|| {
                     let merged = set.merges.get_or_merge(strategy(set.kind()), origin);
                     made.own_memory += merged.conf.memory() + ranks.len() * ITEM_BYTES;
-                    let (resource, section) = (Arc::clone(resource), Arc::clone(&kri.section));
+                    let resource = Arc::clone(resource);
+                    let section = Arc::clone(&kri.section);
                     Arc::new(ResourceRule { resource, section, merged, ranks })
                 });
                 made.rules.insert(kri, Arc::clone(rule));

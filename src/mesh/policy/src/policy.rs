@@ -206,7 +206,8 @@ impl Policy {
         let targets = items.and_then(|(own, other)| self.spec.to.get(own).zip(winner.spec.to.get(other)));
         let targets = targets.map(|(own, other)| (&own.target_ref, &other.target_ref));
         let names_port = targets.is_some_and(|(a, b)| a.kind == RefKind::MeshService && a.section() < b.section());
-        let (own, other) = (self.head(), winner.head());
+        let own = self.head();
+        let other = winner.head();
         let criteria = [
             (own.0 != other.0, "an unedited default policy has the lowest precedence"),
             (own.1 != other.1, "a policy for Dataplanes overrides one for the Mesh"),
@@ -228,7 +229,8 @@ impl Policy {
         let (Some(a), Some(b)) = (self.spec.to.get(item), other.spec.to.get(other_item)) else {
             return item.cmp(&other_item);
         };
-        let (a, b) = (&a.target_ref, &b.target_ref);
+        let a = &a.target_ref;
+        let b = &b.target_ref;
         let section = match (&a.kind, &b.kind) {
             (RefKind::MeshService, RefKind::MeshService) => a.section().is_some().cmp(&b.section().is_some()),
             _ => Ordering::Equal,

@@ -86,7 +86,8 @@ impl PolicySet {
             }
         }
         to.sort_by(|a, b| {
-            let (policy, other) = (&policies[a.policy as usize], &policies[b.policy as usize]);
+            let policy = &policies[a.policy as usize];
+            let other = &policies[b.policy as usize];
             policy.to_precedence(a.item as usize, other, b.item as usize)
         });
         Self { kind, policies, to, invalid, index: OnceLock::new(), merges: Arc::default() }

@@ -62,7 +62,8 @@ where
     warnings
         .extend(explain_permission_at_gateway(&policy, in_mesh(registry::DATAPLANE).filter(|it| selects(&policy, it))));
     // A policy for a whole mesh cannot have a wrong selector, and is often written before the first proxy starts.
-    let (target, namespace) = (&policy.spec.target_ref, own_namespace(&policy));
+    let target = &policy.spec.target_ref;
+    let namespace = own_namespace(&policy);
     if target.label(GATEWAY).is_some() {
         warnings.extend(explain_unattached(&policy, in_mesh(registry::MESH_GATEWAY)));
         warnings.extend(gateways::find_lost_check(&policy.resource, in_mesh(registry::MESH_HTTP_ROUTE)));
@@ -133,7 +134,8 @@ fn missing_identity<'a>(
 ) -> Option<String> {
     const EFFECT: &str = "traffic is plain text and every client is allowed";
     let issues = |identity: &Arc<Resource>| identity.spec::<MeshIdentity>().is_some_and(|spec| spec.provider.is_some());
-    let (kind, mesh) = (policy.resource.key.kind, &policy.resource.key.mesh);
+    let kind = policy.resource.key.kind;
+    let mesh = &policy.resource.key.mesh;
     if !identities.iter().copied().any(issues) {
         return Some(format!(
             "this {kind} has no effect until mesh {mesh:?} has a MeshIdentity with a provider: {EFFECT}"

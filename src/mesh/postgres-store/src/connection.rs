@@ -72,8 +72,10 @@ impl Connection {
             .ssl_mode(ssl_mode)
             .connect(settings.tls_connector()?)
             .await?;
-        let (wake, own_process) = (Arc::new(Notify::new()), Arc::new(std::sync::OnceLock::new()));
-        let (woken, own) = (Arc::clone(&wake), Arc::clone(&own_process));
+        let wake = Arc::new(Notify::new());
+        let own_process = Arc::new(std::sync::OnceLock::new());
+        let woken = Arc::clone(&wake);
+        let own = Arc::clone(&own_process);
         let driver = tokio::spawn(background::named("PostgreSQL connection", async move {
             while let Some(Ok(message)) = std::future::poll_fn(|context| socket.poll_message(context)).await {
                 if matches!(message, AsyncMessage::Notification(sent) if own.get() != Some(&sent.process_id())) {

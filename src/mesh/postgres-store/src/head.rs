@@ -91,7 +91,8 @@ mod tests {
 
     #[test]
     fn a_lease_is_free_after_five_seconds_without_a_heartbeat() {
-        let (mut observer, start) = (LeaseObserver::default(), Instant::now());
+        let mut observer = LeaseObserver::default();
+        let start = Instant::now();
         for (second, holder, heartbeat, expected) in [
             (0, "kuma", Some(1), Lease::Kuma("kuma".to_owned())),
             (5, "kuma", Some(1), Lease::Free),

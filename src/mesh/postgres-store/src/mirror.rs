@@ -77,7 +77,9 @@ impl RowFaults {
 
 impl Mirror {
     pub(crate) fn load(head: &Head, rows: Vec<ResourceRow>) -> Result<Self, PostgresError> {
-        let (mut resources, mut faults, mut unknown) = (Vec::new(), RowFaults::default(), BTreeMap::<_, usize>::new());
+        let mut resources = Vec::new();
+        let mut faults = RowFaults::default();
+        let mut unknown = BTreeMap::<_, usize>::new();
         for row in rows {
             let Some(decoded) = row.decode() else {
                 *unknown.entry(row.kind).or_default() += 1;

@@ -126,7 +126,8 @@ impl ResourceRow {
             owner => (owner, None),
         };
         let status = status.as_ref().map(|status| status.json().to_owned());
-        let (created, modified) = (meta.creation_time, meta.modification_time);
+        let created = meta.creation_time;
+        let modified = meta.modification_time;
         Self {
             kind,
             mesh,
@@ -154,7 +155,8 @@ impl ResourceRow {
         // An update by Kuma changes the time, and leaves our column as it was.
         let exact = self.exact.as_ref().filter(|exact| to_microseconds(exact.modified) == self.modification_time);
         let owner = self.owner.as_ref().or_else(|| self.exact.as_ref()?.long_owner.as_ref());
-        let (codec, mut fault) = (key.kind.codec, None);
+        let codec = key.kind.codec;
+        let mut fault = None;
         let mut unreadable = |column: &str, text: &str, error: DecodeError| {
             fault = Some(format!("{column}: {error}"));
             Spec::unreadable(if object(text).is_ok() { text } else { UNREADABLE })

@@ -40,7 +40,9 @@ impl PostgresStore {
     /// # Errors
     /// [`PostgresError::Setup`] if waiting does not help.
     pub async fn open(settings: PostgresSettings, host: &str, adopt: AdoptionStep) -> Result<Self, PostgresError> {
-        let (shared, stop, tasks) = (Arc::new(Shared::new()), CancellationToken::new(), TaskTracker::new());
+        let shared = Arc::new(Shared::new());
+        let stop = CancellationToken::new();
+        let tasks = TaskTracker::new();
         let (requests, received) = mpsc::channel(QUEUE_LEN_MAX);
         let own = format!("{host}-{:08x}", uuid::Uuid::new_v4().as_fields().0);
         let worker = Worker { settings, shared: Arc::clone(&shared), own, adopt, stop: stop.clone() };
@@ -142,7 +144,8 @@ enum SizeError {
 /// The size of a transaction in bytes.
 fn checked_size(txn: &Txn) -> Result<usize, SizeError> {
     let labels_len = |labels: &Labels| labels.iter().map(|(label, value)| label.len() + value.len()).sum::<usize>();
-    let (spec_len, mut bytes) = (|spec: &Spec| spec.json().len(), 0);
+    let spec_len = |spec: &Spec| spec.json().len();
+    let mut bytes = 0;
     for op in &txn.ops {
         let key = op.key();
         bytes += key.mesh.len() + key.name.len();

@@ -136,7 +136,8 @@ impl Tables {
             .map(|batch| to_string(&RowChanges::from_batches(batch)))
             .collect::<Result<Vec<_>, _>>()?;
         let rows = RowChanges::from_batches(batches);
-        let (written, deleted) = (to_string(&rows.written)?, to_string(&rows.deleted)?);
+        let written = to_string(&rows.written)?;
+        let deleted = to_string(&rows.deleted)?;
         let before = first.revision.0.cast_signed() - 1;
         let outdated = list_outdated_entries(batches);
         let delete_entries = async {
@@ -169,7 +170,8 @@ impl Tables {
 
     /// The whole table, in a transaction that has read `head`.
     pub(crate) async fn mirror(&self, head: &Head) -> Result<Mirror, PostgresError> {
-        let (head, rows) = (head.clone(), row::select(&self.connection, "store_meta").await?);
+        let head = head.clone();
+        let rows = row::select(&self.connection, "store_meta").await?;
         let loaded = tokio::task::spawn_blocking(move || Mirror::load(&head, rows)).await;
         loaded.map_err(|error| PostgresError::Failed(error.to_string()))?
     }
@@ -187,7 +189,8 @@ impl Tables {
     /// Skips to an unused revision and empties the log, so that all replicas and their readers start from a snapshot.
     pub(crate) async fn reset(&self, head: &mut Head, known: u64) -> Result<(), PostgresError> {
         schema::check_extended(&self.connection).await?;
-        let (from, to) = (head.revision, head.unused_revision(known));
+        let from = head.revision;
+        let to = head.unused_revision(known);
         (head.skipped_from, head.skipped_to, head.revision) = (from, to, to);
         if head.written_by_others {
             // Waits for their open transactions.
@@ -231,7 +234,8 @@ impl Tables {
 
     /// Takes or renews the lease for the term of `head`.
     pub(crate) async fn hold_lease(&self, head: &Head, own: &str) -> Result<(), PostgresError> {
-        let (term, seconds) = (head.term.cast_signed(), LEASE_DURATION.as_secs_f64());
+        let term = head.term.cast_signed();
+        let seconds = LEASE_DURATION.as_secs_f64();
         match self.connection.query(&self.hold_lease, &[&own, &head.heartbeat, &term, &seconds]).await?.len() {
             0 => Err(PostgresError::Failed("Kuma has taken the leader lock".to_owned())),
             _ => Ok(()),

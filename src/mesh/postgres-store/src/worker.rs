@@ -128,7 +128,10 @@ async fn serve_group(
     first: Option<Request>,
     requests: &mut mpsc::Receiver<Request>,
 ) -> Result<(), PostgresError> {
-    let (mut writes, mut reads, mut bytes, mut next) = (Vec::new(), Vec::new(), 0, first);
+    let mut writes = Vec::new();
+    let mut reads = Vec::new();
+    let mut bytes = 0;
+    let mut next = first;
     while let Some(request) = next.take() {
         match request {
             Request::Read(reply) => reads.push(reply),

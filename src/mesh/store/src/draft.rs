@@ -44,7 +44,8 @@ impl DraftState {
     /// The resources whose labels, spec or status differ from the base, by key.
     pub fn changes(&self) -> Vec<Change> {
         let change = |key: &Key| {
-            let (before, after) = (self.base.get(key), self.state.get(key));
+            let before = self.base.get(key);
+            let after = self.state.get(key);
             let [old, new] = [before, after].map(|it| it.map(|it| (&it.meta.labels, &it.spec, &it.status)));
             (old != new).then(|| Change { key: key.clone(), before: before.cloned(), after: after.cloned() })
         };

@@ -15,7 +15,8 @@ pub struct Fingerprint(pub u64);
 impl Fingerprint {
     /// Adds a resource, or removes one that was added.
     pub(crate) fn toggle(&mut self, Resource { key, meta, .. }: &Resource) {
-        let (version, time) = (meta.version.to_le_bytes(), meta.modification_time.as_nanosecond().to_le_bytes());
+        let version = meta.version.to_le_bytes();
+        let time = meta.modification_time.as_nanosecond().to_le_bytes();
         let fields: [&[u8]; 5] = [key.kind.name.as_bytes(), key.mesh.as_bytes(), key.name.as_bytes(), &version, &time];
         self.0 ^= fields.iter().fold(0, |seed, field| xxh3_64_with_seed(field, seed));
     }

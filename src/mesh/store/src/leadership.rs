@@ -41,7 +41,8 @@ mod tests {
     #[tokio::test]
     async fn a_task_runs_once_in_each_term_that_this_process_leads() {
         let (sender, receiver) = watch::channel(Leadership { term: 0, leads: false });
-        let (started, running) = (RefCell::new(Vec::new()), RefCell::new(()));
+        let started = RefCell::new(Vec::new());
+        let running = RefCell::new(());
         let task = |now: Leadership| {
             started.borrow_mut().push(now.term);
             let guard = running.borrow_mut();

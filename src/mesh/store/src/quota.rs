@@ -108,7 +108,9 @@ impl Quota {
     /// The first limit that the write exceeds.
     pub fn check(&self, tenant: &Tenant, used: QuotaUsage, growth: QuotaUsage) -> Result<(), QuotaExceeded> {
         for (index, count) in COUNTS.into_iter().enumerate() {
-            let (limit, used, requested) = (self.0[index], used.0[index], growth.0[index]);
+            let limit = self.0[index];
+            let used = used.0[index];
+            let requested = growth.0[index];
             if limit > 0 && requested > 0 && used + requested > limit {
                 return Err(QuotaExceeded { tenant: tenant.clone(), count, used, requested, limit });
             }

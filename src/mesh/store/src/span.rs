@@ -9,7 +9,8 @@ pub fn in_commit_span(
     commit: impl Future<Output = Result<Committed, CommitError>>,
 ) -> impl Future<Output = Result<Committed, CommitError>> {
     let span = tracing::info_span!("commit", revision = field::Empty);
-    let (recorded, commit) = (span.clone(), Box::pin(commit));
+    let recorded = span.clone();
+    let commit = Box::pin(commit);
     async move {
         let result = commit.await;
         match &result {

@@ -425,7 +425,8 @@ mod tests {
             put(&owned).put_status(owned.clone(), spec.clone()),
             put(&other).delete(owner.clone()),
         ] {
-            let (mut rolled_back, revision) = (state.clone(), state.revision());
+            let mut rolled_back = state.clone();
+            let revision = state.revision();
             state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
             assert_eq!(state.fingerprint_at(revision), Some(rolled_back.fingerprint()));
             assert_eq!(rolled_back.fingerprint_at(state.revision()), None);

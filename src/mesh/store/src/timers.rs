@@ -69,7 +69,8 @@ impl ExpiredRecords {
     /// Takes all records that have expired by the system clock, each with its deletion. Returns the deletions of those that were
     /// expired and unchanged in all calls of the last 48 hours.
     pub fn confirm<T>(&mut self, state: &State, expired: Vec<(Key, T)>) -> Vec<T> {
-        let (keys, now): (BTreeSet<_>, _) = (expired.iter().map(|(key, _)| key).collect(), self.clock.now());
+        let keys: BTreeSet<_> = expired.iter().map(|(key, _)| key).collect();
+        let now = self.clock.now();
         self.timers.retain(|key| keys.contains(key));
         let confirmed = expired.into_iter().filter_map(|(key, deletion)| {
             let since = self.timers.observe(&key, state.get(&key)?.meta.modification_time, now);
@@ -89,7 +90,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_record_is_deleted_when_it_stays_expired_and_unchanged() {
         let key = |name| Key::global(model::registry::CONFIG, name);
-        let (mut state, mut records) = (State::new(), ExpiredRecords::default());
+        let mut state = State::new();
+        let mut records = ExpiredRecords::default();
         let all = &["old", "renewed", "corrected"][..];
         for (day, written, expired, deleted) in [
             (0, all, all, &[][..]),

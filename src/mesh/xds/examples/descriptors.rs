@@ -74,7 +74,8 @@ fn write(name: &str, files: &mut Files<'_>, output: &mut Vec<u8>) {
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<_> = std::env::args_os().skip(1).collect();
     let [types, envoy, to] = &arguments[..] else { return Err("usage: descriptors TYPES ENVOY TO".into()) };
-    let (types, envoy) = (std::fs::read(types)?, std::fs::read(envoy)?);
+    let types = std::fs::read(types)?;
+    let envoy = std::fs::read(envoy)?;
     let is_in = |prefixes: &[&str], name: &str| prefixes.iter().any(|prefix| name.starts_with(prefix));
     let mut files: Files<'_> = fields(&types).filter_map(|(.., file)| named(file)).collect();
     let compiled = compiled_into(&envoy);

@@ -118,7 +118,8 @@ fn check_inside(value: &Value, path: &dyn Fn() -> String, depth: usize) -> Resul
 }
 
 fn check_packed(message: &DynamicMessage, path: &dyn Fn() -> String) -> Result<(), BrokenConstraint> {
-    let (url, value) = (message.get_field_by_name("type_url"), message.get_field_by_name("value"));
+    let url = message.get_field_by_name("type_url");
+    let value = message.get_field_by_name("value");
     let (Some(url), Some(value)) = (url.as_deref().and_then(Value::as_str), value.as_deref().and_then(Value::as_bytes))
     else {
         return Ok(());

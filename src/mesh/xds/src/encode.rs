@@ -53,14 +53,16 @@ impl OwnFields {
 
     /// The resource with these fields, which it must not have yet.
     pub(crate) fn complete(&self, shared: &EncodedResource) -> EncodedResource {
-        let (hash, body) = (self.hash.with_content(shared.hash), shared.body.with_fields(self.bytes.clone()));
+        let hash = self.hash.with_content(shared.hash);
+        let body = shared.body.with_fields(self.bytes.clone());
         EncodedResource { ty: shared.ty, name: Arc::clone(&shared.name), hash, body }
     }
 }
 
 /// Splits an encoded message into the top-level fields with the wanted numbers, and the others.
 pub(crate) fn partition_fields(message: &[u8], is_wanted: impl Fn(u32) -> bool) -> (Vec<u8>, Vec<u8>) {
-    let (mut wanted, mut others) = (Vec::new(), Vec::new());
+    let mut wanted = Vec::new();
+    let mut others = Vec::new();
     for field in canonical::fields(message) {
         let side = if is_wanted(field.number) { &mut wanted } else { &mut others };
         side.extend_from_slice(&message[field.start..field.end]);

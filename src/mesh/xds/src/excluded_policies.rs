@@ -146,7 +146,8 @@ impl ExcludedPolicies {
     /// The exclusions for a new stream of the proxy. It may be another process, in which the policies work.
     #[must_use]
     pub fn on_new_stream(&self) -> Self {
-        let (refusals, excluded) = (self.refusals.clone(), self.excluded.clone());
+        let refusals = self.refusals.clone();
+        let excluded = self.excluded.clone();
         let rejected_patches = self.rejected_patches.clone();
         Self { refusals, excluded, rejected_patches, searched_for: self.searched_for, may_try: true, ..Self::default() }
     }

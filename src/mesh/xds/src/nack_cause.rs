@@ -346,7 +346,8 @@ mod tests {
         let mut world = World::new(&[dataplane(web, "10.0.0.1"), identity(), trust("ca"), patch, log, permission]);
         world.config(web);
         let [deny, deleted] = ["deny", "deleted"].map(|name| key(registry::MESH_TRAFFIC_PERMISSION, name));
-        let (patch, log) = (key(registry::MESH_PROXY_PATCH, "oops"), key(registry::MESH_ACCESS_LOG, "log"));
+        let patch = key(registry::MESH_PROXY_PATCH, "oops");
+        let log = key(registry::MESH_ACCESS_LOG, "log");
         let older = |view: &MeshView, found: &Key, former: &[Key]| {
             older_cause(view, world.inputs(web), inbound, from_ref(found), &former.iter().cloned().collect())
         };

@@ -211,7 +211,8 @@ impl<'a> ProxyResource<'a> {
     /// A listener with the same name and address that closes each connection.
     fn closed_listener(self) -> Arc<EncodedResource> {
         let body = encode::without_filters(&self.bytes());
-        let (ty, name) = (self.resource.ty, Arc::clone(&self.resource.name));
+        let ty = self.resource.ty;
+        let name = Arc::clone(&self.resource.name);
         Arc::new(EncodedResource { ty, name, hash: encode::hash(ty, &body), body: body.into() })
     }
 }

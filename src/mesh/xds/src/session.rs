@@ -369,7 +369,9 @@ impl Session {
 
     /// What can be sent of a type before the last removals, if a response may have `len_max` clusters or listeners.
     fn next_part(&mut self, ty: ResourceType, offer: &Offer, len_max: usize) -> Option<Part> {
-        let (hurries, state, config) = (self.hurries.contains(&true), self.type_state(ty), offer.resources(ty));
+        let hurries = self.hurries.contains(&true);
+        let state = self.type_state(ty);
+        let config = offer.resources(ty);
         let part = if state.tells_missing() || ty == Listener { Part::All } else { Part::Additions };
         let is_due = state.has_additions(config) || (part == Part::All && state.has_removals(config));
         if !is_due || !state.in_flight().has_room() || state.waits_for_batch(config) {

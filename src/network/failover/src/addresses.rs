@@ -97,7 +97,8 @@ impl AddressList {
         let lookup = |url| tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host(host_and_port(url)));
         let lookups: Vec<_> = self.urls.iter().map(lookup).collect();
         let results = join_all(lookups).await;
-        let (mut targets, mut failures) = (Vec::new(), Unreachable::default());
+        let mut targets = Vec::new();
+        let mut failures = Unreachable::default();
         for (url, result) in self.urls.iter().zip(results) {
             match result {
                 Ok(Ok(sockets)) => targets.extend(sockets.map(|socket| Target { url: url.clone(), socket })),

@@ -221,7 +221,8 @@ mod tests {
     async fn a_write_avoids_replicas_that_hang_or_have_no_quorum() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let hangs = format!("http://{}", listener.local_addr().unwrap());
-        let (alone, healthy) = (serve(9, NO_QUORUM_HEADER).await, serve(9, "ok").await);
+        let alone = serve(9, NO_QUORUM_HEADER).await;
+        let healthy = serve(9, "ok").await;
         assert_eq!(send(Method::PUT, &[&hangs, &alone, &healthy]).await, Ok(format!("{healthy}a?b")));
     }
 

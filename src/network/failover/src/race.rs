@@ -37,8 +37,10 @@ pub(crate) async fn race<T, F: Future<Output = Result<Reached<T>, ConnectFailure
     connect: impl Fn(Target) -> F,
     is_connected: impl Fn(SocketAddr) -> C,
 ) -> Result<T, Unreachable> {
-    let (mut waiting, mut running) = (targets.into_iter(), FuturesUnordered::new());
-    let (mut degraded, mut deadline) = (None, Instant::now());
+    let mut waiting = targets.into_iter();
+    let mut running = FuturesUnordered::new();
+    let mut degraded = None;
+    let mut deadline = Instant::now();
     loop {
         let next = waiting.next();
         let newest = next.as_ref().map(|target| target.socket);
@@ -93,7 +95,8 @@ mod tests {
                 }
             };
             let is_connected = |socket: SocketAddr| std::future::ready(replicas[usize::from(socket.port())] == "busy");
-            let (targets, start) = ((0..).take(replicas.len()).map(target).collect(), Instant::now());
+            let targets = (0..).take(replicas.len()).map(target).collect();
+            let start = Instant::now();
             let winner = race(targets, Unreachable::default(), connect, is_connected).await.ok();
             assert_eq!((winner, start.elapsed().as_millis()), (expected, after_ms), "{replicas:?}");
         }

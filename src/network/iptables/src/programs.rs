@@ -100,7 +100,8 @@ pub fn find(given: &Value) -> Result<ProgramsOfFamilies, ProgramsError> {
     let found = [Mode::Nft, Mode::Legacy].map(|mode| detect(Family::V4, mode));
     let v4 = match found {
         [Some(nft), Some(legacy)] => {
-            let (in_nft, in_legacy) = (nft.rules().unwrap_or_default(), legacy.rules().unwrap_or_default());
+            let in_nft = nft.rules().unwrap_or_default();
+            let in_legacy = legacy.rules().unwrap_or_default();
             let docker = |rules: &str| rules.contains(":DOCKER_OUTPUT");
             let is_legacy = match (has_rules(&in_nft), has_rules(&in_legacy)) {
                 (true, true) => docker(&in_legacy) && !docker(&in_nft),
@@ -123,7 +124,9 @@ fn has_rules(saved: &str) -> bool {
 /// The configured programs of an address family, if all of them are configured.
 fn named(given: &Value, family: Family) -> Option<Programs> {
     let path = |suffix: &str| given.get(format!("{}{suffix}", prefix(family)))?.as_str().map(PathBuf::from);
-    let (program, save, restore) = (path("")?, path("-save")?, path("-restore")?);
+    let program = path("")?;
+    let save = path("-save")?;
+    let restore = path("-restore")?;
     Some(Programs { family, mode: mode_of(&program).unwrap_or(Mode::Legacy), save, restore })
 }
 

@@ -49,7 +49,8 @@ fn has_rule(family: Family) -> Result<bool, ProgramsError> {
 }
 
 fn ip(family: Family, arguments: &str) -> Result<Vec<u8>, ProgramsError> {
-    let (program, family) = (find_ip()?, if family == Family::V4 { "-4" } else { "-6" });
+    let program = find_ip()?;
+    let family = if family == Family::V4 { "-4" } else { "-6" };
     let output = Command::new(&program).arg(family).args(arguments.split(' ')).output().map_err(not_run(&program))?;
     succeeded(&program, &output)?;
     Ok(output.stdout)

@@ -159,7 +159,9 @@ impl Maker<'_> {
         if !self.redirects_dns() || dns.skip_conntrack_zone_split || in_docker {
             return Vec::new();
         }
-        let (mut lines, uid, port) = (Vec::new(), &self.machine.uid, dns.port);
+        let mut lines = Vec::new();
+        let uid = &self.machine.uid;
+        let port = dns.port;
         let servers: Vec<_> =
             if dns.capture_all { vec![None] } else { self.machine.dns_servers.iter().map(Some).collect() };
         let match_server =
@@ -222,7 +224,8 @@ impl Maker<'_> {
             self.keep_loopback_closed(|rule, comment| chain.insert(rule, comment));
         }
         for network in &networks {
-            let (interface, cidr) = (&network.interface, &network.cidr);
+            let interface = &network.interface;
+            let cidr = &network.cidr;
             if redirect.dns.enabled {
                 let port = redirect.dns.port;
                 chain.insert(
@@ -284,7 +287,9 @@ impl Maker<'_> {
     fn outbound_exclusions(&self) -> Result<Vec<String>, BadExclusion> {
         let outbound = &self.config.redirect.outbound;
         let of_users = uid_exclusions(outbound)?.into_iter().map(|excluded| {
-            let (protocol, ports, uids) = (excluded.protocol, &excluded.ports, &excluded.uids);
+            let protocol = excluded.protocol;
+            let ports = &excluded.ports;
+            let uids = &excluded.uids;
             format!("-m multiport -p {protocol} --dport {ports} -m owner --uid-owner {uids} -j RETURN")
         });
         let of_addresses = excluded_ips(outbound, self.family)?.into_iter().map(|ip| format!("-d {ip} -j RETURN"));
@@ -292,7 +297,8 @@ impl Maker<'_> {
     }
 
     fn output_dns(&self, chain: &mut Chain<'_>) {
-        let (dns, uid) = (&self.config.redirect.dns, &self.machine.uid);
+        let dns = &self.config.redirect.dns;
+        let uid = &self.machine.uid;
         let end = if self.machine.has_docker_output { "DOCKER_OUTPUT" } else { "RETURN" };
         chain.insert(
             &format!("-p udp --dport {DNS_PORT} -m owner --uid-owner {uid} -j {end}"),
@@ -348,8 +354,10 @@ impl Maker<'_> {
             return;
         }
         exclude_ports(chain, outbound, "outbound");
-        let (uid, lo) = (&self.machine.uid, &self.machine.loopback);
-        let (own, localhost) = (self.passthrough(), self.localhost());
+        let uid = &self.machine.uid;
+        let lo = &self.machine.loopback;
+        let own = self.passthrough();
+        let localhost = self.localhost();
         chain.append(
             &format!("-s {own} -o {lo} -j RETURN"),
             &format!("prevent traffic loops by ensuring traffic from the sidecar proxy (using {own}) to loopback interface is not redirected again"),

@@ -71,7 +71,8 @@ impl HttpMetrics {
 
     /// Measures one request. `method` is from [`method_label`].
     pub async fn measure(self, method: &'static str, answer: impl Future<Output = Response>) -> Response {
-        let (started, _inflight) = (Instant::now(), GaugeGuard::new(metrics::gauge!(self.inflight)));
+        let started = Instant::now();
+        let _inflight = GaugeGuard::new(metrics::gauge!(self.inflight));
         let response = answer.await;
         let handler = response.extensions().get::<RouteTemplate>().map(|route| route.0.to_string()).unwrap_or_default();
         let labels =
@@ -87,7 +88,8 @@ impl HttpMetrics {
     /// in that span.
     pub fn measure_all(self, router: Router) -> Router {
         router.layer(from_fn(move |request: Request, next: Next| {
-            let (method, route) = (method_label(request.method()), RouteTemplate(matched_path(&request).into()));
+            let method = method_label(request.method());
+            let route = RouteTemplate(matched_path(&request).into());
             let span = tracing::info_span!("http", method, route = &*route.0, mesh = Empty, dataplane = Empty);
             let answer = async move {
                 let mut response = next.run(request).await;

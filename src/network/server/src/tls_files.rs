@@ -188,7 +188,9 @@ mod tests {
                 fs::File::options().write(true).open(path).unwrap().set_modified(changed).unwrap();
             }
         };
-        let (first, second, third) = (pair(), pair(), pair());
+        let first = pair();
+        let second = pair();
+        let third = pair();
         write(&first, &first.key_pem);
         let served = ServedCertificate::load(files.clone()).unwrap();
         let stop = CancellationToken::new();
@@ -208,7 +210,8 @@ mod tests {
     fn what_is_wrong_with_a_file_is_told() {
         let dir = tempfile::tempdir().unwrap();
         let files = TlsFiles { certificate: dir.path().join("crt"), key: dir.path().join("key") };
-        let (one, other) = (pair(), pair());
+        let one = pair();
+        let other = pair();
         for (certificate, key, expected) in [
             (None, None, "could not read certificate"),
             (Some(""), None, "contains no certificate"),

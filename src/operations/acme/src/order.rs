@@ -131,7 +131,8 @@ impl Orders<'_> {
 
 /// The responses by token, for the hostnames that the CA has not verified recently.
 async fn collect_challenges(order: &mut Order) -> Result<BTreeMap<String, String>, OrderError> {
-    let (mut all, mut responses) = (order.authorizations(), BTreeMap::new());
+    let mut all = order.authorizations();
+    let mut responses = BTreeMap::new();
     while let Some(mut authorization) = all.next().await.transpose()? {
         if authorization.status == AuthorizationStatus::Pending {
             let challenge = authorization.challenge(ChallengeType::Http01).filter(|it| it.token.len() < TOKEN_LEN_MAX);
@@ -153,7 +154,8 @@ async fn verify(order: &mut Order) -> Result<(), OrderError> {
     if order.poll_ready(&POLLING).await? == OrderStatus::Ready {
         return Ok(());
     }
-    let (mut all, mut problem) = (order.authorizations(), None);
+    let mut all = order.authorizations();
+    let mut problem = None;
     while let Some(mut authorization) = all.next().await.transpose()? {
         problem = problem.or(authorization.refresh().await?.challenges.iter().find_map(|it| it.error.clone()));
     }

@@ -67,7 +67,8 @@ pub async fn run(status: &StatusService, term: u64) {
 
 /// Returns the time until it must be called again.
 async fn renew_if_due(orders: &Orders<'_>, wanted: &WantedCertificate<'_>, failures: &mut Failures) -> Duration {
-    let (store, secret) = (&orders.status.store, &*wanted.secret.name);
+    let store = &orders.status.store;
+    let secret = &*wanted.secret.name;
     if let Ok(left) = wanted.find_due_time(&store.snapshot()).duration_since(Timestamp::now()).try_into() {
         failures.remove(secret);
         return left;
@@ -84,7 +85,8 @@ async fn renew_if_due(orders: &Orders<'_>, wanted: &WantedCertificate<'_>, failu
             tracing::info!(secret = %wanted.secret, hostnames = ?wanted.hostnames, "obtained a certificate by ACME")
         }
         Err(error) => {
-            let (message, minutes) = (error.describe(), RETRY_MINUTES[count.min(RETRY_MINUTES.len() - 1)]);
+            let message = error.describe();
+            let minutes = RETRY_MINUTES[count.min(RETRY_MINUTES.len() - 1)];
             tracing::warn!(secret = %wanted.secret, error = message, minutes, "could not obtain a certificate by ACME, will retry");
             let retry_at = Instant::now() + Duration::from_mins(minutes);
             failures.insert(

@@ -31,7 +31,8 @@ impl HttpClient for AcmeTransport {
         &self,
         request: http::Request<BodyWrapper<Bytes>>,
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
-        let (client, (head, body)) = (self.0.clone(), request.into_parts());
+        let client = self.0.clone();
+        let (head, body) = request.into_parts();
         Box::pin(async move {
             let Ok(body) = body.collect().await;
             let request = client.request(head.method, head.uri.to_string()).headers(head.headers).body(body.to_bytes());

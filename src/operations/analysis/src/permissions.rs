@@ -279,7 +279,8 @@ fn list_authorizers(
     rules: &InboundRules,
 ) -> Vec<(PolicyField, bool)> {
     let checks = view.list_authorization_checks(entry, port, rules).into_iter().map(|check| {
-        let (rule, failure) = (&rules.rules[check.rule], view.find_authorization_failure(entry, &check));
+        let rule = &rules.rules[check.rule];
+        let failure = view.find_authorization_failure(entry, &check);
         (Cause::Field(rule, "").locate(), failure.is_some_and(|why| !why.lets_requests_pass(rule)))
     });
     checks.collect()

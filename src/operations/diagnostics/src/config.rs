@@ -53,7 +53,8 @@ impl Inspector {
         state.get(key).ok_or(ProxyConfigError::UnknownDataplane)?;
         let view = self.dataplane_view(state, key);
         view.dataplane(&key.name).ok_or(ProxyConfigError::UnreadableDataplane)?;
-        let (metadata, secrets) = (read_metadata(state, key)?, view.redactor());
+        let metadata = read_metadata(state, key)?;
+        let secrets = view.redactor();
         let generate =
             |shadow| inspect::config(&view, &key.name, &metadata, shadow).ok_or(ProxyConfigError::UnknownDataplane);
         let shown = generate(if options.shadow { Shadow::Included } else { Shadow::Excluded })?;

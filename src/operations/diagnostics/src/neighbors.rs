@@ -59,7 +59,8 @@ impl Inspector {
         let question = ParticipantsQuestion { service: service.to_string(), participants: () };
         let Gathered { answers, unreachable: mut unknown } =
             self.status.ask_zones(self.status.zone_names(state), &question).await;
-        let (zones, mut all) = (answers.keys().cloned().collect(), Participants::default());
+        let zones = answers.keys().cloned().collect();
+        let mut all = Participants::default();
         answers.into_iter().for_each(|(zone, participants)| all.append(&zone, participants));
         let question = DecisionsQuestion { service: question.service, participants: all };
         let Gathered { answers, unreachable } = self.status.ask_zones(zones, &question).await;

@@ -18,7 +18,8 @@ impl Inspector {
     /// The certificates of a sample of proxies that are valid by the clock of this replica, but not by their own.
     pub(crate) async fn check_proxy_clocks(&self) -> Vec<Fault> {
         let Some(admin) = &self.envoy_admin else { return Vec::new() };
-        let (state, now) = (&self.status.store.snapshot(), Timestamp::now());
+        let state = &self.status.store.snapshot();
+        let now = Timestamp::now();
         let certificates = state.list_kind(DATAPLANE_INSIGHT).filter_map(|insight| read_workload_certificate(insight));
         let mut sample: Vec<_> = certificates.filter(|certificate| !is_invalid_at(certificate, now)).collect();
         sample.sort_by_key(|certificate| certificate.not_before);

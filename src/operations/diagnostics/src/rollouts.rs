@@ -139,9 +139,10 @@ impl Inspector {
     }
 
     fn preview_policies(&self, question: CandidatesQuestion) -> Result<RolloutPreview, StageError> {
-        let (CandidatesQuestion { mesh, policies, copies }, state) = (question, self.status.store.snapshot());
-        let (view, namespace) =
-            (self.mesh_view(&state, &mesh), self.status.store.namespace_of_copies().filter(|_| copies));
+        let CandidatesQuestion { mesh, policies, copies } = question;
+        let state = self.status.store.snapshot();
+        let view = self.mesh_view(&state, &mesh);
+        let namespace = self.status.store.namespace_of_copies().filter(|_| copies);
         let changes = list_changes(&mesh, policies.iter().map(|(new, staged)| (new, staged)), namespace, |key| {
             view.resource(key)
         })?;
@@ -165,7 +166,8 @@ impl Inspector {
             (Some(members), Some(staged)) if *staged.members == *members => Some(staged.clone()),
             (Some(_), _) => return Err(StageError::NotReceived),
         };
-        let (members, thresholds) = (members.unwrap_or_default(), self.traffic_thresholds);
+        let members = members.unwrap_or_default();
+        let thresholds = self.traffic_thresholds;
         let compared = (Arc::clone(&view), staged.clone());
         let reach = run_blocking(move || compared.1.map(|it| list_reach([&compared.0, &it.view], &it.changes)))
             .await

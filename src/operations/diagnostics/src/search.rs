@@ -30,7 +30,8 @@ impl Inspector {
     /// The hits among the resources of this control plane. `name_of` gives the name by which the user knows a resource, or
     /// `None` to leave it out.
     pub fn search(&self, text: &str, name_of: &dyn Fn(&Resource) -> Option<String>) -> Vec<SearchHit> {
-        let (terms, state) = (SearchTerms::parse(text), self.status.store.snapshot());
+        let terms = SearchTerms::parse(text);
+        let state = self.status.store.snapshot();
         let kinds =
             registry::KINDS.iter().filter(|kind| !kind.path.is_empty() && !kind.short.is_empty() && !kind.admin_only);
         let hits =
@@ -54,7 +55,8 @@ impl Inspector {
 
 /// Keeps each hit once, and `max` hits of each term. Returns whether there were more.
 pub fn keep_best(hits: &mut Vec<SearchHit>, max: usize) -> bool {
-    let (mut seen, mut counts) = (BTreeSet::new(), BTreeMap::<String, usize>::new());
+    let mut seen = BTreeSet::new();
+    let mut counts = BTreeMap::<String, usize>::new();
     hits.sort_by_key(|hit| hit.rank);
     hits.retain(|hit| {
         let count = counts.entry(hit.term.clone()).or_default();

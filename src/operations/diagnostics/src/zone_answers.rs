@@ -35,7 +35,8 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Each question with its handler.
 fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatcher<'a> {
-    let (status, state) = (&*zone.status, || zone.status.store.snapshot());
+    let status = &*zone.status;
+    let state = || zone.status.store.snapshot();
     dispatcher
         .on(|_: ZoneFaultsQuestion| status.report_faults_to_global(None))
         .on(|FilteredZoneFaultsQuestion(filter)| status.report_faults_to_global(Some(filter)))
@@ -74,13 +75,15 @@ fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatch
 }
 
 async fn read_admin_page(zone: &Inspector, question: AdminPageQuestion) -> Result<String, AdminPageError> {
-    let (state, key) = (zone.status.store.snapshot(), Key::new(DATAPLANE, &question.mesh, &question.dataplane));
+    let state = zone.status.store.snapshot();
+    let key = Key::new(DATAPLANE, &question.mesh, &question.dataplane);
     zone.read_admin_page(&state, &key, question.request).await.map(status::to_text)
 }
 
 fn generate_config(zone: &Inspector, question: ProxyConfigQuestion) -> Result<String, ProxyConfigError> {
     let ProxyConfigQuestion { mesh, dataplane, shadow, diff } = question;
-    let (state, key) = (zone.status.store.snapshot(), Key::new(DATAPLANE, &mesh, &dataplane));
+    let state = zone.status.store.snapshot();
+    let key = Key::new(DATAPLANE, &mesh, &dataplane);
     let config = zone.generate_config(&state, &key, ConfigOptions { shadow, diff });
     if let Err(error @ (ProxyConfigError::Failed(_) | ProxyConfigError::UnreadableDataplane)) = &config {
         tracing::error!(?error, dataplane = %key, "could not generate a configuration for the global control plane");
@@ -103,7 +106,8 @@ impl ZoneAnswers for ZoneResponder {
     }
 
     fn facts(&self) -> ZoneFacts {
-        let (status, count) = (&self.0.status, |count: usize| u32::try_from(count).unwrap_or(u32::MAX));
+        let status = &self.0.status;
+        let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let replicas = status.peers.as_ref().map_or(1, |peers| peers.members().len().max(1));
         let state = status.store.snapshot();
         let insights = state.list_kind(DATAPLANE_INSIGHT).filter_map(|insight| insight.spec::<DataplaneInsight>());

@@ -53,7 +53,8 @@ impl HistoryFilter {
 
     /// If it names a copy from a zone: that zone, and the name there.
     pub fn find_original(&self, state: &State) -> Option<(String, String)> {
-        let (kind, name) = (registry::by_name(self.kind.as_ref()?)?, self.name.as_ref()?);
+        let kind = registry::by_name(self.kind.as_ref()?)?;
+        let name = self.name.as_ref()?;
         let meshes = state.first_in_each_mesh(kind).map(|first| &*first.mesh);
         let mut meshes = meshes.filter(|mesh| self.mesh.as_ref().is_none_or(|wanted| wanted == mesh));
         let copy = meshes.find_map(|mesh| state.get(&model::Key::new(kind, mesh, name)))?;

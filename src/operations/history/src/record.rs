@@ -159,7 +159,8 @@ impl RecordCache {
     }
 
     fn read_record<'a>(&mut self, config: &'a Arc<Resource>) -> Option<StoredRecord<'a>> {
-        let (key, (line, versions)) = (&config.key, config.spec::<Config>()?.config.split_once('\n')?);
+        let key = &config.key;
+        let (line, versions) = config.spec::<Config>()?.config.split_once('\n')?;
         if let Some((_, entry)) = self.entries.get(key) {
             return Some(StoredRecord { key, entry: Arc::clone(entry), versions });
         }

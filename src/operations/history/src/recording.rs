@@ -93,7 +93,8 @@ pub fn predict_changes(store: &dyn Store, txn: &Txn) -> Vec<Change> {
 impl HistoryRecord {
     /// Stores the record of a write that is committed. If the replicas share no revisions, it takes the next free number.
     pub async fn store_after(mut self, store: &dyn Store, write: Revision) {
-        let (is_numbered, mut attempts) = (store.epoch().is_some(), 1..ATTEMPTS_MAX);
+        let is_numbered = store.epoch().is_some();
+        let mut attempts = 1..ATTEMPTS_MAX;
         let next = || if is_numbered { last_number(&store.snapshot()).saturating_add(1) } else { write.0 };
         self.entry.revision = next();
         let error = loop {

@@ -62,7 +62,8 @@ pub(crate) fn find_surplus(
 ) -> BTreeSet<Key> {
     let mut records = cache.read(state);
     let needed = BTreeSet::from_iter(records.iter().filter(|it| has_created_open_rollout(state, it)).map(|it| it.key));
-    let (newest, over_budget) = (records.first().map(|record| record.key), find_over_budget(&records));
+    let newest = records.first().map(|record| record.key);
+    let over_budget = find_over_budget(&records);
     let expired = take_expired(&mut records, now).iter().map(|it| (it.key.clone(), it.key.clone())).collect();
     let surplus = over_budget.into_iter().chain(waiting.confirm(state, expired));
     surplus.filter(|key| Some(key) != newest && !needed.contains(key)).collect()
@@ -76,8 +77,10 @@ fn has_created_open_rollout(state: &State, record: &StoredRecord<'_>) -> bool {
 }
 
 fn find_over_budget(records: &[StoredRecord<'_>]) -> Vec<Key> {
-    let (mut configuration, mut workloads) = (CONFIGURATION_BUDGET, WORKLOAD_BUDGET);
-    let (mut counts, mut surplus) = (BTreeMap::<_, usize>::new(), Vec::new());
+    let mut configuration = CONFIGURATION_BUDGET;
+    let mut workloads = WORKLOAD_BUDGET;
+    let mut counts = BTreeMap::<_, usize>::new();
+    let mut surplus = Vec::new();
     for record in records {
         let resource = &record.entry.resource;
         let count = counts.entry(resource).or_default();
@@ -93,7 +96,8 @@ fn find_over_budget(records: &[StoredRecord<'_>]) -> Vec<Key> {
 
 /// Deletes the records beyond the bounds. Run it on the leader. It returns when the store stops.
 pub async fn prune(store: &dyn Store) {
-    let (mut cache, mut expired) = (RecordCache::default(), ExpiredRecords::default());
+    let mut cache = RecordCache::default();
+    let mut expired = ExpiredRecords::default();
     loop {
         let (revision, surplus) = {
             let state = store.snapshot();

@@ -52,7 +52,8 @@ async fn the_oldest_records_go_first_and_churn_replaces_only_its_own() {
 
 #[test]
 fn a_record_with_a_wrong_time_expires_with_its_neighbors_at_the_earliest() {
-    let (mut state, now) = (State::new(), Timestamp::now());
+    let mut state = State::new();
+    let now = Timestamp::now();
     (0..5).for_each(|n| record(&mut state, resource(MESH_TIMEOUT, &n.to_string(), "")));
     let mut records = RecordCache::default().read(&state);
     for (record, age_days) in records.iter_mut().zip([1, 1000, 2, 100, -1000]) {
@@ -63,7 +64,8 @@ fn a_record_with_a_wrong_time_expires_with_its_neighbors_at_the_earliest() {
 
 #[test]
 fn an_entry_is_parsed_again_only_if_its_record_was_replaced() {
-    let (mut state, mut cache) = (State::new(), RecordCache::default());
+    let mut state = State::new();
+    let mut cache = RecordCache::default();
     record(&mut state, resource(MESH_TIMEOUT, "first", ""));
     let (key, first) = cache.read(&state).pop().map(|it| (it.key.clone(), it.entry)).unwrap();
     record(&mut state, resource(MESH_TIMEOUT, "second", ""));

@@ -129,7 +129,8 @@ pub(crate) fn compute_log_ratio(first: MeasuredCalls, second: MeasuredCalls) -> 
 /// Whether a port has clearly less than half of its earlier share of the calls that a workload makes.
 fn has_abandoned_backend(group: &[CallRow<'_>]) -> bool {
     let sent = || group.iter().filter(|row| row.viewpoint == CallViewpoint::Sent).map(|row| row.calls);
-    let (all_staged, all_before) = (sent().map(|it| it.staged.calls()).sum(), sent().map(|it| it.before.calls()).sum());
+    let all_staged = sent().map(|it| it.staged.calls()).sum();
+    let all_before = sent().map(|it| it.before.calls()).sum();
     sent().any(|calls| {
         let staged = MeasuredCalls { bad: calls.staged.calls(), all: all_staged };
         let before = MeasuredCalls { bad: calls.before.calls(), all: all_before };

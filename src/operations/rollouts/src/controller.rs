@@ -25,7 +25,8 @@ pub async fn run(store: &dyn Store, term: u64, site: &Site, history: &HistoryRea
     let kinds = Vec::from_iter(KINDS.iter().copied().filter(|kind| kind.is_policy || *kind == MESH_ROLLOUT));
     let mut starts = own_stage::StageStarts::new();
     loop {
-        let (state, started) = (store.snapshot(), Instant::now());
+        let state = store.snapshot();
+        let started = Instant::now();
         let mut changes = store.watch(Some(state.revision()), KindFilter::Only(kinds.clone()));
         let home = RolloutHome { state: &state, site, system_namespace: store.namespace_of_copies() };
         let round = Round { store, term, home, history, zones };

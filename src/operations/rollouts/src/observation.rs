@@ -119,7 +119,8 @@ pub struct StageFacts<'a> {
 impl StageFacts<'_> {
     /// Finds the problems of the stage, and counts the calls that speak for it.
     pub fn observe(mut self) -> StageObservation {
-        let (problems, served) = (std::mem::take(&mut self.rejections), std::mem::take(&mut self.served));
+        let problems = std::mem::take(&mut self.rejections);
+        let served = std::mem::take(&mut self.served);
         let mut observation = StageObservation { problems, served, ..StageObservation::default() };
         let rejected = observation.problems.len();
         self.observe_streams(&mut observation);
@@ -138,7 +139,8 @@ impl StageFacts<'_> {
         let is_connected = |name: &str| self.answered.contains_key(name) || (self.is_online)(name);
         let mut pending =
             BTreeSet::from_iter(self.query.proxies.keys().filter(|it| !is_running(it) && is_connected(it)));
-        let (mut crashed, mut crashed_others) = (Vec::new(), 0);
+        let mut crashed = Vec::new();
+        let mut crashed_others = 0;
         for (name, ProxyActivity { has_started, end, .. }) in &self.traffic.proxies {
             let Some((age_s, false)) = end.filter(|(age_s, _)| *age_s <= self.query.stage_age_s) else { continue };
             let is_back = is_connected(name);

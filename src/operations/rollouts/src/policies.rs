@@ -107,7 +107,9 @@ impl<'a> RolloutHome<'a> {
     /// # Errors
     /// If one of them cannot be written here, or a stage names an unknown zone.
     pub fn resolve(self, mesh: &str, spec: &MeshRollout) -> Result<(Vec<StagedPolicy>, Vec<Change>), Violations> {
-        let (mut violations, mut keys, mut policies) = (self.check_zones(spec), BTreeSet::new(), Vec::new());
+        let mut violations = self.check_zones(spec);
+        let mut keys = BTreeSet::new();
+        let mut policies = Vec::new();
         for (index, policy) in spec.policies.iter().enumerate() {
             let mut own = Violations::new();
             match policy.key(mesh, self.system_namespace) {
@@ -217,7 +219,8 @@ impl<'a> RolloutHome<'a> {
 /// The write after the last stage. It fails if one of the policies has changed since `state`.
 pub fn build_write(state: &State, changes: &[Change]) -> Txn {
     changes.iter().filter(|change| change.alters_content()).fold(Txn::new(), |txn, Change { key, after, .. }| {
-        let (txn, mesh) = (txn.require_as_in(state, key.clone()), Key::global(MESH, &key.mesh));
+        let txn = txn.require_as_in(state, key.clone());
+        let mesh = Key::global(MESH, &key.mesh);
         match after {
             Some(after) => txn.put_owned(key.clone(), after.meta.labels.clone(), after.spec.clone(), mesh),
             None => txn.delete(key.clone()),

@@ -209,7 +209,8 @@ impl Progress<'_> {
 
     /// Judges the newest stage.
     pub(crate) fn judge(&mut self, zones: &ZoneResults<StageObservation>) -> Step {
-        let (all, silent) = (merge(zones, &self.status), self.name_silent(zones));
+        let all = merge(zones, &self.status);
+        let silent = self.name_silent(zones);
         self.record_calls(&all, silent.is_none());
         if !all.problems.is_empty() {
             return self.revert_stage(all.problems);
@@ -260,7 +261,8 @@ impl Progress<'_> {
 
     /// `observed_s` is `None` if the proxies have only now accepted the change, so that the calls may be from before.
     fn judge_calls(&mut self, all: &StageObservation, observed_s: Option<u32>, waiting: RolloutPhase) -> Step {
-        let (strategy, number) = (&self.spec.strategy, self.status.stages.len());
+        let strategy = &self.spec.strategy;
+        let number = self.status.stages.len();
         let has_effect = !self.status.members.is_empty() || self.name_untested().is_some();
         let Some(observed_s) = observed_s.filter(|seconds| *seconds >= self.find_pause_s() || !has_effect) else {
             return self.set(RolloutPhase::Progressing, format!("observing its calls for {}s", self.find_pause_s()));

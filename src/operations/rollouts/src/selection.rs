@@ -45,7 +45,9 @@ pub fn rate_candidates(
     reach: &[PolicyReach],
     is_connected: impl Fn(&str) -> bool,
 ) -> ZoneCandidates {
-    let (rows, mut all, mut sizes) = (list_rows(traffic), ZoneCandidates::default(), BTreeMap::<_, u64>::new());
+    let rows = list_rows(traffic);
+    let mut all = ZoneCandidates::default();
+    let mut sizes = BTreeMap::<_, u64>::new();
     query.proxies.values().for_each(|workload| *sizes.entry(workload).or_default() += 1);
     for (name, workload) in &query.proxies {
         let activity = traffic.proxies.get(name).copied().unwrap_or_default();
@@ -87,7 +89,8 @@ fn rank(zones: &BTreeMap<String, ZoneCandidates>) -> Vec<(&String, &Candidate)> 
     for ((zone, _), mut replicas) in workloads {
         replicas.sort_by_key(|it| Reverse(it.calls));
         ranked.extend(replicas.iter().enumerate().map(|(position, it)| {
-            let (is_idle, is_quiet) = (it.calls == 0, it.calls < EVIDENCE_CALLS);
+            let is_idle = it.calls == 0;
+            let is_quiet = it.calls < EVIDENCE_CALLS;
             let order =
                 (is_idle, it.policies.is_empty(), position, !it.http, is_quiet, replicas.len() == 1, Reverse(it.calls));
             (order, zone, *it)

@@ -90,7 +90,8 @@ impl StatusService {
     /// # Errors
     /// Why it did not answer.
     pub async fn ask_zone<Q: Question>(&self, zone: &str, question: &Q) -> Result<Q::Answer, NoAnswer> {
-        let (request, timeout) = (ZoneRequest::encode(question)?, time_limit(question));
+        let request = ZoneRequest::encode(question)?;
+        let timeout = time_limit(question);
         let is_page = request.is_for_page();
         if let Some(zones) = &self.zones {
             let reply = tokio::time::timeout(timeout, request.clone().send(&**zones, zone)).await;

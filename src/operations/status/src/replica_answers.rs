@@ -24,7 +24,8 @@ impl StatusService {
     /// Answers a message of another replica. The answer is `null` if there is none, and that replica then lists this one as
     /// unreachable.
     pub async fn answer_replica(&self, message: &Value) -> Value {
-        let (running, zones) = (self.running.as_deref(), self.zones.as_deref());
+        let running = self.running.as_deref();
+        let zones = self.zones.as_deref();
         let dispatcher = Dispatcher::new(message.to_string())
             .on(|_: ReplicaFaultsQuestion| ready(self.own_faults()))
             .on(|FilteredReplicaFaultsQuestion(filter)| ready(Some(self.list_own_faults(Some(&filter)))))

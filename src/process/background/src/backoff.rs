@@ -26,7 +26,8 @@ impl Backoff {
 
     /// Counts a failure, and returns the pause before the next attempt.
     pub fn next_pause(&mut self) -> Duration {
-        let (pause, (low, high)) = (self.next, self.jitter);
+        let pause = self.next;
+        let (low, high) = self.jitter;
         self.next = pause.saturating_mul(2).min(self.max);
         if low < high { pause.mul_f64(rand::random_range(low..high)) } else { pause.mul_f64(low) }
     }

@@ -34,7 +34,8 @@ impl DocsCommand {
         let mut program = C::documented();
         match self {
             Self::Completion { shell } => {
-                let (name, mut script) = (program.get_name().to_owned(), Vec::new());
+                let name = program.get_name().to_owned();
+                let mut script = Vec::new();
                 clap_complete::generate(*shell, &mut program, name, &mut script);
                 io::stdout().write_all(&script)
             }
@@ -51,7 +52,8 @@ fn write_man_pages(program: Command, directory: &Path) -> io::Result<()> {
     for command in tree::commands(program) {
         // clap_mangen would join the lines of the examples into a paragraph.
         let (notes, examples) = notes_and_examples(&command);
-        let (man, mut page) = (Man::new(command.after_help(None::<&str>)).source(&name), Vec::new());
+        let man = Man::new(command.after_help(None::<&str>)).source(&name);
+        let mut page = Vec::new();
         man.render(&mut page)?;
         let mut end = Roff::new();
         for (heading, text) in [("NOTES", notes), ("EXAMPLES", examples)] {

@@ -79,7 +79,8 @@ fn calls(program: &str, script: &str) -> Vec<Vec<String>> {
 
 /// For tests: examples that the program would refuse, commands without an example, missing descriptions and wrong groups.
 pub fn problems<C: Documented>() -> Vec<String> {
-    let (mut program, mut found) = (C::command(), Vec::new());
+    let mut program = C::command();
+    let mut found = Vec::new();
     for example in C::EXAMPLES.split("\n\n") {
         let calls = calls(program.get_name(), example);
         if calls.is_empty() || !example.starts_with("# ") {

@@ -8,7 +8,8 @@ pub(crate) fn commands(program: Command) -> Vec<Command> {
         all.push(command.clone());
         subcommands(command).into_iter().for_each(|inner| collect(inner, all));
     }
-    let (mut program, mut all) = (program.disable_help_subcommand(true), Vec::new());
+    let mut program = program.disable_help_subcommand(true);
+    let mut all = Vec::new();
     program.build();
     collect(&program, &mut all);
     all

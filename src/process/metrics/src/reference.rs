@@ -23,7 +23,8 @@ fn section(group: &MetricGroup) -> String {
         MetricSource::Agent => "`kuma-dp`",
         MetricSource::Injector => "`kuma-injector`",
     });
-    let (title, programs) = (group.title, Vec::from_iter(programs).join(", "));
+    let title = group.title;
+    let programs = Vec::from_iter(programs).join(", ");
     let prefix = if group.sources == [MetricSource::Agent] { "kuma_dp_" } else { "" };
     let rows: String = group.metrics.iter().map(|metric| row(prefix, metric)).collect();
     format!("## {title}\n\nServed by {programs}.\n\n| metric | type | labels | meaning |\n|---|---|---|---|\n{rows}\n")

@@ -15,7 +15,8 @@ pub struct MetricScrape(BTreeMap<&'static str, Family>);
 
 impl MetricScrape {
     pub(crate) fn new(recorded: BTreeMap<&'static str, Family>) -> Self {
-        let (mut scrape, process) = (Self(recorded), metrics_process::collector::collect());
+        let mut scrape = Self(recorded);
+        let process = metrics_process::collector::collect();
         let float = |value: Option<u64>| value.map(|value| value as f64);
         for (name, value) in [
             ("process_cpu_seconds_total", process.cpu_seconds_total),

@@ -98,7 +98,9 @@ async fn write(
     mut txn: Txn,
     missing: fn(&State, &Settings, &Arc<Keys>) -> Result<Vec<Put>>,
 ) -> Result<usize> {
-    let (state, settings, ahead) = (store.snapshot(), Arc::clone(settings), Arc::clone(ahead));
+    let state = store.snapshot();
+    let settings = Arc::clone(settings);
+    let ahead = Arc::clone(ahead);
     // Generating an RSA key takes most of a second.
     let puts = tokio::task::spawn_blocking(move || missing(&state, &settings, &ahead)).await??;
     if puts.is_empty() && txn.is_empty() {

@@ -75,7 +75,8 @@ mod tests {
     #[test]
     fn ready_is_when_every_part_is() {
         let mut readiness = Readiness::default();
-        let (api, proxies) = (readiness.register("api"), readiness.register("proxies"));
+        let api = readiness.register("api");
+        let proxies = readiness.register("proxies");
         api.set(true);
         assert_eq!(readiness.missing(), ["proxies"]);
         proxies.set(true);

@@ -49,14 +49,16 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     tracing::info!(version = VERSION, "opening the store");
     let recorder = MetricRegistry::install(MetricSource::ControlPlane)?;
     let keys = if is_new(&settings.store) { defaults::Keys::ahead() } else { defaults::Keys::default() };
-    let (mut signals, startup) = (StopSignals::listen()?, StartupServer::start(&settings, &limits).await);
+    let mut signals = StopSignals::listen()?;
+    let startup = StartupServer::start(&settings, &limits).await;
     let mut open =
         signals.interrupt(Box::pin(crate::replica::store::open(settings, &limits, &startup.cluster))).await?;
     open.store = Arc::new(TimedStore(open.store));
     let settings = Arc::clone(&open.settings);
     log_settings(&settings);
     let mut context = ServerContext::new(instance_id(), limits, open.replica());
-    let (mut admitted_writes, mut replica_support) = (None, Arc::default());
+    let mut admitted_writes = None;
+    let mut replica_support = Arc::default();
     if let Some(cluster) = &open.cluster {
         let (webhooks, writes) = signals.interrupt(Box::pin(cluster.webhooks(&settings))).await?;
         (admitted_writes, replica_support) = (Some(writes), Arc::clone(&webhooks.replicas));
@@ -99,7 +101,8 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
         vault_health,
         admitted_writes,
     };
-    let (drain, tasks) = (context.drain.clone(), tasks::start(&open, context, inputs)?);
+    let drain = context.drain.clone();
+    let tasks = tasks::start(&open, context, inputs)?;
     let outcome = wait_for_shutdown(&open, &mut signals).await;
     if let (Ok(Next::Exit), Some(mover)) = (&outcome, &mover) {
         mover.hand_over().await;
@@ -139,7 +142,8 @@ fn find_localhost_port(settings: &Settings) -> Option<u16> {
 
 /// This comes after the ports are bound. Before, another local user could listen on them, and be sent the token.
 fn write_local_token(settings: &Settings, token: &str) -> Result<()> {
-    let (key, path) = (keys::API_AUTHN_LOCAL_TOKEN_FILE.path(), settings.tree.get(keys::API_AUTHN_LOCAL_TOKEN_FILE));
+    let key = keys::API_AUTHN_LOCAL_TOKEN_FILE.path();
+    let path = settings.tree.get(keys::API_AUTHN_LOCAL_TOKEN_FILE);
     if path.is_empty() {
         return Ok(());
     }

@@ -32,7 +32,8 @@ pub(crate) fn connect(
     vault_health: watch::Receiver<VaultHealth>,
     local_token: api::LocalToken,
 ) -> Result<ApiState> {
-    let (settings, store) = (&open.settings, &open.store);
+    let settings = &open.settings;
+    let store = &open.store;
     let api_settings =
         api::Settings { local_token: Some(local_token), ..settings.api(&context.instance_id, &hostname()) };
     let mut status = api_settings.new_status(Arc::clone(store));
@@ -104,7 +105,8 @@ fn report_zones(
 }
 
 fn report_proxies(proxies: &ControlPlane, status: &mut StatusService) {
-    let (refusing, serving) = (proxies.clone(), proxies.clone());
+    let refusing = proxies.clone();
+    let serving = proxies.clone();
     status.unapplied_sources.push(Arc::new(move || refusing.lockouts()));
     status.expiry_sources.push(Arc::new(move || serving.token_expiries()));
     let store = Arc::clone(&status.store);
@@ -113,7 +115,8 @@ fn report_proxies(proxies: &ControlPlane, status: &mut StatusService) {
 }
 
 fn report_mesh_cas(vault: watch::Receiver<VaultHealth>, status: &mut StatusService) {
-    let (store, health) = (Arc::clone(&status.store), vault.clone());
+    let store = Arc::clone(&status.store);
+    let health = vault.clone();
     status.expiry_sources.push(Arc::new(move || ca_expiry::list_expiries(&store.snapshot())));
     status.expiry_sources.push(Arc::new(move || health.borrow().tokens.clone()));
     let store = Arc::clone(&status.store);

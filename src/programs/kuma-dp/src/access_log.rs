@@ -119,8 +119,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_backend_that_does_not_read_keeps_no_other_back() {
-        let (stalled, healthy) =
-            (TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let stalled = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let healthy = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut backends = Backends::default();
         let long = format!("{};{}", stalled.local_addr().unwrap(), "a".repeat(1 << 20));
         for _ in 0..64 {

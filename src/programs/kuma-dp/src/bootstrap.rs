@@ -149,8 +149,10 @@ pub(crate) async fn fetch_once(
 }
 
 async fn retry<T>(control_plane: &ControlPlane, attempt: impl AsyncFn(usize) -> Result<T, Failure>) -> Result<T> {
-    let (mut logged, mut number) = (RepeatFilter::default(), 0);
-    let (limit, started) = (control_plane.retry_max_duration, Instant::now());
+    let mut logged = RepeatFilter::default();
+    let mut number = 0;
+    let limit = control_plane.retry_max_duration;
+    let started = Instant::now();
     loop {
         let failure = match attempt(number).await {
             Ok(answer) => return Ok(answer),

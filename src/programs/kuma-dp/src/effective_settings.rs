@@ -12,7 +12,8 @@ use crate::settings::{Settings, TransparentProxy, env};
 pub(crate) fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) -> Result<Settings> {
     let lookup = |name: &str| std::env::var(name).ok();
     let mut settings = Settings::default();
-    let (transparent, files) = (flags.transparent_proxy, flags.transparent_proxy_config.clone());
+    let transparent = flags.transparent_proxy;
+    let files = flags.transparent_proxy_config.clone();
     let preserves_source_address = flags.preserve_source_address;
     flags.apply(&mut settings)?;
     for warning in env::unknown_variables() {

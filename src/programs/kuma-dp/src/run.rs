@@ -140,7 +140,8 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
         settings.dataplane.mesh.clone_from(&resource.mesh);
         settings.dataplane.name.clone_from(&resource.name);
     }
-    let (mesh, name) = (&settings.dataplane.mesh, &settings.dataplane.name);
+    let mesh = &settings.dataplane.mesh;
+    let name = &settings.dataplane.name;
     let work_dir = reload::open_work_dir(&settings.dataplane_runtime.work_dir, mesh, name)?;
     let envoy = binary::find(&settings.dataplane_runtime.binary_path)?;
     let credentials = CredentialSources::open(&settings, &work_dir).await?;
@@ -349,7 +350,8 @@ impl Proxy {
             components
                 .add("heap-monitor", heap::watch(admin, bytes, move || calls.add_overload(), components.stop_token()));
         }
-        let (name, mesh) = (self.name.clone(), self.mesh.clone());
+        let name = self.name.clone();
+        let mesh = self.mesh.clone();
         let time = self.settings.dataplane.drain_time;
         let Self { dns, stop_notice, xds, stream, join, confinement, .. } = self;
         xds.start(&mut components, stream, Arc::clone(&readiness), reporter, addresses, confinement.logs);
@@ -427,8 +429,8 @@ impl Proxy {
         let fetcher = Fetcher::new(&socket_path(&work_dir, "kuma-mesh-metric-config"), interval, handlers)?;
         components.add("config-fetcher", fetcher.run(stop.clone()));
 
-        let (base, max) =
-            (settings.dataplane.resilient_component_base_backoff, settings.dataplane.resilient_component_max_backoff);
+        let base = settings.dataplane.resilient_component_base_backoff;
+        let max = settings.dataplane.resilient_component_max_backoff;
         let log_stop = stop.clone();
         components
             .add_resilient("access-log-streamer", base, max, move || access_log::run(pipe.clone(), log_stop.clone()));
@@ -444,7 +446,8 @@ impl Proxy {
         let port = u16::try_from(self.settings.dataplane.readiness_port).context("KUMA_READINESS_PORT")?;
         let in_kubernetes = machine::is_pod();
         let address = readiness::bind_address(admin, in_kubernetes, &self.bootstrap.dataplane_address, port);
-        let (mut routes, stop) = (axum::Router::new(), components.stop_token());
+        let mut routes = axum::Router::new();
+        let stop = components.stop_token();
         // A Pod is put into service because it is ready.
         if let Some(admin) = admin.filter(|_| !in_kubernetes) {
             let agent_id = self.stop_notice.as_ref().map(|notice| notice.agent_id.clone()).unwrap_or_default();
@@ -466,8 +469,8 @@ impl Proxy {
 
     fn add_ca_rotation(&self, components: &mut Components) -> AnnouncementHandler {
         let bootstrap_ca = self.replica.is_none().then(|| self.bootstrap.server.ca_cert.clone());
-        let (rotation, (version, announced)) =
-            (CaRotation { client: self.client.clone(), bootstrap_ca }, watch::channel(0));
+        let rotation = CaRotation { client: self.client.clone(), bootstrap_ca };
+        let (version, announced) = watch::channel(0);
         components.add_serving("ca-rotation", |stop| rotation.run(announced, stop));
         AnnouncementHandler {
             version,

@@ -80,7 +80,8 @@ fn start(flags: &RunFlags) -> Result<()> {
 async fn run(config: InjectorConfig) -> Result<()> {
     let metrics = metric_catalog::MetricRegistry::install(metric_catalog::MetricSource::Injector)?;
     let api = kubernetes_client::connect(None).await?;
-    let (stop, is_serving) = (stop_on_signal()?, Arc::<AtomicBool>::default());
+    let stop = stop_on_signal()?;
+    let is_serving = Arc::<AtomicBool>::default();
     let diagnostics = diagnostics::bind(config.diagnostics, metrics, api.clone(), Arc::clone(&is_serving)).await?;
     let diagnostics = tokio::spawn(diagnostics.run(stop.clone()));
 
@@ -99,7 +100,8 @@ async fn run(config: InjectorConfig) -> Result<()> {
 fn stop_on_signal() -> Result<CancellationToken> {
     let stop = CancellationToken::new();
     for kind in [SignalKind::terminate(), SignalKind::interrupt()] {
-        let (mut signal, stop) = (signal(kind).context("could not listen for signals")?, stop.clone());
+        let mut signal = signal(kind).context("could not listen for signals")?;
+        let stop = stop.clone();
         tokio::spawn(async move {
             signal.recv().await;
             stop.cancel();

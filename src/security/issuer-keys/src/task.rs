@@ -21,7 +21,9 @@ type Results = BTreeMap<KeySource, Result<String, ProviderError>>;
 
 /// Runs during one term of the leader. Returns when the store stops.
 pub async fn run(store: &dyn Store, term: u64) {
-    let (mut results, mut scheduled, mut fetches) = (Results::new(), BTreeMap::new(), JoinSet::new());
+    let mut results = Results::new();
+    let mut scheduled = BTreeMap::new();
+    let mut fetches = JoinSet::new();
     loop {
         let state = store.snapshot();
         let policies: Vec<_> = state.list_kind(MESH_REQUEST_AUTHENTICATION).cloned().collect();

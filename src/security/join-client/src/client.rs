@@ -138,7 +138,8 @@ pub async fn join_machine(
     if token.grant.zone().is_some() {
         return Err(JoinError::WrongKind(token.grant.clone()));
     }
-    let (token, secret) = (token.clone(), secret.clone());
+    let token = token.clone();
+    let secret = secret.clone();
     redeem(RedeemRequest { token, name: name.to_owned(), secret, meshes: Vec::new(), platform_token }).await
 }
 
@@ -204,7 +205,8 @@ async fn fetch_pinned_ca(token: &JoinToken) -> Result<(String, Option<SocketAddr
     for address in token.addresses.chunks(1) {
         answers.push(post::<ServerIntroduction>(address, &Trust::InsecureSkipVerify, CA_PATH, &()));
     }
-    let (mut unreachable, mut failure) = (Vec::new(), None);
+    let mut unreachable = Vec::new();
+    let mut failure = None;
     while let Some(answer) = answers.next().await {
         match answer.and_then(|(told, server)| Ok((verify(token, &told, server, Timestamp::now())?, told.pod_address)))
         {
@@ -243,7 +245,9 @@ async fn post<A: DeserializeOwned>(
         ConnectFailure::UnknownCa if path == REDEEM_PATH => JoinError::WrongPin(addresses.join(", ")),
         _ => JoinError::Unreachable(error.to_string()),
     })?;
-    let (status, url, mut json) = (response.status(), response.url(), Vec::new());
+    let status = response.status();
+    let url = response.url();
+    let mut json = Vec::new();
     let server = format!("{}:{}", url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or_default());
     while let Some(chunk) =
         response.chunk().await.map_err(|e| JoinError::Unreachable(format!("lost the connection to {server}: {e}")))?
@@ -306,7 +310,8 @@ mod tests {
 
     #[test]
     fn a_wrong_clock_is_reported_with_its_direction() {
-        let (ca_pem, now) = (pem::encode(&pem::Pem::new("CERTIFICATE", "ca")), Timestamp::UNIX_EPOCH);
+        let ca_pem = pem::encode(&pem::Pem::new("CERTIFICATE", "ca"));
+        let now = Timestamp::UNIX_EPOCH;
         let grant = JoinGrant::ZoneEgress { mesh: "default".to_owned() };
         let token = JoinToken::generate(Vec::new(), grant, &TrustAnchors::from_pem(&ca_pem), now);
         let told = ServerIntroduction { ca_pem, now, pod_address: None };

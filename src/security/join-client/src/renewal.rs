@@ -34,7 +34,8 @@ where
     S: Future<Output = Result<(), E>>,
     E: Display,
 {
-    let (mut backoff, mut logged) = (RETRY_BACKOFF, None);
+    let mut backoff = RETRY_BACKOFF;
+    let mut logged = None;
     loop {
         let attempt = async {
             let Some(stored) = load().await else { return Ok(PAUSE_MIN) };

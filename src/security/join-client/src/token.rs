@@ -183,7 +183,8 @@ mod tests {
 
     #[test]
     fn a_certificate_beside_the_pinned_one_is_not_trusted() {
-        let (own, other) = (certificate(), certificate());
+        let own = certificate();
+        let other = certificate();
         let token = token(&own);
         assert_eq!(token.pinned(&format!("{other}{own}")), Some(TrustAnchors::from_pem(&own).to_pem()));
         assert_eq!(token.pinned(&other), None);

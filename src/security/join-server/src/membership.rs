@@ -136,7 +136,8 @@ impl JoinService {
                     TokenError::Unacceptable { cause, .. } => JoinRefusal::NotRenewable(cause.to_string()),
                     TokenError::KeyNotFound(_) => JoinRefusal::NotRenewable("its signing key was deleted".to_owned()),
                 })?;
-                let (key, mut txn) = (find_issuer_key(self.server()?, state, &member.grant)?, Txn::new());
+                let key = find_issuer_key(self.server()?, state, &member.grant)?;
+                let mut txn = Txn::new();
                 if expires > member.expires {
                     member.expires = expires;
                     txn = records::put(txn, state, JoinedMember::key(member.grant.mesh(), &member.name), &member)?;

@@ -24,7 +24,8 @@ pub(crate) fn check_name_is_free(
     address: Option<IpAddr>,
     now: Timestamp,
 ) -> Result<(), JoinRefusal> {
-    let (mesh, name) = (holder.grant.mesh(), &holder.name);
+    let mesh = holder.grant.mesh();
+    let name = &holder.name;
     let has_its_address = address.is_some_and(|address| holder.address == Some(address) && !address.is_loopback());
     let is_successor = holder.grant.has_same_purpose(grant) || has_its_address || holder.expires <= now;
     let key = Key::new(DATAPLANE, mesh, name);

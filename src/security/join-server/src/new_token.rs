@@ -156,7 +156,8 @@ impl JoinTokenDraft<'_> {
 }
 
 fn find_violations(request: &JoinTokenRequest, own_zone: Option<&str>, state: &State) -> Violations {
-    let (grant, mut violations) = (&request.grant, Violations::new());
+    let grant = &request.grant;
+    let mut violations = Violations::new();
     let of_proxy = (grant.gateway().map_or("workload", |_| "gateway"), grant.workload());
     let (field, name) = grant.zone().map_or(of_proxy, |zone| ("zone", zone));
     for message in dns_1035_label(name) {

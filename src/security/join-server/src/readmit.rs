@@ -34,7 +34,8 @@ impl LostMember {
 
     /// Counts it, and stores its record in place of that of an earlier member with its name.
     pub(crate) fn readmit(&self, state: &State, now: Timestamp) -> Result<Txn, JoinRefusal> {
-        let (mesh, name) = (self.member.grant.mesh(), &self.member.name);
+        let mesh = self.member.grant.mesh();
+        let name = &self.member.name;
         let previous = records::member(state, mesh, name);
         if previous.as_ref().is_some_and(|previous| previous.joined > self.member.joined) {
             return Err(JoinRefusal::Revoked);

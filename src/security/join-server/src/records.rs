@@ -181,8 +181,10 @@ pub(crate) fn hand_over(txn: Txn, dataplane: &Resource, member: &JoinedMember) -
 
 /// Revokes a member, and deletes the Dataplane that it has registered.
 pub(crate) fn removal(state: &State, member: &JoinedMember) -> Txn {
-    let (mesh, name) = (member.grant.mesh(), &member.name);
-    let (record, dataplane) = (JoinedMember::key(mesh, name), Key::new(DATAPLANE, mesh, name));
+    let mesh = member.grant.mesh();
+    let name = &member.name;
+    let record = JoinedMember::key(mesh, name);
+    let dataplane = Key::new(DATAPLANE, mesh, name);
     // No guard on a version that the member can change: it could keep its revocation from being committed.
     let txn = Txn::new().require_present(record.clone()).delete(record);
     match state.get(&dataplane) {

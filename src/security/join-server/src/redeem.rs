@@ -39,7 +39,9 @@ pub(crate) fn redeem(
     request: &RedeemRequest,
     attempt: &JoinAttempt<'_>,
 ) -> Result<(JoinedMember, Txn), JoinRefusal> {
-    let (grant, join_token_id, secret_hash) = (&request.token.grant, request.token.id(), request.secret.hash());
+    let grant = &request.token.grant;
+    let join_token_id = request.token.id();
+    let secret_hash = request.secret.hash();
     let now = attempt.now;
     if request.token.expires <= now {
         return Err(JoinRefusal::Expired(request.token.expires));
@@ -52,7 +54,8 @@ pub(crate) fn redeem(
     if attempt.anchors.select_pinned(&request.token.pins).is_none() {
         return Err(JoinRefusal::CaReplaced);
     }
-    let (mesh, name) = (grant.mesh(), grant.zone().unwrap_or(&request.name));
+    let mesh = grant.mesh();
+    let name = grant.zone().unwrap_or(&request.name);
     check_meshes(state, request)?;
     let previous = records::member(state, mesh, name);
     let own = previous.as_ref().filter(|previous| previous.secret_hash == secret_hash);

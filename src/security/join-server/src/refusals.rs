@@ -62,7 +62,8 @@ impl RefusedJoins {
             None => return,
         };
         let Refusals { entries, evicted } = &mut *self.lock();
-        let (address, time) = (attempt.address, attempt.now);
+        let address = attempt.address;
+        let time = attempt.now;
         entries.insert(key, Refusal { address, time, recorded: Instant::now(), cause: cause.clone() });
         if entries.len() > ENTRIES_MAX {
             let oldest = entries.iter().min_by_key(|(_, entry)| entry.recorded).map(|(key, _)| key.clone());

@@ -254,7 +254,8 @@ pub(crate) fn revoke_joins(state: &State, within_seconds: u64, now: Timestamp) -
 }
 
 fn revoke_token(state: &State, text: &str, site: &Site, has_offline_keys: impl Fn(&KeyRing) -> bool) -> Revocation {
-    let (ring, id) = (claimed_ring(text).ok_or(RevokeError::NotAToken)?, token_id(text));
+    let ring = claimed_ring(text).ok_or(RevokeError::NotAToken)?;
+    let id = token_id(text);
     if let Some(lost) = LostMember::find(state, text) {
         return Ok((revoke_member(state, &lost.member).0, lost.count(state)?));
     }

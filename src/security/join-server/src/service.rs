@@ -89,7 +89,8 @@ pub struct JoinService {
 impl JoinService {
     /// `zone` is `None` on a global control plane. Nobody can join before [`Self::set_server`] is called.
     pub fn new(store: Arc<dyn Store>, zone: Option<&str>, refusals: Arc<RefusedJoins>) -> Self {
-        let (zone, series) = (zone.map(str::to_owned), ledger::generate_id());
+        let zone = zone.map(str::to_owned);
+        let series = ledger::generate_id();
         Self {
             store,
             zone,

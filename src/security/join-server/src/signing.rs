@@ -66,7 +66,8 @@ pub(crate) fn sign(member: &JoinedMember, key: &SigningKey) -> Result<String, Jo
     // A machine can read its token, and must not learn the names of users from it.
     let member = &JoinedMember { invited_by: Vec::new(), ..member.clone() };
     let JoinedMember { name, grant, token_id, lifetime_s, .. } = member.clone();
-    let (lifetime, now) = (SignedDuration::from_secs(lifetime_s.into()), Timestamp::now());
+    let lifetime = SignedDuration::from_secs(lifetime_s.into());
+    let now = Timestamp::now();
     let role = match &grant {
         JoinGrant::Zone { .. } => {
             let claims = ZoneClaims { zone: name, scope: Some(vec![ZoneClaims::CONTROL_PLANE_SCOPE.to_owned()]) };

@@ -225,7 +225,8 @@ fn a_join_token_ends_with_the_ca_that_it_pins() {
 
 #[test]
 fn only_a_successor_takes_the_name_of_a_machine_that_is_gone() {
-    let (serving, offline) = (Some(Presence::Serving), Some(Presence::Offline(NOW)));
+    let serving = Some(Presence::Serving);
+    let offline = Some(Presence::Offline(NOW));
     // The holder has joined as `web` from host 1. An error tells whether to retry.
     for (case, presence, is_connected, age_s, name, host, expected) in [
         ("shut down", None, false, 60, "web", 2, Ok(())),
@@ -237,7 +238,8 @@ fn only_a_successor_takes_the_name_of_a_machine_that_is_gone() {
         ("reconnecting", serving, false, 60, "web", 2, Err(true)),
         ("starting", None, false, 5, "web", 2, Err(true)),
     ] {
-        let (state, dataplane) = (&mut State::new(), Key::new(DATAPLANE, "default", "a"));
+        let state = &mut State::new();
+        let dataplane = Key::new(DATAPLANE, "default", "a");
         let [first, second] = ["web", name].map(|name| request(&token(state, workload(name), 1), "a"));
         let token_id = join(state, &first).unwrap().token_id;
         if let Some(presence) = presence {
@@ -264,8 +266,10 @@ fn only_a_successor_takes_the_name_of_a_machine_that_is_gone() {
 
 #[test]
 fn a_refusal_is_reported_until_its_machine_joins_and_quotes_no_anonymous_client() {
-    let (state, refusals) = (&mut State::new(), RefusedJoins::default());
-    let (known, unknown) = (token(state, workload("web"), 1), token(&mut State::new(), workload("web"), 1));
+    let state = &mut State::new();
+    let refusals = RefusedJoins::default();
+    let known = token(state, workload("web"), 1);
+    let unknown = token(&mut State::new(), workload("web"), 1);
     for (token, name, host) in [(&known, "a", 1), (&unknown, "b", 2), (&unknown, "c", 3)] {
         refusals.record(state, &request(token, name), &attempt(host, NOW - HOUR), &JoinRefusal::UnknownToken);
     }

@@ -54,7 +54,8 @@ pub(crate) fn read_sign_in(tree: &SettingsTree) -> Result<Option<SignIn>, Settin
             None => Ok(None),
         };
     };
-    let (id, scopes) = (text(keys::OIDC_CLIENT_ID), tree.get(keys::OIDC_SCOPES).join(" "));
+    let id = text(keys::OIDC_CLIENT_ID);
+    let scopes = tree.get(keys::OIDC_SCOPES).join(" ");
     require(!id.is_empty(), keys::OIDC_CLIENT_ID, "register a client at the provider, and set its ID")?;
     require(scopes.split(' ').any(|scope| scope == "openid"), keys::OIDC_SCOPES, "add the scope openid")?;
     for key in [keys::OIDC_USERNAME_PREFIX, keys::OIDC_GROUPS_PREFIX] {

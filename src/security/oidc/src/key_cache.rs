@@ -80,7 +80,8 @@ impl KeyCache {
         loop {
             // This fetch serves all who have asked so far.
             self.wanted.notified().now_or_never();
-            let (started, result) = (Instant::now(), self.fetch().await);
+            let started = Instant::now();
+            let result = self.fetch().await;
             let interval = if result.is_ok() { REFRESH_INTERVAL } else { RETRY_INTERVAL };
             self.state.send_modify(|state| {
                 let error = result.map(|published| state.published = Some(Arc::new(published))).err();

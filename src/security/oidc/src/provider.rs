@@ -177,7 +177,8 @@ async fn send(url: &str, request: RequestBuilder) -> Result<(StatusCode, Vec<u8>
         cause => ProviderError::misconfigured(url, cause),
     };
     let mut response = request.header(ACCEPT, "application/json").send().await.map_err(explain)?;
-    let (status, mut body) = (response.status(), Vec::new());
+    let status = response.status();
+    let mut body = Vec::new();
     if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
         return Err(ProviderError::unreachable(url, format!("it answers {status}")));
     }

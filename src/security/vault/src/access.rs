@@ -99,7 +99,8 @@ impl AccessReader<'_> {
 
     /// Goes by [`source_fields`], so that only what the permission checks have seen is read. Two fields can name the same source.
     fn read_value(&self, source: &Option<SecureDataSource>) -> Result<String, RenewalError> {
-        let (source, fields) = (source.as_ref().ok_or(Incomplete)?, source_fields(&self.identity.spec));
+        let source = source.as_ref().ok_or(Incomplete)?;
+        let fields = source_fields(&self.identity.spec);
         let field = fields.iter().find(|field| std::ptr::eq(field.source, source)).ok_or(Incomplete)?;
         let value = read_source(self.state, &self.identity.key.mesh, field, self.local);
         Ok(value.map_err(|reason| MeshCaError::Source { field: field.path, reason })?)

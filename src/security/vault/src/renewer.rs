@@ -71,7 +71,9 @@ impl Renewer {
     /// Contacts Vault if a check is due or the inputs have changed.
     pub(crate) async fn step(&mut self, context: &Arc<LeaderContext>, state: &Snapshot, identity: &Arc<Resource>) {
         let reading = spawn_blocking({
-            let (context, state, identity) = (Arc::clone(context), state.clone(), Arc::clone(identity));
+            let context = Arc::clone(context);
+            let state = state.clone();
+            let identity = Arc::clone(identity);
             move || Inputs::read(&state, &identity, &context.settings)
         });
         let inputs = reading.await.unwrap_or_else(|error| Err(error.into()));
@@ -145,7 +147,8 @@ async fn sign_if_needed(
     let request = wanted.build_request(&csr_pem, &issuer, Timestamp::now())?;
     let signed = client.sign_intermediate(&wanted.issuer, &request).await.map_err(RenewalError::Sign)?;
     // Vault has warnings about every such CA, for example that its path length is zero.
-    let (trust_domain, remarks) = (&wanted.trust_domain, &signed.warnings);
+    let trust_domain = &wanted.trust_domain;
+    let remarks = &signed.warnings;
     tracing::info!(trust_domain, issuer = %wanted.issuer, ?remarks, "Vault has signed a new CA");
     wanted.accept(&signed, &issuer, key_pem, Timestamp::now()).map(Some)
 }

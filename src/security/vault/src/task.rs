@@ -34,14 +34,16 @@ impl Drop for HealthSender {
 
 /// Runs during one term of the leader of a zone. Returns when the store stops.
 pub async fn run(store: Arc<dyn Store>, settings: ControllerSettings, term: u64, health: watch::Sender<VaultHealth>) {
-    let (context, health) = (Arc::new(LeaderContext { store, settings, term }), HealthSender(health));
+    let context = Arc::new(LeaderContext { store, settings, term });
+    let health = HealthSender(health);
     let mut renewers = BTreeMap::<Key, Renewer>::new();
     loop {
         let state = context.store.snapshot();
         let identities = state.list_kind(MESH_IDENTITY).filter(|it| vault_in(it, &context.settings.zone).is_some());
         let steps = join_all(identities.map(|identity| {
-            let (mut renewer, context, state) =
-                (renewers.remove(&identity.key).unwrap_or_else(Renewer::new), &context, &state);
+            let mut renewer = renewers.remove(&identity.key).unwrap_or_else(Renewer::new);
+            let context = &context;
+            let state = &state;
             async move {
                 renewer.step(context, state, identity).await;
                 (identity.key.clone(), renewer)

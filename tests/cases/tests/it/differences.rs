@@ -83,7 +83,8 @@ fn before(after: &Value, changes: &[Value]) -> Value {
     let mut config = after.clone();
     for change in changes.iter().rev().filter(|change| change["op"] != "test") {
         let (parent, key) = text(&change["path"]).rsplit_once('/').expect("a JSON pointer");
-        let (key, value) = (key.replace("~1", "/"), change["value"].clone());
+        let key = key.replace("~1", "/");
+        let value = change["value"].clone();
         match (config.pointer_mut(parent), change["op"] == "add", key.parse()) {
             (Some(Value::Object(fields)), true, _) => drop(fields.remove(&key)),
             (Some(Value::Object(fields)), false, _) => drop(fields.insert(key, value)),

@@ -53,10 +53,12 @@ fn resource(document: Value) -> Resource {
     let mut take = |field: &str| fields.remove(field);
     let text = |value: Option<Value>| value.and_then(|v| v.as_str().map(str::to_owned)).unwrap_or_default();
     let kind = registry::by_name(&text(take("type"))).expect("a known type");
-    let (mesh, name) = (text(take("mesh")), text(take("name")));
+    let mesh = text(take("mesh"));
+    let name = text(take("name"));
     let labels: Labels = take("labels").map(|v| serde_json::from_value(v).expect("labels")).unwrap_or_default();
     let time = |value: Option<Value>| text(value).parse().unwrap_or_else(|_| no_time());
-    let (creation_time, modification_time) = (time(take("creationTime")), time(take("modificationTime")));
+    let creation_time = time(take("creationTime"));
+    let modification_time = time(take("modificationTime"));
     let status = take("status");
     let raw = match kind.form {
         Form::Spec => take("spec").unwrap_or_else(|| Value::Object(serde_json::Map::new())),

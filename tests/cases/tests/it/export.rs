@@ -40,8 +40,8 @@ fn exported(text: &str) -> Result<Vec<Value>> {
 async fn compared(address: SocketAddr, args: &[&str], golden: &Path, left_out: &[&str]) -> Result<()> {
     let output = kumactl(address, &[&["export"], args].concat()).await?;
     let errors = String::from_utf8_lossy(&output.stderr);
-    let (mut got, mut expected) =
-        (exported(&String::from_utf8_lossy(&output.stdout))?, exported(&documents::text(golden))?);
+    let mut got = exported(&String::from_utf8_lossy(&output.stdout))?;
+    let mut expected = exported(&documents::text(golden))?;
     for documents in [&mut got, &mut expected] {
         documents.retain(|document| !left_out.iter().any(|kind| document["kind"] == *kind));
     }

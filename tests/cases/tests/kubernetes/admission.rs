@@ -16,7 +16,8 @@ fn review(text: &str, mut objects: Vec<Value>) -> Value {
     let fields: BTreeMap<_, _> = head.filter_map(|pair| pair.split_once('=')).collect();
     let field = |name: &str| fields.get(name).copied().unwrap_or_default();
     objects.iter_mut().for_each(cases::removed_fields::strip);
-    let (kind, name) = (objects[0]["kind"].clone(), objects[0]["metadata"]["name"].clone());
+    let kind = objects[0]["kind"].clone();
+    let name = objects[0]["metadata"]["name"].clone();
     let (object, old) = match field("operation") {
         "DELETE" => (Value::Null, objects.remove(0)),
         "UPDATE" => (objects.remove(0), objects.remove(0)),
@@ -54,7 +55,8 @@ fn with_checked_labels(golden: Value, request: &Value, site: &Site) -> Value {
     if request["userInfo"]["username"] != "cli-user" || (golden["status"]["code"] == 403 && !is_about_labels) {
         return golden;
     }
-    let (namespace, is_global) = (request["namespace"].as_str().unwrap_or_default(), matches!(site, Site::Global));
+    let namespace = request["namespace"].as_str().unwrap_or_default();
+    let is_global = matches!(site, Site::Global);
     let computed = [
         ("k8s.kuma.io/namespace", Some(namespace)),
         ("kuma.io/origin", Some(if is_global { "global" } else { "zone" })),

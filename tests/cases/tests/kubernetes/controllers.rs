@@ -170,7 +170,8 @@ fn services_are_mesh_services() {
         with_selectors(&mut objects, &mut golden);
         with_pods(&mut objects);
         let meshes = metadata(parse_kind(&objects, "Mesh")).into_iter().map(|mesh| mesh.name).collect();
-        let (slices, pods) = (parse_kind(&objects, "EndpointSlice"), parse_kind(&objects, "Pod"));
+        let slices = parse_kind(&objects, "EndpointSlice");
+        let pods = parse_kind(&objects, "Pod");
         let facts = MeshServiceFacts {
             find_mesh_service: &|_| None,
             machines: &[],

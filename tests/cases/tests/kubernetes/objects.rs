@@ -53,7 +53,8 @@ pub(crate) fn trimmed(value: Value) -> Value {
 
 /// `Ok` when both are equal, else the lines in which they differ.
 pub(crate) fn same(got: Value, expected: Value) -> Result<(), String> {
-    let (got, expected) = (model::yaml::to_string(&trimmed(got)), model::yaml::to_string(&trimmed(expected)));
+    let got = model::yaml::to_string(&trimmed(got));
+    let expected = model::yaml::to_string(&trimmed(expected));
     if got == expected {
         return Ok(());
     }

@@ -69,7 +69,8 @@ impl Mesh {
     pub(crate) fn put_service(&self, name: &str, labels: model::Labels, spec: Value, address: &str) -> Result<()> {
         let kind = registry::MESH_SERVICE;
         let status = store::StatusChange::Set((kind.codec.decode_status)(json!({"vips": [{"ip": address}]}))?);
-        let (key, spec) = (model::Key::new(kind, MESH, name), kind.codec.admit(spec)?);
+        let key = model::Key::new(kind, MESH, name);
+        let spec = kind.codec.admit(spec)?;
         let put = store::Put { key, labels, spec, status, owner: None, times: None };
         self.store.commit_at(&store::Txn::new().put_with(put), Timestamp::now())?;
         Ok(())
@@ -112,7 +113,8 @@ impl Mesh {
         let settings = ControllerSettings { zone: ZONE.to_owned(), ..ControllerSettings::default() };
         let mut memory = ReconcileState::default();
         loop {
-            let (state, mut focus) = (self.store.snapshot(), WorkSet::default());
+            let state = self.store.snapshot();
+            let mut focus = WorkSet::default();
             let index = Index::from_state(&state, &settings, &mut focus);
             let mut pass = Pass::new(state, index, focus, Timestamp::now());
             reconcile_all(&mut pass, false, &settings, &mut memory);

@@ -51,7 +51,8 @@ async fn validate(binary: &Path, table: &Value) -> Result<()> {
 }
 
 fn modification(part: &str, message: &Value) -> Value {
-    let (value, inbound) = (message.to_string(), json!({"origin": "inbound"}));
+    let value = message.to_string();
+    let inbound = json!({"origin": "inbound"});
     match part {
         "cluster" | "listener" => json!({part: {"operation": "Add", "value": value}}),
         "virtualHost" => json!({part: {"operation": "Add", "match": inbound, "value": value}}),

@@ -25,10 +25,13 @@ impl Application {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let port = listener.local_addr()?.port();
         let requests = Arc::<Mutex<Vec<String>>>::default();
-        let (name, seen) = (Arc::<str>::from(name), Arc::clone(&requests));
+        let name = Arc::<str>::from(name);
+        let seen = Arc::clone(&requests);
         let task = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (name, seen, tls) = (Arc::clone(&name), Arc::clone(&seen), tls.clone());
+                let name = Arc::clone(&name);
+                let seen = Arc::clone(&seen);
+                let tls = tls.clone();
                 // A client that goes away early is no concern of the application.
                 tokio::spawn(async move {
                     match tls {

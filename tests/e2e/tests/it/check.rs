@@ -29,7 +29,8 @@ fn dataplane(name: &str, workload: &str, address: &str, port: u16) -> Value {
 #[tokio::test]
 async fn faults_of_resources_and_proxies_have_codes() -> Result<()> {
     let world = World::permitted("24h").await?;
-    let (control_plane, port) = (&world.control_plane, world.backend.inbound_port());
+    let control_plane = &world.control_plane;
+    let port = world.backend.inbound_port();
     let kumactl = Kumactl::for_control_plane(&world.sandbox, control_plane).await?;
     until_codes(control_plane, &[]).await?;
     let report: Value = serde_json::from_str(&kumactl.ok(&["check", "-o", "json"], "").await?)?;
@@ -62,8 +63,8 @@ async fn faults_of_resources_and_proxies_have_codes() -> Result<()> {
     }
     until_codes(control_plane, &["NoHostname"]).await?;
 
-    let (mut broken, missing) =
-        (identity("24h"), json!({"type": "Secret", "secretRef": {"kind": "Secret", "name": "none"}}));
+    let mut broken = identity("24h");
+    let missing = json!({"type": "Secret", "secretRef": {"kind": "Secret", "name": "none"}});
     broken["spec"]["provider"]["bundled"] = json!({"ca": {"certificate": missing, "privateKey": missing}});
     broken["name"] = "broken".into();
     control_plane.apply(&broken).await?;
@@ -81,7 +82,8 @@ async fn faults_of_replicas_and_zones_have_codes() -> Result<()> {
     let global = ControlPlaneProcess::start(&sandbox, "global", global_settings()).await?;
     let mut variables = zone_settings(&sandbox, "east", &global, global.zone_port()).await?.variables;
     // The first replica brings its own certificate.
-    let (pair, work_dir) = (rcgen::generate_simple_self_signed(["localhost".to_owned()])?, sandbox.dir().join("cp-0"));
+    let pair = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
+    let work_dir = sandbox.dir().join("cp-0");
     std::fs::create_dir(&work_dir)?;
     std::fs::write(work_dir.join("kuma-cp.crt"), pair.cert.pem())?;
     std::fs::write(work_dir.join("kuma-cp.key"), pair.signing_key.serialize_pem())?;
@@ -124,7 +126,8 @@ async fn faults_of_the_connection_have_codes() -> Result<()> {
     let variables = vec![("KUMA_API_SERVER_AUTHN_LOCALHOST_IS_ADMIN", "false".to_owned())];
     let mut control_plane = ControlPlaneProcess::launch(&sandbox, "kuma-cp", ControlPlaneSettings { variables }, &[])?;
     control_plane.ready(SOON).await?;
-    let (kumactl, api) = (Kumactl::for_control_plane(&sandbox, &control_plane).await?, control_plane.api());
+    let kumactl = Kumactl::for_control_plane(&sandbox, &control_plane).await?;
+    let api = control_plane.api();
     expect(&kumactl, &["check"], &Value::Null, 1, "error    AccessDenied").await?;
     let add = ["config", "control-planes", "add", "--name=test", "--address", &api, "--overwrite"];
     kumactl.run(&[&add[..], &["--auth-type=tokens", "--auth-conf=token=a.b.c"]].concat(), "").await?;

@@ -58,7 +58,8 @@ impl Collector {
 async fn receive_logs(listener: TcpListener, received: watch::Sender<Vec<String>>) -> std::io::Result<()> {
     let mut connections = JoinSet::new();
     loop {
-        let (mut lines, received) = (BufReader::new(listener.accept().await?.0).lines(), received.clone());
+        let mut lines = BufReader::new(listener.accept().await?.0).lines();
+        let received = received.clone();
         connections.spawn(async move {
             while let Ok(Some(line)) = lines.next_line().await {
                 received.send_modify(|all| all.push(line));

@@ -48,8 +48,10 @@ async fn a_converted_mesh_keeps_its_identities_permissions_and_canary() -> Resul
     let sandbox = Sandbox::new().await?;
     let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
     let kumactl = Kumactl::for_control_plane(&sandbox, &control_plane).await?;
-    let (v1, v2) = (RunningWorkload::start("v1").await?, RunningWorkload::start("v2").await?);
-    let (mut input, [port]) = (POLICIES.to_owned(), free_ports()?);
+    let v1 = RunningWorkload::start("v1").await?;
+    let v2 = RunningWorkload::start("v2").await?;
+    let mut input = POLICIES.to_owned();
+    let [port] = free_ports()?;
     for (version, address, workload) in [("v1", "127.0.0.2", &v1), ("v2", "127.0.0.3", &v2)] {
         let tags = json!({"kuma.io/service": "cart", "kuma.io/protocol": "http", "version": version});
         let inbound =
@@ -83,7 +85,8 @@ async fn a_converted_mesh_keeps_its_identities_permissions_and_canary() -> Resul
         proxy.ready().await?;
     }
     let named = |name: &str| proxies.iter().find(|proxy| proxy.name() == name).context("no such proxy");
-    let (shop, other) = (named("shop")?, named("other")?);
+    let shop = named("shop")?;
+    let other = named("other")?;
     for answer in ["v1 saw spiffe://old/shop", "v2 saw spiffe://old/shop"] {
         shop.call_until(SOON, |_, body| body == answer).await?;
     }

@@ -16,7 +16,8 @@ async fn a_proxy_connects_with_its_renewed_token_after_the_former_has_expired() 
     let mut world = World::permitted("24h").await?;
     let mut calls = Calls::start(world.client.outbound_port(0).context("no outbound")?, Duration::from_millis(20))?;
     let dir = world.sandbox.dir().to_owned();
-    let (file, log) = (dir.join("backend-1/token"), dir.join("backend-1.log"));
+    let file = dir.join("backend-1/token");
+    let log = dir.join("backend-1.log");
     let short = json!({"mesh": "default", "name": "backend-1", "workload": "backend", "validFor": "30s"});
     fs::write(&file, world.control_plane.token("dataplane", &short).await?)?;
     until_logged(world.backend.process(), &log, "reloaded").await?;

@@ -33,7 +33,8 @@ async fn the_global_control_plane_explains_requests_across_zones() -> Result<()>
     let sandbox = &Sandbox::new().await?;
     let global = &ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let mut zones = TwoZones::start(sandbox, global, global.zone_port(), "24h", |_| ()).await?;
-    let (kumactl, _bank) = (&Kumactl::for_control_plane(sandbox, global).await?, TwoZones::start_bank(global).await?);
+    let kumactl = &Kumactl::for_control_plane(sandbox, global).await?;
+    let _bank = TwoZones::start_bank(global).await?;
     for (verdict, status) in [("Denied", 403), ("Allowed", 200)] {
         for (at, to, server) in [(TwoZones::ORDERS, "orders", "west-orders"), (TwoZones::BANK, "bank", "east-egress")] {
             let port = zones.clients[0].outbound_port(at).unwrap_or_default();
@@ -90,8 +91,8 @@ async fn requests_are_explained_on_kubernetes() -> Result<()> {
     let api = ProxySettings::service("default", "api-1.kuma-system", "api", workload.port());
     let outbounds = vec![Upstream { kind: "MeshService", name: "api".to_owned(), port: 80 }];
     let web = ProxySettings::client("default", "web-1.kuma-system", "web", outbounds);
-    let (_api, web) =
-        (Proxy::start(sandbox, control_plane, &api).await?, Proxy::start(sandbox, control_plane, &web).await?);
+    let _api = Proxy::start(sandbox, control_plane, &api).await?;
+    let web = Proxy::start(sandbox, control_plane, &web).await?;
     let kumactl = &Kumactl::for_control_plane(sandbox, control_plane).await?;
 
     web.call_until(SOON, |status, _| status == 403).await?;

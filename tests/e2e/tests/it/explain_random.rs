@@ -44,7 +44,8 @@ impl Generator {
         let typed = |(kind, value)| json!({"type": kind, "name": "k", "value": value});
         let optional = json!({"method": self.pick(&["GET", "POST"]), "headers": [typed(self.pick(&headers))],
             "queryParams": [typed(self.pick(&[("Exact", "1"), ("RegularExpression", r"\d*")]))]});
-        let (mut matches, (kind, value)) = (self.some(0.3, optional), self.pick(&paths));
+        let mut matches = self.some(0.3, optional);
+        let (kind, value) = self.pick(&paths);
         matches["path"] = json!({"type": kind, "value": value});
         matches
     }
@@ -96,7 +97,8 @@ impl Generator {
         let [client, blue, green] =
             ["client", "blue", "green"].map(|it| json!({"kind": "Dataplane", "labels": {"kuma.io/workload": it}}));
         let route = json!({"kind": "MeshHTTPRoute", "labels": {"kuma.io/display-name": "other"}});
-        let (callers, targets) = ([mesh.clone(), client], [mesh.clone(), service("blue"), service("green"), route]);
+        let callers = [mesh.clone(), client];
+        let targets = [mesh.clone(), service("blue"), service("green"), route];
         let timeout = json!({"requestTimeout": format!("{}s", self.random.random_range(20..70))});
         let mut retry = self.some(0.5, json!({"retryOn": ["5xx"]}));
         retry["numRetries"] = json!(self.pick(&[0, 1, 3]));
@@ -108,7 +110,8 @@ impl Generator {
             ("Exact", "/workload/cl"),
         ]);
         let id = json!([{"spiffeID": {"type": kind, "value": format!("spiffe://default.default.mesh.local{path}")}}]);
-        let (list, servers) = (self.pick(lists), self.pick(&[mesh.clone(), mesh, blue, green]));
+        let list = self.pick(lists);
+        let servers = self.pick(&[mesh.clone(), mesh, blue, green]);
         let [timeout, retry] =
             [timeout, retry].map(|http| json!({"targetRef": self.pick(&targets), "default": {"http": http}}));
         let mut to = |kind, item| resource(kind, name, json!({"targetRef": self.pick(&callers), "to": [item]}));
@@ -163,7 +166,8 @@ fn predicted(explanation: &Value, status: u64) -> Option<Vec<Outcome>> {
 /// Sends a random request, and returns its status.
 async fn compare_request(mesh: &Services, applications: &[Application; 2], generator: &mut Generator) -> Result<u64> {
     let paths = ["/", "/a", "/a/", "/ab", "/abc", "/A", "/a/b/c", "/c", "//a", "/a;b", "/a/status/503", "/status/503"];
-    let (method, path) = (generator.pick(&["GET", "POST"]), generator.pick(&paths));
+    let method = generator.pick(&["GET", "POST"]);
+    let path = generator.pick(&paths);
     let query = generator.pick(&["", "?k=1", "?k=x&k=1", "?j=2&k=22", "?k", "?k=%31"]);
     let (target, status) = if path.ends_with("503") { (path.to_owned(), 503) } else { (format!("{path}{query}"), 200) };
     let headers = generator.pick::<&[&str]>(&[&[], &["k: one"], &["K: only"], &["j: one", "k: one,two"], &["k:"]]);

@@ -44,8 +44,8 @@ struct GrpcService;
 impl Authorization for GrpcService {
     async fn check(&self, request: Request<CheckRequest>) -> Result<Response<CheckResponse>, Status> {
         let attributes = request.into_inner().attributes.unwrap_or_default();
-        let (caller, http) =
-            (attributes.source.unwrap_or_default(), attributes.request.and_then(|it| it.http).unwrap_or_default());
+        let caller = attributes.source.unwrap_or_default();
+        let http = attributes.request.and_then(|it| it.http).unwrap_or_default();
         let (status, user) = decide(&http.path, &caller.principal, &String::from_utf8_lossy(&http.raw_body)).await;
         let code = match status {
             StatusCode::OK => Code::Ok,

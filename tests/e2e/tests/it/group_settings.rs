@@ -14,7 +14,8 @@ use crate::world::SOON;
 
 /// Starts a replica with the command that `kumactl raft add` prints, after the variables in `prefix`.
 async fn add(sandbox: &Sandbox, kumactl: &Kumactl, name: &str, prefix: &str) -> Result<ControlPlaneProcess> {
-    let (address, token) = (format!("127.0.0.1:{}", free_port()?), sandbox.dir().join("join-token"));
+    let address = format!("127.0.0.1:{}", free_port()?);
+    let token = sandbox.dir().join("join-token");
     let printed = kumactl.ok(&["raft", "add", &address, "--token-file", &token.display().to_string()], "").await?;
     let command = printed[printed.find("KUMA_").context("no command")?..].replace("kuma-cp run", "\"$0\" run");
     let script = format!("exec env {prefix} {command}");

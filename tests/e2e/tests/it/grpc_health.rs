@@ -55,7 +55,8 @@ async fn until_flags(proxy: &Proxy, flags: &str) -> Result<()> {
 
 #[tokio::test]
 async fn a_grpc_service_is_checked_and_its_answer_fills_no_memory() -> Result<()> {
-    let (answer, sent) = (watch::Sender::new(NOT_SERVING), watch::Sender::new(0));
+    let answer = watch::Sender::new(NOT_SERVING);
+    let sent = watch::Sender::new(0);
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let port = listener.local_addr()?.port();
     let app = axum::Router::new().route("/grpc.health.v1.Health/Check", post(check)).fallback(get(async || ()));

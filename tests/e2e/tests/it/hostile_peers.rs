@@ -59,12 +59,14 @@ async fn assert_malformed_ids_are_denied(mesh: &Services) -> Result<()> {
     mesh.apply("MeshTrust", "hostile", json!({"trustDomain": "default.default.mesh.local", "caBundles": [bundle]}))
         .await?;
     let is_answered = async |suffixes: &[&str]| {
-        let (mut params, key) = (CertificateParams::default(), KeyPair::generate()?);
+        let mut params = CertificateParams::default();
+        let key = KeyPair::generate()?;
         params.key_usages.push(KeyUsagePurpose::DigitalSignature);
         for suffix in suffixes {
             params.subject_alt_names.push(SanType::URI(format!("{OWN}{suffix}").try_into()?));
         }
-        let (certificate, key) = (params.signed_by(&key, &ca)?.pem(), key.serialize_pem());
+        let certificate = params.signed_by(&key, &ca)?.pem();
+        let key = key.serialize_pem();
         let tls = client_config(&Trust::InsecureSkipVerify, Some((&certificate, &key)))?;
         let stream = TcpStream::connect(("127.0.0.1", mesh.proxies[0].inbound_port())).await?;
         let mut stream = TlsConnector::from(Arc::new(tls)).connect("app".try_into()?, stream).await?;
@@ -105,7 +107,8 @@ async fn a_server_names_few_statistics_of_its_callers() -> Result<()> {
 
 #[tokio::test]
 async fn only_permitted_clients_are_connected_to_a_tcp_workload() -> Result<()> {
-    let (application, feed) = (Application::start("app", None).await?, TcpListener::bind("127.0.0.1:0").await?);
+    let application = Application::start("app", None).await?;
+    let feed = TcpListener::bind("127.0.0.1:0").await?;
     let mesh =
         Services::with_protocol("tcp", &[("app", application.port()), ("feed", feed.local_addr()?.port())]).await?;
     let connect = |port| TcpStream::connect(("127.0.0.1", port));

@@ -36,7 +36,8 @@ async fn expect(sandbox: &Sandbox, command: &str, code: i32, parts: &[&str]) -> 
 
 #[tokio::test]
 async fn an_import_keeps_the_ca_and_the_addresses_and_can_be_repeated_until_the_first_start() -> Result<()> {
-    let (sandbox, (text, ca)) = (&Sandbox::for_control_planes()?, export()?);
+    let sandbox = &Sandbox::for_control_planes()?;
+    let (text, ca) = export()?;
     let file = sandbox.dir().join("export.yaml");
     std::fs::write(&file, text.replace("name: all\n", "name: earlier\n"))?;
     let report = [
@@ -73,7 +74,8 @@ async fn an_import_keeps_the_ca_and_the_addresses_and_can_be_repeated_until_the_
 
 #[tokio::test]
 async fn an_import_that_would_lose_something_writes_nothing_and_names_the_remedy() -> Result<()> {
-    let (sandbox, (text, _)) = (&Sandbox::for_control_planes()?, export()?);
+    let sandbox = &Sandbox::for_control_planes()?;
+    let (text, _) = export()?;
     let zones = (1..100).map(|number| format!("{{type: Zone, name: z{number}}}\n---\n")).collect::<Vec<_>>().concat();
     let edits: [(&str, &str, &[&str]); 13] = [
         ("user-token-signing", "other", &["--profile all --include-admin"]),

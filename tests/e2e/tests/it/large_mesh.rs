@@ -94,7 +94,8 @@ async fn expect(sidecar: &Proxy, ports: usize, endpoints: usize, healthy_endpoin
     let start = tokio::time::Instant::now();
     let is_expected = |found: &Result<Outbounds>| found.as_ref().is_ok_and(|found| *found == expected);
     poll(&format!("{expected:?}"), TIMEOUT, async || Ok(outbounds(sidecar).await), is_expected).await??;
-    let (bytes, heap) = (resident_bytes(sidecar).await?, stats(sidecar, "fixed_heap.pressure").await?);
+    let bytes = resident_bytes(sidecar).await?;
+    let heap = stats(sidecar, "fixed_heap.pressure").await?;
     println!("{expected:?} after {:?}: {} MiB, {heap:?}", start.elapsed(), bytes >> 20);
     ensure!(bytes >> 20 < short_or_long(320, 512), "the sidecar uses {} MiB", bytes >> 20);
     let problems = stats(sidecar, "overload.*stop_accepting.*active|ds.update_rejected").await?;
@@ -117,7 +118,8 @@ async fn a_sidecar_gets_all_of_a_large_mesh_and_changes_of_every_listener_and_cl
 
     let mut sidecar = Proxy::launch_sidecar(&sandbox, control_plane, "sidecar").await?;
     let inbounds = list_inbounds().len();
-    let (ports, endpoints) = (inbounds * SERVICES, inbounds * INSTANCES);
+    let ports = inbounds * SERVICES;
+    let endpoints = inbounds * INSTANCES;
     expect(&sidecar, ports, endpoints, 0).await.context("at the start")?;
     sidecar.ready().await?;
 

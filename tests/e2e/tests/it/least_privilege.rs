@@ -26,8 +26,9 @@ async fn start_database(
     zones: &TwoZones,
     port: u16,
 ) -> Result<[Proxy; 3]> {
-    let (east, west, labels) =
-        (&zones.east.control_plane, &zones.west.control_plane, json!({"kuma.io/workload": "db"}));
+    let east = &zones.east.control_plane;
+    let west = &zones.west.control_plane;
+    let labels = json!({"kuma.io/workload": "db"});
     let tls =
         json!({"targetRef": {"kind": "Dataplane", "labels": labels}, "rules": [{"default": {"mode": "Permissive"}}]});
     global.apply(&resource("MeshTLS", "db", tls)).await?;
@@ -35,7 +36,8 @@ async fn start_database(
     db["labels"]["kuma.io/origin"] = json!("zone");
     west.apply(&db).await?;
     let settings = ProxySettings { protocol: "tcp", ..ProxySettings::service("default", "db", "db", port) };
-    let (db, outbounds) = (Proxy::start(sandbox, west, &settings).await?, ["db@west:80".to_owned()]);
+    let db = Proxy::start(sandbox, west, &settings).await?;
+    let outbounds = ["db@west:80".to_owned()];
     let join = |zone, name| Proxy::join(sandbox, zone, name, JoinRole::Client(&outbounds));
     Ok([db, join(east, "east-pool").await?, join(west, "west-pool").await?])
 }
@@ -62,7 +64,8 @@ async fn generated_permissions_replace_allow_all_without_a_failed_call() -> Resu
     let sandbox = &Sandbox::new().await?;
     let global = &ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let mut zones = TwoZones::start(sandbox, global, global.zone_port(), "24h", |_| ()).await?;
-    let (kumactl, _bank) = (&Kumactl::for_control_plane(sandbox, global).await?, TwoZones::start_bank(global).await?);
+    let kumactl = &Kumactl::for_control_plane(sandbox, global).await?;
+    let _bank = TwoZones::start_bank(global).await?;
     let audit = &sandbox::manual::code_blocks(PAGE, "yaml")[0];
     kumactl.ok(&APPLY, &audit.replace("allowWithShadowDeny", "allow")).await?;
     let application = Application::start("db", None).await?;
@@ -70,7 +73,8 @@ async fn generated_permissions_replace_allow_all_without_a_failed_call() -> Resu
     let port = |proxy: &Proxy, outbound| proxy.outbound_port(outbound).context("no such outbound");
 
     // Only the client in east makes calls.
-    let (outbounds, mut load) = ([TwoZones::BACKEND, TwoZones::ORDERS, TwoZones::BANK], Vec::new());
+    let outbounds = [TwoZones::BACKEND, TwoZones::ORDERS, TwoZones::BANK];
+    let mut load = Vec::new();
     for outbound in outbounds {
         wait_for_success(port(&zones.clients[0], outbound)?).await?;
         load.push(Calls::start(port(&zones.clients[0], outbound)?, Duration::from_millis(50))?);

@@ -23,8 +23,10 @@ fn check_envoy_is_detached(agent: &Process) -> Result<()> {
 
 #[tokio::test]
 async fn a_machine_joins_is_reported_for_its_wrong_port_and_leaves() -> Result<()> {
-    let (world, application) = (World::permitted("24h").await?, RunningWorkload::start("vm").await?);
-    let (port, service_port) = (free_port()?, application.port());
+    let world = World::permitted("24h").await?;
+    let application = RunningWorkload::start("vm").await?;
+    let port = free_port()?;
+    let service_port = application.port();
     let role = JoinRole::Service { workload: "backend", address: "127.0.0.1", port, service_port };
     let mut proxy = Proxy::join(&world.sandbox, &world.control_plane, "vm", role).await?;
     let proxy = proxy.process();
@@ -32,7 +34,8 @@ async fn a_machine_joins_is_reported_for_its_wrong_port_and_leaves() -> Result<(
     check_envoy_is_detached(proxy)?;
     world.control_plane.until("/faults", SOON, |faults| faults.to_string().contains("has none of the ports")).await?;
 
-    let (state, log) = (world.sandbox.dir().join("vm"), world.sandbox.dir().join("leave.log"));
+    let state = world.sandbox.dir().join("vm");
+    let log = world.sandbox.dir().join("leave.log");
     let arguments = ["leave", &format!("--state-dir={}", state.display())];
     let mut leave = Process::start("kuma-dp", &world.sandbox.bin("kuma-dp"), &arguments, &[], log)?;
     ensure!(leave.ended(SOON).await?.success(), leave.log());

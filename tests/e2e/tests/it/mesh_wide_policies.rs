@@ -114,7 +114,8 @@ impl Mesh {
     async fn start() -> Result<Self> {
         let sandbox = Sandbox::new().await?;
         let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
-        let (collector, metrics_port) = (Collector::start().await?, sandbox::free_port()?);
+        let collector = Collector::start().await?;
+        let metrics_port = sandbox::free_port()?;
         let mut mesh =
             Self { proxies: Vec::new(), control_plane, collector, metrics_port, sandbox, workloads: Vec::new() };
         let service = resources::service("orders", "http", &json!({"kuma.io/workload": "api"}));
@@ -181,8 +182,10 @@ impl Mesh {
         let path_of = |caller: &Instance| format!("/{phase}/{}", caller.name);
         let mut answers = Vec::new();
         for (caller, proxy) in CALLERS.iter().zip(&self.proxies[SERVERS.len()..]) {
-            let (port, path) = (proxy.outbound_port(0).context("no outbound")?, path_of(caller));
-            let (server, workload) = (server_of(caller).name, caller.workload);
+            let port = proxy.outbound_port(0).context("no outbound")?;
+            let path = path_of(caller);
+            let server = server_of(caller).name;
+            let workload = caller.workload;
             let expected = format!("{server} saw spiffe://default.default.mesh.local/workload/{workload}");
             // Envoy sends spans in batches of five.
             for _ in 0..10 {

@@ -119,7 +119,8 @@ async fn dashboards_have_data_and_alerts_fire_only_on_faults() -> Result<()> {
     if !has_program("prometheus") {
         return Ok(());
     }
-    let (sandbox, workload) = (Sandbox::new().await?, RunningWorkload::start("backend").await?);
+    let sandbox = Sandbox::new().await?;
+    let workload = RunningWorkload::start("backend").await?;
     let mut mesh = Box::pin(Monitored::start(&sandbox, &workload)).await?;
     mesh.client.call_until(SOON, |status, _| status == 200).await?;
     mesh.prometheus.until("sum(up) == 6 and count(up) == 6").await?;
@@ -196,7 +197,8 @@ async fn prometheus_reports_a_lost_database() -> Result<()> {
     if !has_program("prometheus") || !has_program("postgres") {
         return Ok(());
     }
-    let (sandbox, database) = (Sandbox::for_control_planes()?, Postgres::start().await?);
+    let sandbox = Sandbox::for_control_planes()?;
+    let database = Postgres::start().await?;
     let (one, other) = crate::postgres::two_replicas(&sandbox, &database, "zone").await?;
     let mut prometheus = Prometheus::start(&sandbox, config_of_machines(&[&one, &other], None).await?)?;
     prometheus.until("sum(up) == 2 and sum(leader) == 1 and sum(store_count) > 0").await?;

@@ -54,8 +54,8 @@ async fn filters_change_after_their_listener_and_a_rejected_one_stays_rejected()
     let typo =
         json!({"type": "MeshAccessLog", "mesh": "default", "name": "log", "spec": access_log("/nonexistent/log")});
     mesh.control_plane.apply(&typo).await?;
-    let (faults, is_reported) =
-        ("/meshes/default/meshaccesslogs/log/_faults", |it: &Value| it["total"].as_u64() > Some(0));
+    let faults = "/meshes/default/meshaccesslogs/log/_faults";
+    let is_reported = |it: &Value| it["total"].as_u64() > Some(0);
     mesh.control_plane.until(faults, SOON, is_reported).await?;
     mesh.control_plane.process().stop().await?;
     mesh.control_plane.start_again().await?;

@@ -33,12 +33,14 @@ async fn a_crash_of_the_database_fails_the_check_but_no_call() -> Result<()> {
     if !test_support::has_program("postgres") {
         return Ok(());
     }
-    let (sandbox, database) = (Sandbox::new().await?, Postgres::start().await?);
+    let sandbox = Sandbox::new().await?;
+    let database = Postgres::start().await?;
     let (mut one, mut other) = two_replicas(&sandbox, &database, "zone").await?;
     let kumactl = Kumactl::for_control_plane(&sandbox, &one).await?;
     one.apply(&identity("24h")).await?;
     other.apply(&allow_all()).await?;
-    let (workload, port) = (RunningWorkload::start("backend").await?, free_port()?);
+    let workload = RunningWorkload::start("backend").await?;
+    let port = free_port()?;
     let role = JoinRole::Service { workload: "backend", address: "127.0.0.1", port, service_port: workload.port() };
     let mut backend = Proxy::join(&sandbox, &other, "backend-1", role).await?;
     let client = Proxy::join(&sandbox, &one, "client-1", JoinRole::Client(&[format!("backend:{port}")])).await?;
@@ -76,7 +78,8 @@ async fn proxies_move_to_an_idle_replica_and_a_silent_one_is_named_in_a_warning(
     if !test_support::has_program("postgres") {
         return Ok(());
     }
-    let (sandbox, database) = (Sandbox::new().await?, Postgres::start().await?);
+    let sandbox = Sandbox::new().await?;
+    let database = Postgres::start().await?;
     let (one, mut other) = two_replicas(&sandbox, &database, "zone").await?;
     let start = async |name| {
         let settings = ProxySettings { workload_port: None, ..ProxySettings::service("default", name, "client", 0) };
@@ -100,7 +103,8 @@ async fn a_zone_follows_a_global_control_plane_whose_database_is_restored() -> R
     if !test_support::has_program("postgres") {
         return Ok(());
     }
-    let (sandbox, database) = (Sandbox::new().await?, Postgres::start().await?);
+    let sandbox = Sandbox::new().await?;
+    let database = Postgres::start().await?;
     let (one, other) = two_replicas(&sandbox, &database, "global").await?;
     // The token of one replica works at the other.
     let zone = ControlPlaneProcess::join(&sandbox, "east", &one, other.zone_port()).await?;

@@ -25,7 +25,8 @@ async fn until_online(control_plane: &ControlPlaneProcess, count: u64) -> Result
 #[tokio::test]
 async fn diff_predicts_what_apply_does() -> Result<()> {
     let world = World::permitted("24h").await?;
-    let (kumactl, none) = (&Kumactl::for_control_plane(&world.sandbox, &world.control_plane).await?, &Value::Null);
+    let kumactl = &Kumactl::for_control_plane(&world.sandbox, &world.control_plane).await?;
+    let none = &Value::Null;
     until_online(&world.control_plane, 2).await?;
     expect(kumactl, DIFF, &allow_all(), 0, "is unchanged").await?;
     let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshTrafficPermission", "metadata": {"name": "allow"},
@@ -131,10 +132,8 @@ async fn on_kubernetes_diff_takes_manifests_and_covers_the_proxies_of_other_repl
     let sandbox = Sandbox::new().await?;
     cluster.create_namespace("kuma-system", json!({})).await?;
     cluster.install_definitions().await?;
-    let (first, second) = (
-        start(&sandbox, &cluster, "first", &[("KUMA_API_SERVER_READ_ONLY", "true".to_owned())]).await?,
-        start(&sandbox, &cluster, "second", &[]).await?,
-    );
+    let first = start(&sandbox, &cluster, "first", &[("KUMA_API_SERVER_READ_ONLY", "true".to_owned())]).await?;
+    let second = start(&sandbox, &cluster, "second", &[]).await?;
     eventually("tokens are issued", async || second.dataplane_token("default", "web", "web").await.is_ok()).await?;
     let proxy =
         Proxy::start(&sandbox, &second, &ProxySettings::service("default", "web.kuma-system", "web", 9)).await?;

@@ -36,7 +36,9 @@ pub(crate) fn selectors(query: &str) -> impl Iterator<Item = String> {
 
 /// The queries of a dashboard's variables and of the wanted rows, and their selectors. All variables are set to "All".
 pub(crate) fn dashboard_queries(name: &str, wants_row: impl Fn(&str) -> bool) -> Result<BTreeSet<String>> {
-    let (dashboard, mut queries, mut row) = (shipped(&format!("dashboards/{name}.json"))?, Vec::new(), "");
+    let dashboard = shipped(&format!("dashboards/{name}.json"))?;
+    let mut queries = Vec::new();
+    let mut row = "";
     for panel in items(&dashboard["panels"]) {
         if panel["type"] == "row" {
             row = panel["title"].as_str().context("no title")?;
@@ -67,7 +69,9 @@ pub(crate) struct Prometheus {
 impl Prometheus {
     /// Starts it with `config` and the shipped alerts. It scrapes every second, and alerts fire without their delay.
     pub(crate) fn start(sandbox: &Sandbox, mut config: Value) -> Result<Self> {
-        let (dir, address, mut rules) = (sandbox.dir(), format!("127.0.0.1:{}", free_port()?), alert_rules()?);
+        let dir = sandbox.dir();
+        let address = format!("127.0.0.1:{}", free_port()?);
+        let mut rules = alert_rules()?;
         config["global"] = json!({"scrape_interval": "1s", "evaluation_interval": "1s"});
         for rule in &mut rules {
             rule["for"] = "0s".into();

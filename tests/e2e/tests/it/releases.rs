@@ -177,10 +177,12 @@ fn includes(found: &Value, recorded: &Value) -> bool {
 
 /// Joins a server and a client, which need the stored CA and permission.
 async fn call_with_mtls(sandbox: &Sandbox, control_plane: &ControlPlaneProcess, workload: &str) -> Result<[Proxy; 2]> {
-    let (application, port) = (RunningWorkload::start(workload).await?, free_port()?);
+    let application = RunningWorkload::start(workload).await?;
+    let port = free_port()?;
     let role = JoinRole::Service { workload, address: "127.0.0.1", port, service_port: application.port() };
     let server = Proxy::join(sandbox, control_plane, workload, role).await?;
-    let (name, outbounds) = (format!("{workload}-client"), [format!("{workload}:{port}")]);
+    let name = format!("{workload}-client");
+    let outbounds = [format!("{workload}:{port}")];
     let client = Proxy::join(sandbox, control_plane, &name, JoinRole::Client(&outbounds)).await?;
     client.call_until(SOON, |_, body| body.ends_with("/workload/client")).await?;
     Ok([server, client])

@@ -182,11 +182,13 @@ async fn peers_with_one_configuration_found_a_group_and_replace_a_lost_disk() ->
 async fn a_leader_that_is_told_to_stop_hands_over_first() -> Result<()> {
     let sandbox = Sandbox::new().await?;
     let mut group = Replicas::start_three(&sandbox, &[]).await?;
-    let (leader, followers) = (group.leader().await?, group.followers().await?);
+    let leader = group.leader().await?;
+    let followers = group.followers().await?;
     let stopped = group.at(leader)?.control_plane.process();
     ensure!(stopped.stop().await?.success());
     // On a machine that is too slow for it nobody takes it in time, which it says as well.
-    let (log, tail) = (stopped.log(), stopped.log_tail());
+    let log = stopped.log();
+    let tail = stopped.log_tail();
     ensure!(
         log.contains("transferred the leadership") || log.contains("no replica took over the leadership"),
         "{tail}"

@@ -166,7 +166,8 @@ async fn on_a_tcp_port_conditions_allow_nothing_and_deny_everything() -> Result<
 
 #[tokio::test]
 async fn only_verified_claims_count() -> Result<()> {
-    let (application, issuer) = (Application::start("app", None).await?, Issuer::new()?);
+    let application = Application::start("app", None).await?;
+    let issuer = Issuer::new()?;
     let mesh = Services::start(&[("app", &application)]).await?;
     mesh.apply("MeshRequestAuthentication", "login", issuer.policy(false)).await?;
     let claims = json!({"scope": "write", "realm.roles": "admin", "verified": "true"});
@@ -216,7 +217,8 @@ async fn an_open_connection_verifies_its_next_request_with_the_current_keys() ->
 
 #[tokio::test]
 async fn wait_ends_when_proxies_have_the_keys_of_a_corrected_issuer() -> Result<()> {
-    let (application, issuer) = (Application::start("app", None).await?, Issuer::new()?);
+    let application = Application::start("app", None).await?;
+    let issuer = Issuer::new()?;
     let mesh = Services::start(&[("app", &application)]).await?;
     let kumactl = Kumactl::for_control_plane(&mesh.sandbox, &mesh.control_plane).await?;
     let keys =

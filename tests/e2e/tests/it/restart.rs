@@ -19,7 +19,8 @@ async fn requests_go_on_while_the_control_plane_restarts_and_it_knows_everything
     let mut world = World::permitted("24h").await?;
     let before = world.control_plane.get("/meshes/default/meshservices/backend").await?;
 
-    let (stop, answered) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let answered = Arc::new(AtomicUsize::new(0));
     let port = world.client.outbound_port(0).unwrap_or_default();
     let calls = tokio::spawn(call_until(port, Arc::clone(&stop), Arc::clone(&answered)));
     until_more(&answered, 20).await?;

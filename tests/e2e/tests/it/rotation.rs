@@ -41,7 +41,8 @@ async fn the_ca_of_a_standalone_zone_is_rotated_without_a_failed_request() -> Re
     let world = World::permitted("24h").await?;
     let kumactl = Kumactl::for_control_plane(&world.sandbox, &world.control_plane).await?;
     let trust = async || world.control_plane.get("/meshes/default/meshtrusts/identity").await;
-    let (old_trust, old_certificate) = (trust().await?, world.client.certificate().await?);
+    let old_trust = trust().await?;
+    let old_certificate = world.client.certificate().await?;
     let calls = async {
         let mut pace = tokio::time::interval(PACE / 4);
         loop {

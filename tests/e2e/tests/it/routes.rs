@@ -71,7 +71,8 @@ async fn headers_do_not_show_the_variables_of_the_agent() -> Result<()> {
 
 #[tokio::test]
 async fn a_session_stays_with_its_backend_when_traffic_is_split() -> Result<()> {
-    let (blue, green) = (Application::start("blue", None).await?, Application::start("green", None).await?);
+    let blue = Application::start("blue", None).await?;
+    let green = Application::start("green", None).await?;
     let mesh = Services::start(&[("blue", &blue), ("green", &green)]).await?;
     let backend = |at: usize, name: &str| {
         let mut backend = service(name);

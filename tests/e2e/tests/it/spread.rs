@@ -130,7 +130,8 @@ async fn proxies_of_a_dead_replica_go_on_elsewhere_and_spread_again_when_it_is_b
     let sent = crowd.sent(&[0, 1]).await?;
     // The average of a replica: its proxies may have got their first configuration from another one.
     let sent_to_some = crowd.sent(&[0, 1, 2]).await? / 3.0;
-    let (stop, answered) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let answered = Arc::new(AtomicUsize::new(0));
     let port = crowd.proxies[0].outbound_port(0).context("a client has an outbound")?;
     let calls = tokio::spawn(call_until(port, Arc::clone(&stop), Arc::clone(&answered)));
     until_more(&answered, 20).await?;
@@ -139,7 +140,8 @@ async fn proxies_of_a_dead_replica_go_on_elsewhere_and_spread_again_when_it_is_b
     let without = crowd.until(0, |numbers| numbers.len() == 2 && all(numbers)).await?;
     let kumactl = Kumactl::for_control_plane(&crowd.sandbox, &crowd.replicas.get(1)?.control_plane).await?;
     crowd.unknown_while_one_is_away(&kumactl).await?;
-    let (again, first) = (crowd.sent(&[0, 1]).await? - sent, sent_to_some);
+    let again = crowd.sent(&[0, 1]).await? - sent;
+    let first = sent_to_some;
     println!("those that moved were sent {first} bytes when they first came, {again} when they came back");
     ensure!(again < first / 10.0, "something unchanged was sent again: {again} bytes, at first {first}");
 
@@ -180,7 +182,8 @@ async fn three_replicas_become_five_and_three_again_without_a_failed_call_or_a_w
     crowd.replicas.get(0)?.control_plane.until("/meshes/default/meshservices/backend", SOON, is_counted).await?;
     crowd.until(0, |numbers| has_all(numbers, 3)).await?;
     settled(&crowd.replicas.get(0)?.control_plane).await?;
-    let (stop, answered) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let answered = Arc::new(AtomicUsize::new(0));
     let port = crowd.proxies[0].outbound_port(0).context("a client has an outbound")?;
     let calls = tokio::spawn(call_until(port, Arc::clone(&stop), Arc::clone(&answered)));
     until_more(&answered, 100).await?;

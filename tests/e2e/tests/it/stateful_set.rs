@@ -47,7 +47,8 @@ impl Pods {
 
     /// Starts a pod with the disk that it had, if it had one.
     fn launch(&self, n: usize) -> Result<ControlPlaneProcess> {
-        let (ip, secret) = (format!("127.0.1.{}", self.addresses[n]), self.sandbox.dir().join("secret"));
+        let ip = format!("127.0.1.{}", self.addresses[n]);
+        let secret = self.sandbox.dir().join("secret");
         let listed = self.container["env"].as_array().context("the container has variables")?;
         let mut variables = vec![("POD_NAME", format!("kuma-cp-{n}")), ("HOSTS", self.hosts.display().to_string())];
         for name in VARIABLES {

@@ -45,7 +45,8 @@ pub(crate) fn route(from: &str, to: &str, port: u16) -> Value {
 #[tokio::test]
 async fn a_route_with_a_typo_shows_everywhere_until_it_is_fixed() -> Result<()> {
     let world = World::permitted("24h").await?;
-    let (control_plane, port) = (&world.control_plane, world.backend.inbound_port());
+    let control_plane = &world.control_plane;
+    let port = world.backend.inbound_port();
     let kumactl = Kumactl::for_control_plane(&world.sandbox, control_plane).await?;
     let gauge_is = async |value: f64| {
         control_plane.metric("unapplied_resources", "UnresolvedReference").await.is_ok_and(|found| found == value)

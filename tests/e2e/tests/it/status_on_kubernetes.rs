@@ -43,7 +43,8 @@ pub(crate) async fn start(
 
 /// Creates or replaces the MeshProxyPatch, and returns it as `kumactl` reads it.
 async fn write_patch(cluster: &TestCluster, address: &str) -> Result<Value> {
-    let (all, spec) = (format!("{OBJECTS}/meshproxypatches"), patch(address)["spec"].take());
+    let all = format!("{OBJECTS}/meshproxypatches");
+    let spec = patch(address)["spec"].take();
     let own = format!("{all}/patch");
     let new = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshProxyPatch", "metadata": {"name": "patch"}});
     let stored = cluster.request(Method::GET, &own, &Value::Null).await;
@@ -64,7 +65,8 @@ async fn until_event(cluster: &TestCluster, object: &str, reason: &str) -> Resul
 async fn until_ready(cluster: &TestCluster, policy: &str, generation: u8, expected: [&str; 2]) -> Result<()> {
     let read = async || Ok(cluster.request(Method::GET, &format!("{OBJECTS}/{policy}"), &Value::Null).await?);
     let has_it = |object: &Value| {
-        let (status, ready) = (&object["status"], &object["status"]["conditions"][0]);
+        let status = &object["status"];
+        let ready = &object["status"]["conditions"][0];
         [&object["metadata"]["generation"], &status["observedGeneration"], &ready["observedGeneration"]]
             == [generation; 3]
             && [&ready["status"], &ready["reason"]] == expected
@@ -89,7 +91,8 @@ async fn only_replicas_may_ask(cluster: &TestCluster) -> Result<()> {
     });
     let url = format!("https://{}/question", address.context("the catalog is empty")?);
     let other = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
-    let (certificate, key) = (other.cert.pem(), other.signing_key.serialize_pem());
+    let certificate = other.cert.pem();
+    let key = other.signing_key.serialize_pem();
     for own in [None, Some((&*certificate, &*key))] {
         let tls = client_config(&Trust::InsecureSkipVerify, own)?;
         let client = sandbox::http_client().tls_backend_preconfigured(tls).build()?;
@@ -165,8 +168,8 @@ async fn a_ca_in_kubernetes_is_rotated_for_the_proxy_of_another_replica() -> Res
     let sandbox = Sandbox::new().await?;
     cluster.create_namespace("kuma-system", json!({})).await?;
     cluster.install_definitions().await?;
-    let (first, second) =
-        (start(&sandbox, &cluster, "first", &[]).await?, start(&sandbox, &cluster, "second", &[]).await?);
+    let first = start(&sandbox, &cluster, "first", &[]).await?;
+    let second = start(&sandbox, &cluster, "second", &[]).await?;
     eventually("tokens are issued", async || second.dataplane_token("default", "web", "web").await.is_ok()).await?;
     let mut spec = sandbox::resources::identity("24h")["spec"].take();
     spec["spiffeID"] = json!({"path": "/web"});

@@ -151,7 +151,8 @@ batch > cart: {requests: 5, errors: 0, denied: 5}
 batch > db: {connections: 5, errors: 0, denied: 5}";
     let sandbox = &Sandbox::new().await?;
     let control_plane = &ControlPlaneProcess::start(sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
-    let (proxies, mut load) = (start_mesh(sandbox, control_plane).await?, Load::default());
+    let proxies = start_mesh(sandbox, control_plane).await?;
+    let mut load = Load::default();
     let retry = json!({"numRetries": 2, "retryOn": ["503"], "backOff": {"baseInterval": "1ms", "maxInterval": "2ms"}});
     let to = json!([{"targetRef": crate::services::service("shop"), "default": {"http": retry}}]);
     control_plane.apply(&resource("MeshRetry", "shop", json!({"to": to}))).await?;
@@ -203,7 +204,8 @@ bank@external: {requests: 15, denied: 10}";
     let sandbox = &Sandbox::new().await?;
     let global = &ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let mut zones = TwoZones::start(sandbox, global, global.zone_port(), "24h", |_| ()).await?;
-    let (kumactl, _bank) = (&Kumactl::for_control_plane(sandbox, global).await?, TwoZones::start_bank(global).await?);
+    let kumactl = &Kumactl::for_control_plane(sandbox, global).await?;
+    let _bank = TwoZones::start_bank(global).await?;
     global.apply(&allow("Prefix", "spiffe://default.west.mesh.local/")).await?;
     let mut load = Load::default();
     for outbound in [TwoZones::BACKEND, TwoZones::ORDERS, TwoZones::BANK] {

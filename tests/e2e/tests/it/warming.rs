@@ -110,7 +110,8 @@ async fn local_ports_can_be_pointed_at_other_services_given_up_and_swapped() -> 
     let client = Proxy::start(&world.sandbox, &world.control_plane, &settings).await?;
     let first = client.outbound_port(0).context("no outbound")?;
     let second = free_port()?;
-    let (a, b) = (("backend", world.backend.inbound_port()), ("other", other.inbound_port()));
+    let a = ("backend", world.backend.inbound_port());
+    let b = ("other", other.inbound_port());
 
     point(&world.control_plane, &[(first, a.0, a.1), (second, b.0, b.1)]).await?;
     until_leads_to(first, Some(a.0)).await?;

@@ -94,7 +94,8 @@ async fn replicas_continue_a_watch_until_they_lose_their_quorum() -> Result<()> 
     let sandbox = Sandbox::for_control_planes()?;
     let mut replicas = Replicas::start_three(&sandbox, &[("KUMA_API_SERVER_IDLE_TIMEOUT", "3s".to_owned())]).await?;
     let addresses: Vec<_> = replicas.iter().map(|(_, replica)| replica.control_plane.api()).collect();
-    let (kumactl, places) = (watch(&sandbox, &addresses, &["meshes", "-ojson"]).await?, replicas.places());
+    let kumactl = watch(&sandbox, &addresses, &["meshes", "-ojson"]).await?;
+    let places = replicas.places();
     prints(&kumactl, "default").await?;
     for (round, place) in places.iter().enumerate() {
         replicas.at(*place)?.control_plane.process().kill().await?;
@@ -141,7 +142,8 @@ async fn replicas_on_postgres_report_a_lost_database() -> Result<()> {
     if !test_support::has_program("postgres") {
         return Ok(());
     }
-    let (sandbox, database) = (Sandbox::for_control_planes()?, sandbox::Postgres::start().await?);
+    let sandbox = Sandbox::for_control_planes()?;
+    let database = sandbox::Postgres::start().await?;
     let (one, other) = crate::postgres::two_replicas(&sandbox, &database, "zone").await?;
     let kumactl = watch(&sandbox, &[one.api()], &["meshes"]).await?;
     let path = after_list(&other).await?;

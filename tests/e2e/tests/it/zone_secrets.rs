@@ -42,7 +42,8 @@ async fn a_zone_has_only_the_secrets_that_are_meant_for_it() -> Result<()> {
         let settings = zone_settings(sandbox, name, &global, global.zone_port()).await?;
         ControlPlaneProcess::start(sandbox, name, settings).await
     };
-    let (east, west) = (&start("east").await?, &start("west").await?);
+    let east = &start("east").await?;
+    let west = &start("west").await?;
     for name in ["for-all", "for-east", "for-nobody"] {
         global.apply(&json!({"type": "Secret", "mesh": "default", "name": name, "data": "AAEC"})).await?;
     }
@@ -109,7 +110,8 @@ async fn a_lost_global_control_plane_gets_its_resources_back_from_a_zone() -> Re
     let lost = ControlPlaneProcess::start(sandbox, "lost", global_settings()).await?;
     let east = ControlPlaneProcess::join(sandbox, "east", &lost, lost.zone_port()).await?;
     let secret = json!({"type": "Secret", "mesh": "default", "name": "ca", "data": "AAEC"});
-    let (shop, bank) = (json!({"type": "Mesh", "name": "shop"}), external_service("bank", "ca", "global"));
+    let shop = json!({"type": "Mesh", "name": "shop"});
+    let bank = external_service("bank", "ca", "global");
     for resource in [sandbox::resources::mesh_with_trust(), shop, identity("24h"), allow_all(), secret, bank] {
         lost.apply(&resource).await?;
     }
@@ -131,7 +133,8 @@ async fn a_lost_global_control_plane_gets_its_resources_back_from_a_zone() -> Re
     let of_mesh = of_mesh.map(|kind| format!("/meshes/default/{kind}"));
     for path in of_mesh.iter().map(String::as_str).chain(["/meshes", "/hostnamegenerators", "/meshes/shop/meshscopes"])
     {
-        let (before, after) = (lost.get(path).await?, new.get(path).await?);
+        let before = lost.get(path).await?;
+        let after = new.get(path).await?;
         let mut expected = before.clone();
         expected["items"].as_array_mut().unwrap().retain(|item| item["labels"]["kuma.io/origin"] != "zone");
         ensure!(names(&expected) == names(&after), "{before}\n{after}");

@@ -195,11 +195,13 @@ async fn no_request_fails_while_control_planes_die_and_the_link_is_cut() -> Resu
     let mut zones = TwoZones::start(sandbox, &group.get(0)?.control_plane, load_balancer.port(), "24h", |_| ()).await?;
     group.get(1)?.control_plane.apply(&allow_both()).await?;
     let [east, west] = &zones.clients;
-    let (mut from_east, mut from_west) = (calls(east, TwoZones::ORDERS)?, calls(west, TwoZones::BACKEND)?);
+    let mut from_east = calls(east, TwoZones::ORDERS)?;
+    let mut from_west = calls(west, TwoZones::BACKEND)?;
     from_east.until(SOON, |made| made.last().is_some_and(|call| call.answer.is_ok())).await?;
     from_west.until(SOON, |made| made.last().is_some_and(|call| call.answer.is_ok())).await?;
     drop((from_east, from_west));
-    let (from_east, from_west) = (calls(east, TwoZones::ORDERS)?, calls(west, TwoZones::BACKEND)?);
+    let from_east = calls(east, TwoZones::ORDERS)?;
+    let from_west = calls(west, TwoZones::BACKEND)?;
 
     // The leader of the global control plane dies.
     let leader = group.leader().await?;

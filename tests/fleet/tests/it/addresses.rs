@@ -27,7 +27,8 @@ fn all_clients_use_the_next_address_of_a_name_after_a_power_failure() {
     let caller = fleet.client("east", "caller", &[orders_in("east")]);
     let traffic = caller.traffic(CallKind::Get, 20001);
     fleet.dns("east", &["east", "east2", "east3"]);
-    let (start, global) = (Instant::now(), fleet.machine("global2"));
+    let start = Instant::now();
+    let global = fleet.machine("global2");
 
     fleet.power_off(&["global"]);
     assert_change_arrives(&global, &caller, "777s");
@@ -134,11 +135,13 @@ fn a_sidecar_without_a_control_plane_forwards_dns_and_waits() {
 #[test]
 fn a_zone_that_restarts_while_dns_fails_keeps_the_ingress_of_another() {
     let Some(fleet) = Fleet::new() else { return };
-    let (global, east) = (fleet.zones(&["east", "west"]), fleet.machine("east"));
+    let global = fleet.zones(&["east", "west"]);
+    let east = fleet.machine("east");
     fleet.server("west", "server");
     fleet.ingress("west", "ingress");
     let caller = fleet.client("east", "caller", &[orders_in("west")]);
-    let (traffic, start) = (caller.traffic(CallKind::Post, 20001), Instant::now());
+    let traffic = caller.traffic(CallKind::Post, 20001);
+    let start = Instant::now();
     fleet.dns("ingress", &[]);
     let warns = || global.run("kumactl check").text.contains("cannot resolve ingress.example");
     until("check reports the lookup", warns);

@@ -74,7 +74,8 @@ fn a_replica_that_boots_years_behind_returns_when_its_clock_is_corrected() {
     let replicas = ["cp", "cp2", "cp3"].map(|name| fleet.machine(name));
     let Some(variables) = fake_clock(&replicas[0]) else { return };
     replicas.iter().for_each(|replica| set_clock(replica, 0));
-    let (cp, wrong) = (fleet.control_plane("cp", 3, &variables), &replicas[2]);
+    let cp = fleet.control_plane("cp", 3, &variables);
+    let wrong = &replicas[2];
     reboot(wrong, -YEARS);
     until("it has started", || wrong.get(5681, "/").is_some());
     assert!(cp.run("kumactl check").text.contains("ReplicaUnreachable"));

@@ -65,13 +65,15 @@ fn all_replicas_are_trusted_under_shared_names_also_without_a_quorum_and_after_a
 #[test]
 fn rotations_reach_zones_and_proxies_lose_no_call_and_name_who_cannot_follow() {
     let Some(fleet) = Fleet::new() else { return };
-    let (global, east) = (fleet.global(1, ""), fleet.zone("east", 3, ""));
+    let global = fleet.global(1, "");
+    let east = fleet.zone("east", 3, "");
     let [server, away] = ["server", "away"].map(|name| fleet.server("east", name));
     let caller = fleet.client("east", "caller", &[orders_in("east")]);
     until("all proxies are ready", || server.is_ready() && away.is_ready());
     away.kill("dp");
     until("the proxy is forgotten", || east.api("/meshes/default/dataplanes")["total"] == 2);
-    let (traffic, start) = (caller.traffic(CallKind::Post, 20001), Instant::now());
+    let traffic = caller.traffic(CallKind::Post, 20001);
+    let start = Instant::now();
     let before = global.read(".kuma/kuma-cp.crt") + &east.read(".kuma/kuma-cp.crt");
 
     println!("{}", global.sh(&format!("{ROTATE} --timeout 60s")));
@@ -113,9 +115,12 @@ fn an_inherited_certificate_is_served_until_the_clients_have_the_ca_of_the_group
     let old = write_self_signed(&fleet, "east");
     write_self_signed(&fleet, "global");
     let global = fleet.zones(&["east", "west"]);
-    let (east, admin) = (fleet.machine("east"), fleet.machine("admin"));
-    let (_server, caller) = (fleet.server("east", "server"), fleet.client("east", "caller", &[orders_in("east")]));
-    let (traffic, start) = (caller.traffic(CallKind::Post, 20001), Instant::now());
+    let east = fleet.machine("east");
+    let admin = fleet.machine("admin");
+    let _server = fleet.server("east", "server");
+    let caller = fleet.client("east", "caller", &[orders_in("east")]);
+    let traffic = caller.traffic(CallKind::Post, 20001);
+    let start = Instant::now();
     caller.write("ca.crt", &old);
     admin.write("ca.crt", &old);
     let token = east.sh("kumactl generate user-token --name ann --group mesh-system:admin --valid-for 1h");

@@ -50,7 +50,8 @@ fn dead_machines_stop_being_endpoints_also_across_a_restart_and_return() {
     let (east, caller) = zone(&fleet, 1);
     let [_, inline] = ["east-1", "inline"].map(|name| fleet.server("east", name));
     until_healthy(&east, 2);
-    let (applied, command) = (fleet.machine("applied"), apply_instance(&fleet, "applied"));
+    let applied = fleet.machine("applied");
+    let command = apply_instance(&fleet, "applied");
     until_answers(&caller, "inline");
     assert!(!is_endpoint(&caller, &applied), "its proxy has not started");
     applied.start("dp", &command);

@@ -76,7 +76,8 @@ fn calls_leave_a_silent_zone_and_return_to_it() {
 fn calls_leave_silent_instances_in_this_zone_and_behind_an_ingress() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.zones(&["east", "west"]);
-    let (ingress, local) = (fleet.ingress("west", "west-in"), ["east-1", "east-2", "east-3"]);
+    let ingress = fleet.ingress("west", "west-in");
+    let local = ["east-1", "east-2", "east-3"];
     local.iter().for_each(|name| server(&fleet, "east", name));
     server(&fleet, "west", "west-1");
     let mut traffic = calls(&fleet, "local", &all_ports(&orders_in("east")), &local);
@@ -114,7 +115,8 @@ fn calls_leave_a_silent_address_of_a_zone_and_silent_connections_without_any_def
 fn calls_leave_a_silent_egress_and_a_silent_address_of_an_external_service() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.zones(&["east"]);
-    let (egresses, banks) = (["out-1", "out-2"], ["bank-1", "bank-2"]);
+    let egresses = ["out-1", "out-2"];
+    let banks = ["bank-1", "bank-2"];
     banks.iter().for_each(|name| drop(fleet.machine(name).serve("0.0.0.0:8081")));
     fleet.dns("bank", &banks);
     let backends = PORTS.map(|(port, protocol, _)| {
@@ -140,7 +142,8 @@ fn new_instances_behind_an_ingress_get_calls_and_no_call_is_cut() {
     fleet.ingress("west", "west-in");
     server(&fleet, "west", "west-1");
     let traffic = calls(&fleet, "caller", &all_ports(&orders_in("west")), &["west-in"]);
-    let (caller, started) = (fleet.machine("caller"), Instant::now());
+    let caller = fleet.machine("caller");
+    let started = Instant::now();
     // The upload takes 45 seconds: three times the age of a connection.
     caller.write("body", &"x".repeat(4500 << 10));
     caller.start("upload", "curl -sS --limit-rate 100k --data-binary @body 127.0.0.1:20001");

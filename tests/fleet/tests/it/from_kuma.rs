@@ -30,13 +30,15 @@ fn items(machine: &FleetMachine, path: &str) -> Vec<Value> {
 fn start_kuma(fleet: &Fleet, ours: &[&str]) {
     let find_kuma = |name| std::env::var("KUMA_BIN").ok().filter(|_| !ours.contains(&name)).map(|it| it + "/");
     for name in ["global", "west", "east"] {
-        let (machine, kuma) = (fleet.machine(name), find_kuma(name).unwrap_or_default());
+        let machine = fleet.machine(name);
+        let kuma = find_kuma(name).unwrap_or_default();
         machine
             .start("cp", &format!("{} KUMA_STORE_TYPE=memory {TRUSTS_PROXIES}=true {kuma}kuma-cp run", settings(name)));
         machine.wait_for_control_plane();
         machine.sh("cp .kuma/kuma-cp.crt pinned.crt");
     }
-    let (global, trusts) = (fleet.machine("global"), "/meshes/default/meshtrusts");
+    let global = fleet.machine("global");
+    let trusts = "/meshes/default/meshtrusts";
     // New connections show whether certificates are still accepted.
     let short_connections = to_mesh("MeshTimeout", "a-short-life", json!({"http": {"maxConnectionDuration": "2s"}}));
     global.apply(&[identity("identity"), allow_all(), short_connections]);
@@ -96,7 +98,8 @@ fn replace(fleet: &Fleet, names: &[&str], clients: &str) {
 fn zones_and_then_the_global_control_plane_move_without_a_lost_call_and_only_old_tokens_keep_their_roles() {
     let Some(fleet) = Fleet::new() else { return };
     start_kuma(&fleet, &[]);
-    let (west, ingress) = (fleet.machine("west"), fleet.machine("ingress"));
+    let west = fleet.machine("west");
+    let ingress = fleet.machine("ingress");
     let of_client = west.sh("kumactl generate dataplane-token --mesh default --workload client --valid-for 24h");
     let traffic = ["near", "far"].map(|name| fleet.machine(name).traffic(CallKind::Post, 20001));
     // A grant is for the tokens of earlier seconds.
@@ -112,7 +115,8 @@ fn zones_and_then_the_global_control_plane_move_without_a_lost_call_and_only_old
         }
     }
 
-    let (old_token, dataplane) = (ingress.read("token"), ingress.read("dp.yaml"));
+    let old_token = ingress.read("token");
+    let dataplane = ingress.read("dp.yaml");
     ingress.stop("dp");
     until("the Dataplane of the ingress is deleted", || west.api(INGRESS).is_null());
     fleet.token("west", "ingress", "--workload ingress --valid-for 24h");
@@ -138,8 +142,8 @@ fn a_zone_and_the_kumactl_of_kuma_work_with_our_control_planes() {
     };
     let Some(fleet) = Fleet::new() else { return };
     start_kuma(&fleet, &["global", "east", "two"]);
-    let (traffic, start) =
-        (["near", "far"].map(|name| fleet.machine(name).traffic(CallKind::Post, 20001)), Instant::now());
+    let traffic = ["near", "far"].map(|name| fleet.machine(name).traffic(CallKind::Post, 20001));
+    let start = Instant::now();
     let global = fleet.machine("global");
     global.write("new.json", &to_mesh("MeshTimeout", "a-new", json!({"connectionTimeout": "7s"})).to_string());
     global.sh(&format!("{kuma}/kumactl apply -f new.json"));

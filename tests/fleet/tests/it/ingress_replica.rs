@@ -23,7 +23,8 @@ fn two_zones(fleet: &Fleet, voters: usize) -> (Rc<FleetMachine>, Rc<FleetMachine
 #[test]
 fn an_ingress_restarts_while_all_voters_are_down() {
     let Some(fleet) = Fleet::new() else { return };
-    let (voters, (west, caller)) = (["west", "west2", "west3"], two_zones(&fleet, 3));
+    let voters = ["west", "west2", "west3"];
+    let (west, caller) = two_zones(&fleet, 3);
     let listener = json!({"type": "ZoneIngress", "address": fleet.machine("edge").ip().to_string(), "port": 10001});
     fleet.token("west", "edge", "--workload ingress --tag kuma.io/listener-zoneingress=enabled --valid-for 8760h");
     let edge = fleet.proxy("west", "edge", "ingress", json!({"listeners": [listener]}), "--replica --drain-time 1s");
@@ -33,7 +34,8 @@ fn an_ingress_restarts_while_all_voters_are_down() {
     until("everything is applied", || west.run("kumactl check").code == 0);
     assert!(west.sh("kumactl inspect dataplane edge --type config-dump").contains("orders"));
 
-    let (reload, reloaded) = (format!("kuma-dp reload --pid {}", edge.pid("dp")), Instant::now());
+    let reload = format!("kuma-dp reload --pid {}", edge.pid("dp"));
+    let reloaded = Instant::now();
     edge.sh(&reload);
     until("the new replica follows", || follows(&west));
     fleet.power_off(&voters);
@@ -65,7 +67,8 @@ fn an_ingress_restarts_while_all_voters_are_down() {
 #[test]
 fn a_joined_ingress_carries_calls_while_it_is_cut_off_from_its_zone() {
     let Some(fleet) = Fleet::new() else { return };
-    let ((west, caller), edge) = (two_zones(&fleet, 1), fleet.machine("edge"));
+    let (west, caller) = two_zones(&fleet, 1);
+    let edge = fleet.machine("edge");
     let printed = west.sh("kumactl generate join-token --zone-ingress");
     let token = printed.split_whitespace().find(|word| word.starts_with("kumajoin")).unwrap();
     edge.start("dp", &format!("kuma-dp join {token} --name edge --foreground"));

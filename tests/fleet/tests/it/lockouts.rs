@@ -55,7 +55,8 @@ fn expiry_is_announced_and_a_new_token_file_ends_a_lockout() {
 #[test]
 fn kuma_dp_names_each_wrong_credential_once() {
     let Some(fleet) = Fleet::new() else { return };
-    let (control_plane, foreign) = (fleet.control_plane("cp", 1, ""), fleet.control_plane("foreign", 1, ""));
+    let control_plane = fleet.control_plane("cp", 1, "");
+    let foreign = fleet.control_plane("foreign", 1, "");
     control_plane.apply(&[json!({"type": "Mesh", "name": "other"})]);
     fleet.token("foreign", "web", "--valid-for 1h");
     fleet.dns("foreign", &["cp"]);
@@ -122,7 +123,8 @@ fn a_new_control_plane_takes_no_token_in_plaintext_from_another_machine() {
 #[test]
 fn both_sides_report_the_expired_token_of_a_zone() {
     let Some(fleet) = Fleet::new() else { return };
-    let (global, zone) = (fleet.zones(&["east"]), fleet.machine("east"));
+    let global = fleet.zones(&["east"]);
+    let zone = fleet.machine("east");
     zone.stop("cp");
     global.sh("kumactl generate zone-token --zone east --valid-for 30s >east.token");
     zone.start_again("cp");

@@ -91,7 +91,9 @@ fn assert_refused(machine: &FleetMachine, command: &str, reason: &str) {
 #[test]
 fn a_machine_joins_returns_with_another_address_and_leaves() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, vm, caller) = (standalone(&fleet), fleet.machine("vm"), fleet.machine("caller"));
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
+    let caller = fleet.machine("caller");
     let report = join(&caller, &token(&cp, "--workload client"), "--outbound 20001=orders:8080");
     assert!(report.contains("closed until the service orders:8080 exists"), "{report}");
     vm.serve("0.0.0.0:8081");
@@ -127,9 +129,12 @@ fn a_machine_joins_returns_with_another_address_and_leaves() {
 #[test]
 fn bad_input_is_explained_and_does_not_use_up_the_token() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, vm, twin) = (standalone(&fleet), fleet.machine("vm"), fleet.machine("twin"));
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
+    let twin = fleet.machine("twin");
     let expiring = format!("kuma-dp join {}", token(&cp, "--workload orders --valid-for 1s"));
-    let (issued, good) = (Instant::now(), token(&cp, "--workload orders --address cp.example"));
+    let issued = Instant::now();
+    let good = token(&cp, "--workload orders --address cp.example");
     let command = format!("kuma-dp join {good}");
     vm.serve("0.0.0.0:7000");
     vm.serve("127.0.0.1:7001");
@@ -183,7 +188,9 @@ fn bad_input_is_explained_and_does_not_use_up_the_token() {
 #[test]
 fn a_token_is_renewed_until_the_machine_is_revoked() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, vm, caller) = (standalone(&fleet), fleet.machine("vm"), fleet.machine("caller"));
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
+    let caller = fleet.machine("caller");
     vm.serve("127.0.0.1:8081");
     let orders = token(&cp, "--workload orders --credential-valid-for 30s");
     join(&vm, &orders, SERVER);
@@ -211,7 +218,9 @@ fn a_token_is_renewed_until_the_machine_is_revoked() {
 #[test]
 fn redirecting_all_traffic_keeps_ssh_and_is_removed_by_leave() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, vm, other) = (standalone(&fleet), fleet.machine("vm"), fleet.machine("other"));
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
+    let other = fleet.machine("other");
     other.serve("127.0.0.1:8081");
     join(&other, &token(&cp, "--workload orders"), &format!("{SERVER} --outbound 20001=web:8081"));
     vm.serve("0.0.0.0:8081");
@@ -224,8 +233,8 @@ fn redirecting_all_traffic_keeps_ssh_and_is_removed_by_leave() {
     until("the sessions are open", || cp.log("ssh").contains("connected"));
     share_programs(&vm);
 
-    let (web, flags) =
-        (token(&cp, "--workload web"), format!("{SERVER} --transparent-proxy --redirect-all --binary-path /run/envoy"));
+    let web = token(&cp, "--workload web");
+    let flags = format!("{SERVER} --transparent-proxy --redirect-all --binary-path /run/envoy");
     assert!(join(&vm, &web, &flags).contains("2222, 2223"));
     vm.write("speak", "");
     until("the open sessions continue", || cp.log("ssh").contains("hello again"));

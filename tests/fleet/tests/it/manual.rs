@@ -22,7 +22,8 @@ fn a_user_without_root_gets_mtls_and_a_canary_and_cleans_up() {
     let output = laptop.sh(AS_NOBODY);
     assert_eq!(manual::missing_output(ONE_MACHINE, &output), None, "{output}");
     let count = |version| output.lines().find_map(|line| line.trim().strip_suffix(version)?.parse::<u32>().ok());
-    let (stable, canary) = (count(" v1").unwrap(), count(" v2").unwrap());
+    let stable = count(" v1").unwrap();
+    let canary = count(" v2").unwrap();
     assert!(stable + canary == 100 && canary < stable, "{output}");
     assert_eq!(laptop.sh("ss --no-header --listening --tcp; ls -A /run/tmp"), "bin\npage.sh");
 }

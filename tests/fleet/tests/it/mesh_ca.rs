@@ -43,8 +43,10 @@ fn until_issued_by(fleet: &Fleet, identity: &str) {
 #[test]
 fn identities_are_replaced_by_hand_without_a_failed_call() {
     let Some(fleet) = Fleet::new() else { return };
-    let (global, west) = (fleet.zones(&["east", "west"]), fleet.machine("west"));
-    let (calls, started) = (calls(&fleet), Instant::now());
+    let global = fleet.zones(&["east", "west"]);
+    let west = fleet.machine("west");
+    let calls = calls(&fleet);
+    let started = Instant::now();
 
     global.apply(&[identity("identity-2")]);
     global.sh("kumactl delete meshidentity identity");
@@ -74,7 +76,9 @@ fn identities_are_replaced_by_hand_without_a_failed_call() {
 fn a_rotation_waits_for_a_proxy_and_survives_restarts_of_the_leaders() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.zones(&["east", "west"]);
-    let (calls, started, before) = (calls(&fleet), Instant::now(), bundles(&global));
+    let calls = calls(&fleet);
+    let started = Instant::now();
+    let before = bundles(&global);
 
     fleet.cut("caller", "east");
     let waiting = global.run("kumactl rotate mesh-ca --timeout 10s");
@@ -97,7 +101,9 @@ fn a_rotation_waits_for_a_proxy_and_survives_restarts_of_the_leaders() {
 fn a_dead_zone_is_skipped_on_request_and_rotates_when_it_returns() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.zones(&["east", "west", "north"]);
-    let (calls, started, before) = (calls(&fleet), Instant::now(), bundles(&global));
+    let calls = calls(&fleet);
+    let started = Instant::now();
+    let before = bundles(&global);
 
     fleet.power_off(&["north"]);
     let waiting = global.run("kumactl rotate mesh-ca --timeout 10s");
@@ -115,8 +121,10 @@ fn a_dead_zone_is_skipped_on_request_and_rotates_when_it_returns() {
 #[test]
 fn a_zone_is_trusted_only_for_the_domain_of_its_current_name() {
     let Some(fleet) = Fleet::new() else { return };
-    let (global, east) = (fleet.zones(&["east", "west"]), fleet.machine("east"));
-    let ([_, near], started) = (calls(&fleet), Instant::now());
+    let global = fleet.zones(&["east", "west"]);
+    let east = fleet.machine("east");
+    let [_, near] = calls(&fleet);
+    let started = Instant::now();
 
     for secret in ["root-ca", "private-key"] {
         east.write("secret", east.api(&format!("/meshes/default/secrets/identity-{secret}"))["data"].as_str().unwrap());

@@ -32,7 +32,8 @@ fn members_outlive_the_only_replica_that_they_joined() {
     join(&caller, &token(&east, "--workload client"), "--outbound 20001=orders:8080");
     join(&vm, &token(&east, "--workload orders"), "--service-port 8081 --protocol http");
     caller.sh("ln -s lib/kuma-dp/work work");
-    let (traffic, start) = (caller.traffic(CallKind::Get, 20001), Instant::now());
+    let traffic = caller.traffic(CallKind::Get, 20001);
+    let start = Instant::now();
 
     add_two_replicas(&fleet, &global);
     add_two_replicas(&fleet, &east);
@@ -45,7 +46,8 @@ fn members_outlive_the_only_replica_that_they_joined() {
     // Each of these has only an IP address or only a name left.
     fleet.cut("vm", "east3");
     fleet.cut("caller", "east2");
-    let (global, east) = (fleet.machine("global2"), fleet.machine("east2"));
+    let global = fleet.machine("global2");
+    let east = fleet.machine("east2");
     until("the global control plane has a leader", || !global.api("/meshes?consistent=true").is_null());
     global.apply(&[to_mesh("MeshTimeout", "a-later", json!({"idleTimeout": "777s"}))]);
     let arrived = until("the policy arrives", || caller.admin("/config_dump").contains("777s"));

@@ -49,7 +49,8 @@ fn joined_machines_and_zones_follow_a_new_ca_of_the_operator_or_are_repaired() {
     join(&server, &format!("{} --port 8080 --service-port 8081 --protocol http", token("orders")));
     join(&caller, &format!("{} --outbound 20001=orders:8080", token("client")));
     join(&away, &token("away"));
-    let (traffic, start) = (caller.traffic(CallKind::Post, 20001), Instant::now());
+    let traffic = caller.traffic(CallKind::Post, 20001);
+    let start = Instant::now();
     away.kill("dp");
     west.stop("cp");
 

@@ -75,7 +75,8 @@ fn a_restore_fails_no_call_to_instances_services_and_zones_that_are_newer_than_t
 #[test]
 fn a_rolled_back_disk_fails_no_call_to_an_instance_that_was_replaced_since() {
     let Some(fleet) = Fleet::new() else { return };
-    let (zone, caller) = (fleet.machine("east"), fleet.machine("caller"));
+    let zone = fleet.machine("east");
+    let caller = fleet.machine("caller");
     let Some(variables) = fake_clock(&zone) else { return };
     // The snapshot gets older than five minutes, while the clock stays within what certificates and tokens tolerate.
     set_clock(&zone, -25);
@@ -113,7 +114,8 @@ fn a_rolled_back_disk_fails_no_call_to_an_instance_that_was_replaced_since() {
 #[test]
 fn a_strict_restore_accepts_no_token_from_before() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, stolen) = (standalone(&fleet), fleet.machine("stolen"));
+    let cp = standalone(&fleet);
+    let stolen = fleet.machine("stolen");
     let join_token = token(&cp, "--workload orders --uses 9");
     join(&stolen, &join_token, "");
     let by_hand = fleet.client("cp", "by-hand", &[]);

@@ -21,7 +21,8 @@ fn assert_refused(machine: &FleetMachine, command: &str, expected: &str) {
 #[test]
 fn a_zone_outlives_its_first_token_and_the_replicas_that_made_it_until_it_is_revoked() {
     let Some(fleet) = Fleet::new() else { return };
-    let (global, east) = (fleet.global(3, ""), fleet.machine("east"));
+    let global = fleet.global(3, "");
+    let east = fleet.machine("east");
     let join = global.sh("kumactl generate join-token --zone east --credential-valid-for 40s");
     east.start("cp", &format!("KUMA_STORE_RAFT_LISTEN={}:5684 {join}", east.ip()));
     east.wait_for_control_plane();
@@ -31,7 +32,8 @@ fn a_zone_outlives_its_first_token_and_the_replicas_that_made_it_until_it_is_rev
     });
 
     fleet.power_off(&["global", "east"]);
-    let (global, east) = (fleet.machine("global2"), fleet.machine("east2"));
+    let global = fleet.machine("global2");
+    let east = fleet.machine("east2");
     until("the global control plane has a leader", || !global.api("/meshes?consistent=true").is_null());
     assert_connected(&global, &east, "after-failover");
 
@@ -44,9 +46,12 @@ fn a_zone_outlives_its_first_token_and_the_replicas_that_made_it_until_it_is_rev
 #[test]
 fn a_refused_join_says_why_and_can_be_repeated() {
     let Some(fleet) = Fleet::new() else { return };
-    let (global, east, other) = (fleet.global(1, ""), fleet.machine("east"), fleet.machine("other"));
+    let global = fleet.global(1, "");
+    let east = fleet.machine("east");
+    let other = fleet.machine("other");
     let token = |flags: &str| global.sh(&format!("kumactl generate join-token {flags}"));
-    let (join, short_lived) = (token("--zone east"), token("--zone west --valid-for 1s"));
+    let join = token("--zone east");
+    let short_lived = token("--zone west --valid-for 1s");
     assert_refused(&east, &join[..join.len() - 9], "incomplete or damaged");
     fleet.isolate("east");
     assert_refused(&east, &join, "could not reach the control plane");
@@ -74,7 +79,8 @@ fn a_refused_join_says_why_and_can_be_repeated() {
 #[test]
 fn a_standalone_zone_keeps_its_name_and_its_meshes() {
     let Some(fleet) = Fleet::new() else { return };
-    let (global, east) = (fleet.global(1, ""), fleet.control_plane("east", 1, "KUMA_MULTIZONE_ZONE_NAME=east"));
+    let global = fleet.global(1, "");
+    let east = fleet.control_plane("east", 1, "KUMA_MULTIZONE_ZONE_NAME=east");
     east.apply(&[json!({"type": "Mesh", "name": "shop"})]);
     let export = east.sh("kumactl export");
     let new: Vec<_> = export.split("\n---").filter(|document| !document.contains("\nname: default\n")).collect();

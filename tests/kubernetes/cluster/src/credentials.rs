@@ -27,7 +27,8 @@ pub(crate) fn write(directory: &Path, address: Ipv4Addr) -> Result<String> {
     let certificate = CertificateParams::new(names)?.signed_by(&key, &authority)?;
     let of_accounts = KeyPair::generate()?;
     // A user without rights, who authenticates with a client certificate.
-    let (mut user, user_key) = (CertificateParams::default(), KeyPair::generate()?);
+    let mut user = CertificateParams::default();
+    let user_key = KeyPair::generate()?;
     user.distinguished_name.push(DnType::CommonName, "certificate-user");
     for (name, text) in [
         ("ca.crt", authority.pem()),

@@ -156,7 +156,8 @@ impl TestCluster {
     /// What the API server answers.
     pub async fn install_definitions(&self) -> Result<()> {
         const PATH: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-        let (client, definitions) = (self.client().await?, model::crd::definitions());
+        let client = self.client().await?;
+        let definitions = model::crd::definitions();
         for definition in &definitions {
             match send(&client, Method::POST, PATH, definition).await {
                 Err(kube::Error::Api(status)) if status.is_already_exists() => {}

@@ -58,7 +58,8 @@ async fn read_revision(cluster: &TestCluster) -> Result<u64> {
 
 /// Deletes objects directly in etcd, where no finalizer or webhook can keep them. Returns their number.
 async fn delete_created_after(cluster: &TestCluster, revision: u64) -> Result<usize> {
-    let (key, range_end) = (base64("/registry/"), base64("/registry0"));
+    let key = base64("/registry/");
+    let range_end = base64("/registry0");
     let query = json!({"key": key, "range_end": range_end, "keys_only": true, "min_create_revision": revision + 1});
     let answer = call_etcd(cluster, "range", &query).await?;
     let entries = answer["kvs"].as_array().map(Vec::as_slice).unwrap_or_default();

@@ -102,20 +102,23 @@ pub(crate) async fn run() -> Result<()> {
         }
         Workload::Probed { address } => probed::serve(address).await?,
         Workload::Load(requests) => {
-            let (tally, mut lines) = (requests.repeat()?, BufReader::new(tokio::io::stdin()).lines());
+            let tally = requests.repeat()?;
+            let mut lines = BufReader::new(tokio::io::stdin()).lines();
             while lines.next_line().await?.is_some() {
                 println!("{}", json!(*tally.borrow()));
             }
         }
         Workload::UdpEcho { port } => {
-            let (socket, mut data) = (UdpSocket::bind(("0.0.0.0", port)).await?, [0; 64]);
+            let socket = UdpSocket::bind(("0.0.0.0", port)).await?;
+            let mut data = [0; 64];
             loop {
                 let (len, sender) = socket.recv_from(&mut data).await?;
                 socket.send_to(&data[..len], sender).await?;
             }
         }
         Workload::UdpSend { address } => {
-            let (socket, mut data) = (UdpSocket::bind("0.0.0.0:0").await?, [0; 64]);
+            let socket = UdpSocket::bind("0.0.0.0:0").await?;
+            let mut data = [0; 64];
             socket.send_to(b"hello", address).await?;
             let len = tokio::time::timeout(Duration::from_secs(2), socket.recv(&mut data)).await??;
             println!("{}", String::from_utf8_lossy(&data[..len]));
@@ -165,7 +168,8 @@ async fn respond(State(counted): State<Arc<AtomicU64>>, request: Request) -> Res
 
 impl Requests {
     fn repeat(self) -> Result<watch::Receiver<Tally>> {
-        let (client, (sender, receiver)) = (self.client()?, watch::channel(Tally::default()));
+        let client = self.client()?;
+        let (sender, receiver) = watch::channel(Tally::default());
         tokio::spawn(async move {
             loop {
                 let answer = self.send(&client).await;

@@ -63,7 +63,8 @@ impl Clusters {
         }
         references.add(resource);
         references.remove(cluster.warming.as_ref().map(|warming| &warming.resource));
-        let (needs_endpoints, is_slow) = (resource.content.needs_endpoints, resource.content.is_slow);
+        let needs_endpoints = resource.content.needs_endpoints;
+        let is_slow = resource.content.is_slow;
         cluster.warming = Some(Warming { resource: resource.clone(), needs_endpoints, is_slow });
         self.warming.insert(Arc::clone(&resource.name));
     }

@@ -55,7 +55,8 @@ impl Listeners {
     }
 
     fn put(&mut self, references: &mut References, resource: &XdsResource) -> Result<(), String> {
-        let (name, content) = (&resource.name, &resource.content);
+        let name = &resource.name;
+        let content = &resource.content;
         let listener = self.by_name.get_mut(name);
         let has = |listener: &Option<XdsResource>| listener.as_ref().is_some_and(|has| has.version == resource.version);
         if let Some(listener) = listener {

@@ -117,8 +117,8 @@ impl Subscriptions {
 
     fn request(&mut self, ty: Type) -> Request {
         let subscription = &mut self.by_type[ty as usize];
-        let (mut subscribe, mut unsubscribe) =
-            (std::mem::take(&mut subscription.subscribe), std::mem::take(&mut subscription.unsubscribe));
+        let mut subscribe = std::mem::take(&mut subscription.subscribe);
+        let mut unsubscribe = std::mem::take(&mut subscription.unsubscribe);
         let mut initial_versions = BTreeMap::new();
         if !subscription.is_opened {
             subscription.is_opened = true;

@@ -28,7 +28,9 @@ pub async fn an_operation_that_fails_undoes_the_ones_before_it<S: Store>(store: 
 
 /// Deletion follows owners over any number of levels, in the same revision.
 pub async fn deleting_an_owner_deletes_all_that_it_owns<S: Store>(store: &S) {
-    let (m, dp, leaf) = (global("m"), secret("m", "dp"), secret("m", "leaf"));
+    let m = global("m");
+    let dp = secret("m", "dp");
+    let leaf = secret("m", "leaf");
     let txn = put(m.clone(), number(1))
         .put_owned(dp.clone(), Labels::new(), number(2), m.clone())
         .put_owned(leaf.clone(), Labels::new(), number(3), dp.clone())
@@ -46,7 +48,9 @@ pub async fn deleting_an_owner_deletes_all_that_it_owns<S: Store>(store: &S) {
 pub async fn an_owner_must_exist_and_is_set_at_creation_only<S: Store>(store: &S) {
     let orphan = Txn::new().put_owned(secret("m", "a"), Labels::new(), number(1), global("none"));
     assert_eq!(refused(store, orphan).await, GuardFailure::NoTarget(global("none")));
-    let (m, n, a) = (global("m"), global("n"), secret("m", "a"));
+    let m = global("m");
+    let n = global("n");
+    let a = secret("m", "a");
     let txn = put(m.clone(), number(1)).put(n.clone(), Labels::new(), number(1));
     commit(store, txn.put_owned(a.clone(), Labels::new(), number(1), m.clone())).await;
     commit(store, Txn::new().put_owned(a.clone(), Labels::new(), number(2), n.clone())).await;

@@ -14,7 +14,8 @@ fn the_paths_in_the_map_exist() {
 
 #[test]
 fn the_directories_that_a_crate_lists_exist() {
-    let (mut listed, mut missing) = (0, Vec::new());
+    let mut listed = 0;
+    let mut missing = Vec::new();
     for file in rust_files().iter().filter(|file| file.ends_with("lib.rs") || file.ends_with("main.rs")) {
         let text = read(file);
         let table = text.lines().skip_while(|line| !line.starts_with("//! | directory |")).skip(2);

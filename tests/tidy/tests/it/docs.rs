@@ -34,7 +34,8 @@ fn is_lower(name: &str) -> bool {
 #[test]
 fn files_that_documents_name_exist() {
     let tops = ["src/", "raft/", "actors/", "zones/", "deploy/", "tests/", "docs/"];
-    let (mut named, mut missing) = (0, Vec::new());
+    let mut named = 0;
+    let mut missing = Vec::new();
     for document in &documents() {
         let text = read(document);
         let quoted = text.split('`').skip(1).step_by(2).filter(|name| tops.iter().any(|top| name.starts_with(top)));
@@ -91,7 +92,8 @@ fn pages_that_code_names_exist() {
     let extensions = ["rs", "sh", "toml", "yaml", "json", "txt", "tpl", "go", "service"];
     let mut files = files_in(&SOURCE_DIRECTORIES, &extensions);
     files.extend(["Cargo.toml", "test.sh", "quickstart.sh"].map(|name| root().join(name)));
-    let (mut named, mut missing) = (0, Vec::new());
+    let mut named = 0;
+    let mut missing = Vec::new();
     for file in files {
         let text = read(&file);
         let words = text.split(|c: char| !c.is_alphanumeric() && !"/.-_#".contains(c));

@@ -14,7 +14,8 @@ fn error_types(code: &str) -> Vec<&str> {
 
 /// The second type in a list of generic arguments. `text` starts after the opening `<`.
 fn second_argument(text: &str) -> Option<&str> {
-    let (mut depth, mut start) = (0, None);
+    let mut depth = 0;
+    let mut start = None;
     for (at, c) in text.char_indices() {
         match c {
             '>' if text[..at].ends_with('-') => {}
@@ -53,7 +54,8 @@ fn is_test_code(file: &Path) -> bool {
 fn libraries_do_not_return_strings_as_errors() {
     let mut found = Vec::new();
     for file in files_in(&["src", "raft", "actors", "zones"], &["rs"]) {
-        let (name, text) = (shown(&file), read(&file));
+        let name = shown(&file);
+        let text = read(&file);
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
         if !name.starts_with("src/programs/") && error_types(code).into_iter().any(is_string) && !is_test_code(&file) {
             found.push(name);

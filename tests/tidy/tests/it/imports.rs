@@ -71,7 +71,8 @@ fn count_circular_imports(imports: &Imports) -> BTreeMap<String, usize> {
 }
 
 fn reachable<'a>(from: &'a Module, imports: &'a Imports) -> BTreeSet<&'a Module> {
-    let (mut reached, mut next) = (BTreeSet::new(), vec![from]);
+    let mut reached = BTreeSet::new();
+    let mut next = vec![from];
     while let Some(module) = next.pop() {
         next.extend(imports[module].iter().filter(|other| reached.insert(*other)));
     }
@@ -122,7 +123,9 @@ fn names(before: &[String], text: &str, found: &mut Vec<Module>) {
 
 /// What stands between the commas of a group, up to its end.
 fn parts(group: &str) -> Vec<&str> {
-    let (mut depth, mut start, mut found) = (0, 0, Vec::new());
+    let mut depth = 0;
+    let mut start = 0;
+    let mut found = Vec::new();
     for (at, c) in group.char_indices() {
         match c {
             '{' => depth += 1,

@@ -162,7 +162,8 @@ fn only_one_module_speaks_bincode_and_yaml() {
     let exceptions = ["src/programs/kuma-dp/src", "src/programs/kuma-cp/src", "tests/"];
     let mut found = Vec::new();
     for file in rust_files() {
-        let (path, text) = (shown(&file), read(&file));
+        let path = shown(&file);
+        let text = read(&file);
         for (word, home) in allowed {
             let is_elsewhere = !path.starts_with(home) && !exceptions.iter().any(|e| path.starts_with(e));
             if is_elsewhere && text.lines().any(|line| line.contains(word) && !line.trim_start().starts_with("//")) {

@@ -113,3 +113,51 @@ fn nothing_is_left_to_do_in_the_code() {
     }
     assert!(found.is_empty(), "say what is missing in an issue, not in the code: {found:#?}");
 }
+
+/// Whether a statement binds the parts of a tuple that it has just built, as `let (a, b) = (x, y);` does. With `else`, the tuple
+/// matches several values at once.
+fn packs_values(statement: &str) -> bool {
+    let Some((pattern, value)) = statement.split_once('=') else { return false };
+    let value = value.trim();
+    let mut depth = 0;
+    let mut has_comma = false;
+    let end = value.find(|character| {
+        match character {
+            '(' | '[' | '{' => depth += 1,
+            ')' | ']' | '}' => depth -= 1,
+            ',' => has_comma |= depth == 1,
+            _ => {}
+        }
+        depth == 0
+    });
+    pattern.starts_with("let (") && value.starts_with('(') && has_comma && end == Some(value.len() - 1)
+}
+
+#[test]
+fn packed_values_are_recognized() {
+    for (statement, is_packed) in [
+        ("let (a, b) = (x, y(1, 2))", true),
+        ("let (a, mut b): (u8, u8) =\n    (x, y)", true),
+        ("let (a, b) = channel(1, 2)", false),
+        ("let (a, b) = (x, y).max((y, x))", false),
+        ("let (Some(a), Some(b)) = (x, y) else { return }", false),
+        ("let pair = (x, y)", false),
+    ] {
+        assert_eq!(packs_values(statement), is_packed, "{statement}");
+    }
+}
+
+#[test]
+fn each_value_has_its_own_let() {
+    let mut found = Vec::new();
+    for file in rust_files() {
+        let text = read(&file);
+        for (start, _) in text.match_indices("  let (") {
+            let statement = text[start..].trim_start().split(";\n").next().unwrap_or_default();
+            if packs_values(statement) {
+                found.push(format!("{}:{}", shown(&file), text[..start].lines().count()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "write one `let` for each value: {found:#?}");
+}

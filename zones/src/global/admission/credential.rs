@@ -176,7 +176,9 @@ mod tests {
     #[tokio::test]
     async fn only_the_configured_keys_validate_tokens() {
         let key = |id: &str| SigningKey { id: id.to_owned(), key: RsaPrivateKey::generate().unwrap() };
-        let (stored, offline, store) = (key("1"), key("offline"), MemoryStore::new());
+        let stored = key("1");
+        let offline = key("offline");
+        let store = MemoryStore::new();
         let secret = Spec::from_typed(secret_spec(stored.key.to_pem().unwrap().as_bytes())).unwrap();
         store.commit(Txn::new().put(KeyRing::Zone.secret("1"), Labels::new(), secret)).await.unwrap();
         let public = PublicKeyEntry { key_id: offline.id.clone(), mesh: String::new(), key: offline.key.public_key() };

@@ -18,7 +18,8 @@ async fn large_resources_of_one_owner_do_not_end_the_exchange() {
         write(&world.global, MESH_SERVICE, "default", name, &[(ORIGIN, "zone"), (ZONE_LABEL, owner)], large()).await;
         write(&world.zone, MESH_SERVICE, "default", name, &[(model::labels::NAMESPACE, owner)], large()).await;
     }
-    let (global, zone) = (Receiver::Global(ZoneIdentity::new("east")), Receiver::Zone(ZonePeer::new("east")));
+    let global = Receiver::Global(ZoneIdentity::new("east"));
+    let zone = Receiver::Zone(ZonePeer::new("east"));
     for (from, receiver) in [(&world.zone, global), (&world.global, zone)] {
         let request = DeltaDiscoveryRequest { type_url: MESH_SERVICE.name.to_owned(), ..Default::default() };
         let first = Publisher::new("cp", receiver, from.snapshot(), LEN_MAX).request(request).unwrap().1.remove(0);

@@ -12,7 +12,8 @@ const LOCAL: [u8; 4] = [127, 0, 0, 1];
 async fn a_local_user_needs_to_be_trusted_or_have_the_local_token() {
     let (token, text) = LocalToken::generate(None);
     let server = Server::with(Settings { local_token: Some(token), ..Settings::default() });
-    let (own, john) = (format!("Bearer {text}"), bearer_of_john(&server).await);
+    let own = format!("Bearer {text}");
+    let john = bearer_of_john(&server).await;
     let previous = format!("Bearer {}", LocalToken::generate(None).1);
     for (peer, is_owner_trusted, authorization, status) in [
         (LOCAL, true, "", 200),

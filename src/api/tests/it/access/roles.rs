@@ -196,7 +196,8 @@ async fn a_list_has_only_readable_names_and_its_watch_ends_with_the_role() {
 #[tokio::test]
 async fn a_team_takes_neither_the_set_nor_the_secret_names_of_another() {
     let team = Team::new("[{access: [READ]}]", "roles: [admin], meshes: [shop]").await;
-    let (set, mut other) = (read("{name: prod, prune: true}"), timeout("a", "a"));
+    let set = read("{name: prod, prune: true}");
+    let mut other = timeout("a", "a");
     other["mesh"] = "bank".into();
     assert_answer(&team.server.local("POST /apply", Some(json!({"apply": [other], "set": set}))).await, 200, "");
     assert_answer(&team.send("POST /apply", json!({"apply": [timeout("b", "b")], "set": set})).await, 200, "");

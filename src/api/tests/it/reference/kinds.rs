@@ -33,8 +33,10 @@ async fn resource_reference_is_current() {
     let mut kinds: Vec<_> = registry::KINDS.iter().copied().filter(|kind| !kind.path.is_empty()).collect();
     kinds.sort_by_key(|kind| kind.name.to_lowercase());
     for kind in kinds {
-        let (spec, file) = (spec(schemas, kind), format!("resources/{}", kind.name.to_lowercase()));
-        let (purpose, mut tables) = (text(&spec["description"]), FieldTables::default());
+        let spec = spec(schemas, kind);
+        let file = format!("resources/{}", kind.name.to_lowercase());
+        let purpose = text(&spec["description"]);
+        let mut tables = FieldTables::default();
         tables.add(if kind.form == Form::Spec { "spec" } else { "" }, &spec);
         tables.add("status", &schemas[kind.name]["properties"]["status"]);
         check_page(&file, &format!("# {kind}\n\n{purpose}\n\n{}{}", usage(kind), tables.markdown()));
@@ -54,7 +56,8 @@ fn spec(schemas: &Value, kind: Kind) -> Value {
 }
 
 fn usage(kind: Kind) -> String {
-    let (mut list, examples) = (String::new(), examples(kind));
+    let mut list = String::new();
+    let examples = examples(kind);
     if !examples.is_empty() {
         list += &format!("- Examples: {}\n", examples.join(", "));
     }

@@ -44,7 +44,8 @@ impl ServedKinds {
     /// Waits until the cluster serves something else, and returns that. The loss of a kind must be seen twice, because it deletes
     /// configuration.
     pub(super) async fn changed(&self, api: &KubernetesApi) -> Self {
-        let (mut backoff, mut previous) = (API_BACKOFF, self.clone());
+        let mut backoff = API_BACKOFF;
+        let mut previous = self.clone();
         loop {
             let pause = match self.discover(api).await {
                 Ok(served) => {

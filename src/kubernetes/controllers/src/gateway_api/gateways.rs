@@ -54,7 +54,8 @@ impl Reconciler<'_> {
             return Ok(());
         }
         let Some(layout) = cluster.gateways.layouts.get(name) else { return self.remove_gateway(cluster, name).await };
-        let (stored, grants) = (self.read_copies(name), Vec::from_iter(cluster.grants.iter().map(AsRef::as_ref)));
+        let stored = self.read_copies(name);
+        let grants = Vec::from_iter(cluster.grants.iter().map(AsRef::as_ref));
         let class = cluster.gateways.find_class(layout.gateway.class());
         let converted = loop {
             let facts = CertificateFacts { grants: &grants, sources: &self.sources.contents, stored: &stored };
@@ -87,7 +88,8 @@ impl Reconciler<'_> {
         converted: &ConvertedGateway,
         stored: &BTreeMap<String, String>,
     ) -> Result<(), WriteError> {
-        let (state, mesh) = (self.store.snapshot(), &converted.mesh_gateway.mesh);
+        let state = self.store.snapshot();
+        let mesh = &converted.mesh_gateway.mesh;
         state.get(&Key::global(MESH, mesh)).ok_or_else(|| WriteError::NoMesh(mesh.clone()))?;
         for (name, pem) in &converted.secrets {
             if stored.get(name) != Some(pem) {
@@ -110,7 +112,8 @@ impl Reconciler<'_> {
     ) -> Result<(), WriteError> {
         let name = name_infrastructure(&gateway.name);
         for (kind, object) in &converted.infrastructure {
-            let (key, path) = ((converted.mesh_gateway.name.clone(), *kind), kind.path(&gateway.namespace, &name));
+            let key = (converted.mesh_gateway.name.clone(), *kind);
+            let path = kind.path(&gateway.namespace, &name);
             let current =
                 cluster.find_infrastructure(*kind, gateway).map(|it| (object.clone(), it.resource_version.clone()));
             if current.is_some() && self.applied.get(&key) == current.as_ref() {
@@ -155,9 +158,11 @@ impl Reconciler<'_> {
         converted: &ConvertedGateway,
         write_error: Option<String>,
     ) -> Result<(), WriteError> {
-        let (mut first_error, mut written) = (None, Ok(()));
+        let mut first_error = None;
+        let mut written = Ok(());
         for update in converted.report(layout, &cluster.observe(layout, write_error), &format_now()) {
-            let (plural, object) = (format!("{}s", update.object.kind.to_lowercase()), &update.object.metadata);
+            let plural = format!("{}s", update.object.kind.to_lowercase());
+            let object = &update.object.metadata;
             let error = update
                 .error
                 .map(|why| format!("{why}; see kubectl -n {} describe {plural} {}", object.namespace, object.name));

@@ -52,7 +52,8 @@ pub(super) fn plan(
     state: &State,
     settings: &DataplaneSettings,
 ) -> RoutePlan {
-    let (mut plan, mut names) = (RoutePlan::default(), BTreeSet::new());
+    let mut plan = RoutePlan::default();
+    let mut names = BTreeSet::new();
     if let Some(inputs) = inputs {
         let HttpRouteOutcome { routes, mut report } = inputs.convert(state, &settings.system_namespace);
         let route = inputs.route;

@@ -37,7 +37,9 @@ impl Reconciler<'_> {
             inputs.tls_policies = policies.iter().map(|it| BackendTlsPolicy::new(it, &self.sources.contents)).collect();
         }
         // A large route takes long, and this thread also renews the lease and answers webhooks.
-        let (label, state, conversion) = (owner.to_owned(), self.store.snapshot(), self.settings.dataplane.clone());
+        let label = owner.to_owned();
+        let state = self.store.snapshot();
+        let conversion = self.settings.dataplane.clone();
         let knows_gateways = self.served.has(GATEWAYS);
         let RoutePlan { changes, mut status, hold } =
             tokio::task::spawn_blocking(move || plan(&label, inputs, knows_gateways, &state, &conversion)).await?;

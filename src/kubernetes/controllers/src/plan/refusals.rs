@@ -30,7 +30,8 @@ impl Planner<'_> {
         let Some((pod, dataplane)) = newest.filter(|_| self.view.has_outside_callers(service)) else {
             return Refusals::default();
         };
-        let (mesh, mut is_meshed) = (Arc::clone(&dataplane.key.mesh), BTreeMap::new());
+        let mesh = Arc::clone(&dataplane.key.mesh);
+        let mut is_meshed = BTreeMap::new();
         let outside = self.view.callers.calls(service).filter(|(_, addresses)| {
             !*is_meshed
                 .entry(*addresses)

@@ -114,9 +114,11 @@ mod tests {
     #[test]
     fn the_indexes_follow_all_sequences_of_four_changes() {
         for sequence in 0..9_usize.pow(4) {
-            let (mut pods, mut expected) = (Indexed::<PodView>::default(), BTreeMap::new());
+            let mut pods = Indexed::<PodView>::default();
+            let mut expected = BTreeMap::new();
             for change in (0..4).map(|step| sequence / 9_usize.pow(step) % 9) {
-                let (name, address) = (["a", "b", "c"][change / 3], [None, Some("::1"), Some("::2")][change % 3]);
+                let name = ["a", "b", "c"][change / 3];
+                let address = [None, Some("::1"), Some("::2")][change % 3];
                 let pod =
                     address.map(|ip| from_value(json!({"metadata": {"name": name}, "status": {"podIP": ip}})).unwrap());
                 let old = pods.replace(name, pod).map(|pod| pod.status.pod_ip);

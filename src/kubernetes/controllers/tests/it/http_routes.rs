@@ -66,7 +66,8 @@ async fn an_http_route_of_a_service_is_a_mesh_http_route_with_a_status(cluster: 
 async fn a_parent_whose_route_cannot_be_written_keeps_no_other_back(cluster: &TestCluster) {
     let _running = start(cluster).await;
     // Together they are too long for a name.
-    let (name, services) = ("r".repeat(200), ["a".repeat(60), "web".to_owned()]);
+    let name = "r".repeat(200);
+    let services = ["a".repeat(60), "web".to_owned()];
     for name in &services {
         let service = json!({"metadata": {"name": name}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "appProtocol": "http"}]}});
         request(cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
@@ -134,7 +135,8 @@ async fn a_route_follows_its_grant_and_is_deleted_if_its_update_is_refused(clust
         let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "appProtocol": "http"}]}});
         request(cluster, Method::POST, &format!("/api/v1/namespaces/{namespace}/services"), service).await;
     }
-    let (version, api) = ("gateway.networking.k8s.io/v1beta1", "/apis/gateway.networking.k8s.io/v1beta1/namespaces");
+    let version = "gateway.networking.k8s.io/v1beta1";
+    let api = "/apis/gateway.networking.k8s.io/v1beta1/namespaces";
     let route = json!({"apiVersion": version, "kind": "HTTPRoute", "metadata": {"name": "r"},
         "spec": {"parentRefs": [{"group": "", "kind": "Service", "name": "web"}],
             "rules": [{"backendRefs": [{"name": "web", "namespace": "default", "port": 80}]}]}});

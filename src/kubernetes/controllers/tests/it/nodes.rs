@@ -37,7 +37,8 @@ async fn a_node_takes_pods_while_the_cni_plugin_is_there(cluster: &TestCluster) 
 }
 
 async fn multus_calls_the_cni_plugin_in_namespaces_with_sidecars(cluster: &TestCluster) {
-    let (group, plural) = ("k8s.cni.cncf.io", "network-attachment-definitions");
+    let group = "k8s.cni.cncf.io";
+    let plural = "network-attachment-definitions";
     define(cluster, group, "v1", "NetworkAttachmentDefinition", plural).await;
     let _running = start(cluster).await;
     let definition = format!("/apis/{group}/v1/namespaces/shop/{plural}/kuma-cni");

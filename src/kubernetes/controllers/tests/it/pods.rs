@@ -153,7 +153,8 @@ async fn headless_services_with_many_pods_keep_no_other_work_waiting(cluster: &T
     create_mesh(cluster).await;
     let mut endpoints = Vec::new();
     for n in 0..PODS {
-        let (name, address) = (format!("web-{n}"), format!("10.0.1.{n}"));
+        let name = format!("web-{n}");
+        let address = format!("10.0.1.{n}");
         let target =
             json!({"kind": "Pod", "name": name, "uid": pod(cluster, &name, &address).await["metadata"]["uid"]});
         endpoints.push(json!({"addresses": [address], "targetRef": target}));
@@ -191,8 +192,8 @@ async fn resources_with_the_addresses_of_a_former_pod_are_deleted_whenever_they_
     request(cluster, Method::POST, "/api/v1/namespaces/shop/pods", plain).await;
     let of_pod = json!({"k8s.kuma.io/service-account": "web"});
     let of_service = json!({"kuma.io/managed-by": "k8s-controller", "k8s.kuma.io/is-headless-service": "true"});
-    let (dataplane, service) =
-        (json!({"networking": {"address": "10.0.0.2"}}), json!({"selector": {"dataplaneRef": {"name": "web-1.shop"}}}));
+    let dataplane = json!({"networking": {"address": "10.0.0.2"}});
+    let service = json!({"selector": {"dataplaneRef": {"name": "web-1.shop"}}});
     for (kind, name, labels, spec) in [
         ("Dataplane", "gone", &of_pod, &dataplane),
         ("Dataplane", "plain", &of_pod, &dataplane),
@@ -236,8 +237,8 @@ async fn no_address_outlasts_a_namespace_that_is_deleted_without_its_objects(clu
     for (kind, name) in generated {
         until(cluster, &format!("{KUMA}/{kind}/{name}"), "/metadata/name", json!(name)).await;
     }
-    let (shop, without_finalizers) =
-        ("/api/v1/namespaces/shop", json!({"metadata": {"name": "shop"}, "spec": {"finalizers": []}}));
+    let shop = "/api/v1/namespaces/shop";
+    let without_finalizers = json!({"metadata": {"name": "shop"}, "spec": {"finalizers": []}});
     request(cluster, Method::PUT, &format!("{shop}/finalize"), without_finalizers).await;
     // The first request marks it, and the second one removes it.
     for _ in 0..2 {
@@ -324,7 +325,8 @@ async fn a_service_keeps_its_endpoints_until_their_successors_have_joined(cluste
     pod(cluster, "web-2", "10.0.0.2").await;
     pod(cluster, "web-1", "10.0.0.1").await;
     let listed = |n: u8, state: &str| json!({"name": format!("web-{n}.shop"), "address": format!("10.0.0.{n}"), "ports": {"80": 8080}, "state": state});
-    let (mesh_service, pods) = (format!("{KUMA}/meshservices/web"), "/status/endpoints/pods");
+    let mesh_service = format!("{KUMA}/meshservices/web");
+    let pods = "/status/endpoints/pods";
     until(cluster, &mesh_service, pods, json!([listed(1, "Ready")])).await;
     until(cluster, &format!("{KUMA}/dataplanes/web-1"), "/spec/networking/inbound/0/port", json!(8080)).await;
 

@@ -100,7 +100,8 @@ pub(crate) async fn start_as(
     let store = KubernetesStore::open(api.clone(), "kuma-system", "zone", election).await.unwrap();
     let (names, asked) = mpsc::unbounded_channel();
     let sidecars = Arc::new(AskedSidecars { names, has_answered: AtomicBool::new(false) });
-    let (leadership, controlled) = (store::Store::leadership(&store), store.clone());
+    let leadership = store::Store::leadership(&store);
+    let controlled = store.clone();
     let run = move |_| kubernetes_controllers::run(api.clone(), controlled.clone(), sidecars.clone(), settings.clone());
     tokio::spawn(store::while_leading(leadership, run));
     (store, asked)

@@ -56,7 +56,8 @@ pub fn with_defaults(
     // The API server checks the schema before it calls the validator, and its errors name no successor.
     super::fields::check(request)?;
     let is_privileged = settings.is_privileged(&request.user_info.username);
-    let (mut given, mut warnings) = (resource.labels.clone(), Vec::new());
+    let mut given = resource.labels.clone();
+    let mut warnings = Vec::new();
     if !is_privileged {
         given.retain(|key, _| !labels::COMPUTED.contains(&key.as_str()));
         warnings = keep_rollout_labels(&mut given, Some(&old_metadata(request).labels));

@@ -13,7 +13,9 @@ pub(super) fn check(request: &AdmissionRequest) -> Result<Vec<String>, Refusal> 
     if request.kind.group != crd::GROUP || request.operation == WriteOperation::Delete {
         return Ok(Vec::new());
     }
-    let (kind, new, old) = (&request.kind.kind, &request.object, &request.old_object);
+    let kind = &request.kind.kind;
+    let new = &request.object;
+    let old = &request.old_object;
     let unknown = unknown_object_fields(kind, new);
     let is_unchanged = || new["spec"] == old["spec"] && unknown == unknown_object_fields(kind, old);
     if !unknown.is_empty() && !is_unchanged() {

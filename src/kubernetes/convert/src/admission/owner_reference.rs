@@ -24,7 +24,8 @@ pub fn add_owner(
         resource.kind.scope == Scope::Mesh && !is_copy && !is_owned && !settings.skips_mesh_owner
     });
     let Some(resource) = resource else { return Ok(Allowance::default()) };
-    let (mesh, name) = (&resource.mesh, resource.meta.name);
+    let mesh = &resource.mesh;
+    let name = resource.meta.name;
     let invalid = |violations| Refusal::Invalid { name, kind: resource.kind.name.to_owned(), violations };
     names::check_mesh(mesh).into_result().map_err(invalid)?;
     let uid = cluster

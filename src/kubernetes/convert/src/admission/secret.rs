@@ -13,7 +13,8 @@ const GLOBAL_SECRET: &str = "system.kuma.io/global-secret";
 /// # Errors
 /// Why it is refused.
 pub fn check_secret(request: &AdmissionRequest) -> Result<Allowance, Refusal> {
-    let (secret, old) = (&request.object, &request.old_object);
+    let secret = &request.object;
+    let old = &request.old_object;
     let kind = secret["type"].as_str().unwrap_or_default();
     if request.operation == WriteOperation::Delete || ![MESH_SECRET, GLOBAL_SECRET].contains(&kind) {
         return Ok(Allowance::default());

@@ -89,7 +89,8 @@ fn unknown_reserved_labels_and_wrong_computed_ones_are_refused() {
 #[test]
 fn users_neither_set_nor_remove_the_labels_of_a_rotation() {
     let mesh = |labels| json!({"kind": "Mesh", "metadata": {"name": "default", "labels": labels}});
-    let (object, old_object) = (mesh(json!({SKIP_UNTIL: "9"})), mesh(json!({ROTATION: "7"})));
+    let object = mesh(json!({SKIP_UNTIL: "9"}));
+    let old_object = mesh(json!({ROTATION: "7"}));
     let request = AdmissionRequest { old_object, ..request_of("UPDATE", "", object) };
     let allowance = add_defaults(&request, &settings(false)).unwrap();
     let labels = &patched(&request.object, &allowance)["metadata"]["labels"];

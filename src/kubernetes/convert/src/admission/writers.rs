@@ -65,7 +65,8 @@ fn check_namespace(
     resource: &ResourceObject,
     settings: &AdmissionSettings,
 ) -> Result<(), Refusal> {
-    let (namespace, system) = (&request.namespace, &settings.system_namespace);
+    let namespace = &request.namespace;
+    let system = &settings.system_namespace;
     let is_written = request.operation != WriteOperation::Delete;
     if namespace.is_empty() || namespace == system {
         return Ok(());
@@ -105,7 +106,8 @@ fn check_namespace(
 
 /// Whether a resource has addresses that Kubernetes gives out. Its writer could take or keep those of others.
 fn has_addresses(request: &AdmissionRequest, resource: &ResourceObject) -> bool {
-    let (old, new) = (&request.old_object, &request.object);
+    let old = &request.old_object;
+    let new = &request.object;
     let is_generated =
         [old, new].iter().any(|object| object["metadata"]["labels"][labels::MANAGED_BY] == "k8s-controller");
     let keeps_content = ["/spec", "/mesh", "/metadata/labels", "/metadata/annotations", "/metadata/ownerReferences"]

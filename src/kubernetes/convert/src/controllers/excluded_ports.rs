@@ -20,7 +20,8 @@ pub(super) fn excluded_ports(pod: &PodView) -> BTreeSet<u16> {
 
 /// Keeps the ports on which calls from other Pods reach the sidecar.
 pub(super) fn retain_redirected(pod: &PodView, ports: &mut BTreeSet<u16>) {
-    let (inbound, excluded) = (redirection(pod), excluded_ports(pod));
+    let inbound = redirection(pod);
+    let excluded = excluded_ports(pod);
     let is_included = |port: &u16| {
         inbound
             .as_ref()

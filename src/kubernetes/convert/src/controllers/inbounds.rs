@@ -32,7 +32,8 @@ pub(super) struct PodPorts<'a> {
 
 impl<'a> PodPorts<'a> {
     pub(super) fn new(pod: &'a PodView) -> Self {
-        let (mut by_name, mut by_number) = (BTreeMap::new(), BTreeMap::new());
+        let mut by_name = BTreeMap::new();
+        let mut by_number = BTreeMap::new();
         let native = pod.spec.init_containers.iter().filter(|it| it.restart_policy.as_deref() == Some("Always"));
         for container in pod.spec.containers.iter().chain(native) {
             for own in container.ports.iter().filter(|own| own.is_tcp()) {
@@ -62,7 +63,9 @@ impl<'a> PodPorts<'a> {
 ///
 /// Its former inbounds stay: as in Kubernetes, connections continue when a Service no longer selects the Pod.
 pub(super) fn inbounds(pod: &PodView, services: &[&ServiceView], facts: &DataplaneFacts<'_>) -> Vec<Inbound> {
-    let (mut found, mut places, ports) = (Vec::<Inbound>::new(), BTreeMap::new(), PodPorts::new(pod));
+    let mut found = Vec::<Inbound>::new();
+    let mut places = BTreeMap::new();
+    let ports = PodPorts::new(pod);
     let excluded = excluded_ports(pod);
     for service in services.iter().filter(|service| service.spec.service_type != "ExternalName") {
         let is_selected = service.matches(&pod.metadata.labels, &[]);

@@ -221,8 +221,8 @@ fn with_address(
     stored: Option<&ServiceEndpoints>,
     pods: &Pods<'_>,
 ) -> (VecDeque<OwnFields>, Option<&'static str>) {
-    let (mut wanted, has_selector): (Vec<_>, _) =
-        (by_pod.into_values().flatten().chain(machines).collect(), !service.spec.selector.is_empty());
+    let mut wanted: Vec<_> = by_pod.into_values().flatten().chain(machines).collect();
+    let has_selector = !service.spec.selector.is_empty();
     // During the failover of a database, for example, it has no endpoint for a moment.
     let stays = stored.is_some() && foreign.is_empty() || service.machine_workload().is_some();
     if !has_selector && !stays && wanted.iter().all(|pod| pod.without_sidecar) {
@@ -239,7 +239,8 @@ fn with_address(
     }
     let (endpoints, is_too_long) = within_limit(wanted, has_selector);
     let warning = is_too_long.then_some(TOO_MANY).or(foreign.first().map(|_| FOREIGN_LEFT_OUT));
-    let (name, owner) = (service.metadata.name.clone(), owner("Service", &service.metadata));
+    let name = service.metadata.name.clone();
+    let owner = owner("Service", &service.metadata);
     let vips = Some(service.spec.addresses().map(str::to_owned).collect());
     ([OwnFields { name, labels: Labels::new(), owner, selector, vips, endpoints }].into(), warning)
 }

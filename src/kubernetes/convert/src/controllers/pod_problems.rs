@@ -136,7 +136,8 @@ mod tests {
     fn the_status_says_why_a_sidecar_does_not_start() {
         let waiting = |reason| json!({"waiting": {"reason": reason, "message": "why"}});
         let ended = |code, reason, log| json!({"terminated": {"exitCode": code, "reason": reason, "message": log}});
-        let (crash, running) = (ended(1, "Error", "INFO private\nError: no token\n"), json!({"running": {}}));
+        let crash = ended(1, "Error", "INFO private\nError: no token\n");
+        let running = json!({"running": {}});
         let crashed = "container kuma-sidecar exited with code 1: no token";
         for (name, status, expected) in [
             (INIT, json!({"state": waiting("PodInitializing")}), ""),
@@ -161,7 +162,8 @@ mod tests {
     #[test]
     fn a_sidecar_that_is_stopped_has_not_failed() {
         let killed = injected(SIDECAR, json!({"state": {"terminated": {"exitCode": 137}}}));
-        let (mut deleted, mut finished) = (killed.clone(), killed.clone());
+        let mut deleted = killed.clone();
+        let mut finished = killed.clone();
         deleted.metadata.deletion_timestamp = Some("2026-01-01T10:00:00Z".to_owned());
         finished.status.phase = "Succeeded".to_owned();
         assert_eq!([killed, deleted, finished].map(|pod| sidecar_failure(&pod).is_some()), [true, false, false]);

@@ -93,7 +93,8 @@ fn add_parents(container: &mut Value, path: &str) {
     let parts: Vec<_> = path.split('/').skip(1).map(|part| part.replace("~1", "/").replace("~0", "~")).collect();
     let mut at = container;
     for pair in parts.windows(2) {
-        let (part, next) = (&pair[0], &pair[1]);
+        let part = &pair[0];
+        let next = &pair[1];
         let is_list = next == "-" || next.parse::<usize>().is_ok();
         let found = match at {
             Value::Object(fields) => {

@@ -83,7 +83,8 @@ pub(super) fn volume_mounts(tmp: &str, options: &PodOptions) -> Vec<Value> {
 
 /// Resources of a container; a limit of 0 processors is none.
 pub(super) fn resources(resources: &ContainerResources) -> Value {
-    let (requests, limits) = (&resources.requests, &resources.limits);
+    let requests = &resources.requests;
+    let limits = &resources.limits;
     let mut written = json!({
         "requests": {"cpu": requests.cpu.0, "memory": requests.memory.0},
         "limits": {"memory": limits.memory.0},

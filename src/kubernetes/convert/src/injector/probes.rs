@@ -68,7 +68,8 @@ pub(super) fn redirect(
     hook_token: &str,
     has_native_sidecars: bool,
 ) -> Result<Redirected, InjectionError> {
-    let (mut redirected, mut len) = (Redirected::default(), 0);
+    let mut redirected = Redirected::default();
+    let mut len = 0;
     for (list, is_init) in [("initContainers", true), ("containers", false)] {
         for container in pod["spec"].get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
             let view: ContainerView = read(container)?;

@@ -52,7 +52,8 @@ fn injected_with(
         container_patches: &BTreeMap::from([("bad".to_owned(), bad_patch())]),
         transparent_proxy: Some("redirect: {dns: {enabled: true, captureAll: true}}"),
     };
-    let (mut settings, mut defaults) = (InjectorSettings::default(), defaults(true));
+    let mut settings = InjectorSettings::default();
+    let mut defaults = defaults(true);
     change(&mut settings, &mut defaults);
     inject(pod, &facts, &settings, &defaults)
 }

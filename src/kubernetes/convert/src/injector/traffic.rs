@@ -35,7 +35,8 @@ pub(super) fn redirection(
     }
     let mut config = TproxySettings::read(&merged)?;
 
-    let (sidecar, traffic) = (&settings.sidecar_container, &settings.sidecar_traffic);
+    let sidecar = &settings.sidecar_container;
+    let traffic = &settings.sidecar_traffic;
     config.kuma_dp_user = sidecar.uid.to_string();
     config.cni_mode = settings.cni_enabled;
     if let Some(mode) = annotations.text(FAMILY_MODE) {

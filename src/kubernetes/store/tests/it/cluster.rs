@@ -40,7 +40,8 @@ impl Fixture {
         for path in custom.iter().chain(&core) {
             let all = self.get(path).await;
             for object in all["items"].as_array().unwrap() {
-                let (name, namespace) = (&object["metadata"]["name"], &object["metadata"]["namespace"]);
+                let name = &object["metadata"]["name"];
+                let namespace = &object["metadata"]["namespace"];
                 let directory = match namespace.as_str().filter(|_| path.starts_with("/apis")) {
                     Some(namespace) => path.replace("/v1alpha1/", &format!("/v1alpha1/namespaces/{namespace}/")),
                     None => path.clone(),

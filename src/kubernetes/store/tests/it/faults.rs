@@ -25,7 +25,8 @@ fn other_writers_and_missing_definitions_are_noticed() {
 }
 
 async fn two_processes_notice_each_others_writes(fixture: &Fixture) {
-    let (one, two) = (fixture.open("test").await, fixture.open("second").await);
+    let one = fixture.open("test").await;
+    let two = fixture.open("second").await;
     let c = Key::global(CONFIG, "c");
     one.commit(config("c", "1")).await.unwrap();
     // The second one may not know it yet, and learns it from the refusal.

@@ -75,7 +75,8 @@ async fn resources_are_stored_as_kuma_stores_them(fixture: &Fixture) {
 
     // Another process reads the same.
     let other = fixture.open("other").await;
-    let (state, here) = (other.snapshot(), store.snapshot());
+    let state = other.snapshot();
+    let here = store.snapshot();
     assert_eq!(state.len(), 5);
     for resource in state.iter() {
         let own = here.get(&resource.key).unwrap();
@@ -174,7 +175,8 @@ async fn a_name_moves_to_another_mesh_in_one_transaction(fixture: &Fixture) {
 
 async fn a_dataplane_keeps_its_registration_and_loses_removed_labels(fixture: &Fixture) {
     let store = fixture.open("test").await;
-    let (mesh, key) = (Key::global(MESH, "default"), Key::new(DATAPLANE, "default", "web.kuma-system"));
+    let mesh = Key::global(MESH, "default");
+    let key = Key::new(DATAPLANE, "default", "web.kuma-system");
     let put = |txn: Txn, labels: Labels| {
         txn.put(key.clone(), labels, spec(DATAPLANE, json!({"networking": {"address": "10.0.0.1"}})))
     };

@@ -23,9 +23,11 @@ async fn put_status(store: &KubernetesStore, key: &Key, reason: &str) {
 #[tokio::test]
 async fn the_ready_condition_changes_neither_the_generation_nor_the_resource() {
     let Some(fixture) = Fixture::start().await else { return };
-    let (store, key) = (fixture.open("test").await, Key::new(MESH_TRACE, "default", "a.kuma-system"));
+    let store = fixture.open("test").await;
+    let key = Key::new(MESH_TRACE, "default", "a.kuma-system");
     let put = |spec| Txn::new().put(key.clone(), Labels::new(), (MESH_TRACE.codec.decode)(spec).unwrap());
-    let (object, ready) = (|| store.policy_objects().remove(0), Condition::holds(READY, "Applied", ""));
+    let object = || store.policy_objects().remove(0);
+    let ready = Condition::holds(READY, "Applied", "");
     store.commit(put(json!({"default": {}}))).await.unwrap();
     assert_eq!(fixture.get(TRACE).await["status"], json!({"observedGeneration": -1}));
     assert_eq!(store.snapshot().get(&key).unwrap().status, None);

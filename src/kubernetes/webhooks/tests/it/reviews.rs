@@ -43,7 +43,8 @@ async fn a_new_policy_gets_labels_and_an_owner_and_passes() {
         let review = review("CREATE", "shop", written);
         written = patched(&review, &serving.review(webhook.path(), &review).await);
     }
-    let (labels, owners) = (&written["metadata"]["labels"], &written["metadata"]["ownerReferences"]);
+    let labels = &written["metadata"]["labels"];
+    let owners = &written["metadata"]["ownerReferences"];
     assert_eq!((&labels["kuma.io/mesh"], &labels["kuma.io/origin"]), (&json!("default"), &json!("zone")));
     assert_eq!(owners[0]["uid"], "uid-of-default");
     let response = serving.review(Webhook::Validator.path(), &review("CREATE", "shop", written)).await;
@@ -215,7 +216,8 @@ async fn a_mesh_with_policies_of_users_is_deleted_only_with_the_annotation() {
 
 #[tokio::test]
 async fn a_namespace_at_its_quota_can_change_its_resources_but_add_none() {
-    let (settings, kind) = (crate::serving::settings(), model::registry::MESH_TIMEOUT);
+    let settings = crate::serving::settings();
+    let kind = model::registry::MESH_TIMEOUT;
     let store: Arc<dyn Store> = Arc::new(MemoryStore::new());
     let labels = [(model::labels::NAMESPACE.to_owned(), "shop".to_owned())].into();
     let spec = kind.codec.admit(timeout("1h")["spec"].clone()).unwrap();
@@ -240,7 +242,8 @@ async fn a_namespace_at_its_quota_can_change_its_resources_but_add_none() {
 
 #[tokio::test]
 async fn a_policy_in_a_namespace_without_proxies_gets_a_warning() {
-    let (settings, store) = (crate::serving::settings(), Arc::new(MemoryStore::new()) as Arc<dyn Store>);
+    let settings = crate::serving::settings();
+    let store = Arc::new(MemoryStore::new()) as Arc<dyn Store>;
     let quotas = QuotaTracker::new(&settings.admission.site, Quota::default(), Quota::default());
     let webhooks = webhooks::Webhooks::new(settings, Arc::new(Objects::installed())).with_store(Some((quotas, store)));
     let mut policy = timeout("1h");

@@ -86,7 +86,9 @@ pub struct EffectiveValue {
 impl EffectiveValue {
     /// A default of the control plane or of Envoy.
     pub fn built_in(kind: Kind, field: &str, value: Value) -> Self {
-        let (kind, field, source) = (kind.name.to_owned(), field.to_owned(), ValueSource::BuiltIn);
+        let kind = kind.name.to_owned();
+        let field = field.to_owned();
+        let source = ValueSource::BuiltIn;
         Self { kind, field, matches: None, value, source, policy: None, overridden: Vec::new() }
     }
 

@@ -18,7 +18,8 @@ fn sections(severity: CheckSeverity) -> String {
 
 #[test]
 fn the_manual_explains_each_code() {
-    let (errors, warnings) = (sections(CheckSeverity::Error), sections(CheckSeverity::Warning));
+    let errors = sections(CheckSeverity::Error);
+    let warnings = sections(CheckSeverity::Warning);
     let page = format!(
         "# Errors and warnings of kumactl check
 

@@ -48,7 +48,8 @@ impl Activity {
 impl CallerLog {
     /// Notes the caller in a line of Envoy, if its call got past the permissions.
     pub fn add_line(&mut self, now: UptimeSeconds, line: &CallLine<'_>) {
-        let (caller, is_identity) = (line.caller, has_identity(line.caller));
+        let caller = line.caller;
+        let is_identity = has_identity(line.caller);
         if !is_accepted(line) || !is_identity && caller.parse::<IpAddr>().is_err() {
             return;
         }

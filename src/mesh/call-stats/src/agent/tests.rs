@@ -102,7 +102,8 @@ fn a_report_stays_small_counts_every_call_and_has_no_query() {
     let line = |host| format!("0 a b;10.0.0.1:{host};DownstreamEnd;7;-;via_upstream;500;-;3;1;GET;-;/pay\u{1b}?card=1");
     let (tally, targets) = collect(&Vec::from_iter((0..5000).map(line)));
     let [calls @ TargetCalls { port, backend, endpoints, .. }] = &targets[..] else { panic!("{targets:?}") };
-    let (peers, samples) = (sum_endpoints([&endpoints[..]].into_iter()), Vec::from_iter(calls.read_samples()));
+    let peers = sum_endpoints([&endpoints[..]].into_iter());
+    let samples = Vec::from_iter(calls.read_samples());
     assert_eq!((tally.requests, peers.len(), samples.len()), (5000, 2000, 2));
     assert_eq!([port, backend, &samples[0].path], ["a", "b", "/pay_"]);
 }

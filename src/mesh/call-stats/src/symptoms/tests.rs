@@ -29,8 +29,11 @@ fn judge(timeline: &Timeline) -> Vec<(Symptom, u32)> {
 
 #[test]
 fn a_symptom_begins_and_ends_with_its_calls() {
-    let (good, bad, idle) = (|s| (s, calls(25, 0, 5)), |s| (s, calls(25, 25, 5)), |s| (s, CallTally::default()));
-    let (failing, waiting) = (Symptom::Failing(FailureCause::Timeout), |tally| CallTally { waiting: 5, ..tally });
+    let good = |s| (s, calls(25, 0, 5));
+    let bad = |s| (s, calls(25, 25, 5));
+    let idle = |s| (s, CallTally::default());
+    let failing = Symptom::Failing(FailureCause::Timeout);
+    let waiting = |tally| CallTally { waiting: 5, ..tally };
     let rarely = Vec::from_iter((0..5).flat_map(|_| [(5, calls(1, 1, 5)), idle(40)]));
     let stalled = |requests| CallTally { stalled: 4, streaming: 4, ..calls(requests, 0, 5) };
     let cancelled = |cancelled| CallTally { cancelled, ..calls(25, 0, 5) };

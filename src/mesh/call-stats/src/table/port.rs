@@ -72,12 +72,14 @@ impl TrafficTable {
         role: CallRole,
         calls: &TargetCalls,
     ) {
-        let (total, mut stored) = (calls.read_total(), lock(&port.series));
+        let total = calls.read_total();
+        let mut stored = lock(&port.series);
         let failed_share = total.failed(|_| true) / total.calls().max(1.0);
         if failed_share >= SAMPLED_SHARE || stored.failures.back().is_none_or(|newest| newest.time < now) {
             for sample in calls.read_samples().take(FAILURES_MAX) {
                 let caller = (role != CallRole::Server).then(|| proxy.workload.name.clone());
-                let (proxy, sample) = (Arc::clone(&proxy.name), sample.sanitize());
+                let proxy = Arc::clone(&proxy.name);
+                let sample = sample.sanitize();
                 stored.add_failure(RecordedFailure { time: now, proxy, caller, sample });
             }
         }
@@ -150,7 +152,8 @@ impl TrafficTable {
         tally: &CallTally,
     ) {
         // Charts show totals by the minute.
-        let (is_total, [_, minute, longest]) = (subject.is_total(), STEPS_S);
+        let is_total = subject.is_total();
+        let [_, minute, longest] = STEPS_S;
         let timeline = match stored.series.entry(subject) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) if self.reserve_series(now, &port.port.mesh, is_total) => new.insert(Box::default()),
@@ -163,7 +166,8 @@ impl TrafficTable {
 impl PortSeries {
     /// Returns the number of series that it has removed.
     pub(super) fn expire(&mut self, now: UnixSeconds) -> usize {
-        let (before, oldest) = (self.series.len(), window_start(now, RETENTION_S));
+        let before = self.series.len();
+        let oldest = window_start(now, RETENTION_S);
         self.series.retain(|subject, timeline| match subject {
             SeriesSubject::FailingCaller(..) => timeline.last_failure >= window_start(now, FAILING_CALLER_S),
             _ => timeline.last_report() >= oldest,

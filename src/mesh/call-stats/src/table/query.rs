@@ -180,13 +180,16 @@ impl Reader<'_> {
     }
 
     fn read_port(&mut self, port: Arc<ReportedPort>, stored: MutexGuard<'_, PortSeries>) -> PortSnapshot {
-        let (query, now, current) = (self.query, self.now, window_start(self.now, CURRENT_S));
+        let query = self.query;
+        let now = self.now;
+        let current = window_start(self.now, CURRENT_S);
         let window_s = match query.series {
             SeriesFilter::Sums { window_s, .. } | SeriesFilter::Instances { window_s } => Some(window_s),
             SeriesFilter::Suspects(_) => Some(CURRENT_S),
             SeriesFilter::History | SeriesFilter::Details { .. } => None,
         };
-        let (has_port, start) = (query.has_service(&port.service), window_start(now, window_s.unwrap_or(RETENTION_S)));
+        let has_port = query.has_service(&port.service);
+        let start = window_start(now, window_s.unwrap_or(RETENTION_S));
         let mut snapshot = PortSnapshot::new(port);
         // Whether the TCP connections of a caller were refused is known only to the servers.
         let has_any = stored.series.keys().any(|subject| query.has_series(has_port, subject));
@@ -285,7 +288,8 @@ impl TrafficSnapshot {
     /// The answer of a zone, from those of its replicas.
     pub fn merge(replicas: Vec<Self>) -> Self {
         let tables: BTreeSet<_> = replicas.iter().map(|replica| replica.table).collect();
-        let (mut all, mut ports) = (Self::default(), BTreeMap::<_, (BTreeMap<_, Timeline>, Vec<_>, bool)>::new());
+        let mut all = Self::default();
+        let mut ports = BTreeMap::<_, (BTreeMap<_, Timeline>, Vec<_>, bool)>::new();
         for replica in replicas {
             all.coverage.add(&replica.coverage);
             all.lost.extend(replica.lost);

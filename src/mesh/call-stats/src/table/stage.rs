@@ -183,7 +183,8 @@ impl TrafficTable {
     pub fn compare_stage(&self, now: UnixSeconds, query: &StageQuery) -> StageTraffic {
         let periods = Periods::new(now, query, self.request().interval_s);
         let workloads: BTreeMap<&str, _> = query.proxies.values().map(|name| (&**name, name)).collect();
-        let (mut ports, mut proxies) = (BTreeMap::<_, Groups>::new(), self.list_activity(now, query));
+        let mut ports = BTreeMap::<_, Groups>::new();
+        let mut proxies = self.list_activity(now, query);
         for stored in self.list_ports().iter().filter(|it| *it.port.mesh == query.mesh) {
             for (subject, timeline) in &self.lock_series(stored).series {
                 if let SeriesSubject::Caller(workload, _) = subject

@@ -183,7 +183,8 @@ impl TrafficTable {
 
     /// Finds or adds a port. The caller has checked that it exists.
     pub fn add_port(&self, port: ReportedPort) -> Arc<StoredPort> {
-        let (mesh, id) = (Arc::clone(&port.mesh), [&*port.service, &port.section].concat());
+        let mesh = Arc::clone(&port.mesh);
+        let id = [&*port.service, &port.section].concat();
         let create = || Arc::new(StoredPort { port: Arc::new(port), series: Mutex::default() });
         self.edit_mesh(&mesh, |mesh| Arc::clone(mesh.ports.entry(id).or_insert_with(create)))
     }

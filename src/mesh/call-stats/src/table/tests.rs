@@ -40,7 +40,9 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
     #[test]
     fn each_window_has_exactly_its_calls(pauses in prop::collection::vec(0..60_u32, 1..200), window_s in 1..=RETENTION_S) {
-        let (table, mut now, mut times) = (TrafficTable::new(1, 9), START, Vec::new());
+        let table = TrafficTable::new(1, 9);
+        let mut now = START;
+        let mut times = Vec::new();
         for pause in pauses {
             now += pause;
             record(&table, now, "web", 1, 0);
@@ -56,7 +58,8 @@ proptest! {
 
 #[test]
 fn memory_is_bounded_and_a_full_table_says_so() {
-    let (table, end) = (TrafficTable::new(1, 2), START + 2 * RETENTION_S);
+    let table = TrafficTable::new(1, 2);
+    let end = START + 2 * RETENTION_S;
     for now in (START..=end).step_by(5) {
         record(&table, now, "web", 10, 1);
         record(&table, now, "batch", 10, (now == end - 600).into());
@@ -76,7 +79,8 @@ fn memory_is_bounded_and_a_full_table_says_so() {
 
 #[test]
 fn replicas_add_up_despite_their_clocks_and_a_lost_one_is_noticed() {
-    let ([first, second], late) = ([1, 2].map(|id| TrafficTable::new(id, 9)), START + 86_400);
+    let [first, second] = [1, 2].map(|id| TrafficTable::new(id, 9));
+    let late = START + 86_400;
     record(&first, START - 10, "web", 3, 3);
     record(&second, late - 10, "web", 2, 2);
     second.add_previous_table(late - 10, &"m".into(), 1);
@@ -91,7 +95,8 @@ fn replicas_add_up_despite_their_clocks_and_a_lost_one_is_noticed() {
 
 #[test]
 fn batches_keep_the_time_of_their_calls_and_a_malformed_report_spoils_no_other() {
-    let (table, addresses) = (TrafficTable::new(1, 9), ["10.0.0.1:80", "[fd00::1]:443"].map(|it| it.parse().unwrap()));
+    let table = TrafficTable::new(1, 9);
+    let addresses = ["10.0.0.1:80", "[fd00::1]:443"].map(|it| it.parse().unwrap());
     let rows = addresses.map(|address| (Some(address), CallTally { requests: 1, ..CallTally::default() }));
     let calls = TargetCalls::new(CallSide::Outbound, String::new(), rows, &[]);
     let mut malformed = calls.clone();
@@ -113,9 +118,11 @@ proptest! {
     fn the_search_skips_no_series_with_a_symptom(
         reports in prop::collection::vec((1..20_u32, 0..=20_u64), 1..12), divisor in 1..6_u64, kind in 0..8_u8, replicas in 1..4_u32,
     ) {
-        let (table, mut now) = (TrafficTable::new(1, 9), START);
+        let table = TrafficTable::new(1, 9);
+        let mut now = START;
         for (pause, bad) in [(0, 0), (5, 0)].into_iter().chain(reports) {
-            let (mut tally, bad) = (CallTally { requests: 20, ..CallTally::default() }, bad / divisor);
+            let mut tally = CallTally { requests: 20, ..CallTally::default() };
+            let bad = bad / divisor;
             tally.add_latencies(1, 20 - bad);
             match kind {
                 0 => tally.add_failures(FailureCause::Timeout, bad),
@@ -130,7 +137,8 @@ proptest! {
             now += pause;
             record_calls(&table, now, "web", &TargetCalls::new(CallSide::Outbound, String::new(), [(None, tally)], &[]));
         }
-        let (thresholds, now) = (TrafficThresholds { replicas, ..TrafficThresholds::default() }, now + 5);
+        let thresholds = TrafficThresholds { replicas, ..TrafficThresholds::default() };
+        let now = now + 5;
         let all = ask(&table, [now; 2], DETAILS).ports.remove(0).series;
         let found = thresholds.find_symptoms(&Vec::from_iter(all.iter().map(|(subject, it)| (subject, it))), now);
         prop_assert_eq!(ask(&table, [now; 2], SeriesFilter::Suspects(thresholds)).ports[0].is_suspect, !found.is_empty());

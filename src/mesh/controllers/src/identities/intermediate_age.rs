@@ -22,7 +22,8 @@ pub enum IntermediateAge {
 impl IntermediateAge {
     /// The age of a CA by the system clock.
     pub fn at(ca: &Intermediate, now: Timestamp) -> Self {
-        let (left, lifetime) = (ca.expires.duration_since(now), ca.expires.duration_since(ca.not_before));
+        let left = ca.expires.duration_since(now);
+        let lifetime = ca.expires.duration_since(ca.not_before);
         let sixtieths = [(1, Self::Expiring), (6, Self::Critical), (20, Self::Overdue), (40, Self::Due)];
         sixtieths.into_iter().find(|(share, _)| left < lifetime / 60 * *share).map_or(Self::Fresh, |(_, age)| age)
     }

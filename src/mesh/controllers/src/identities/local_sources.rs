@@ -87,7 +87,8 @@ impl LocalSources {
                 return None;
             }
             known.insert(path.clone(), File::Reading(now));
-            let (files, path) = (Arc::clone(&self.files), path.clone());
+            let files = Arc::clone(&self.files);
+            let path = path.clone();
             std::thread::Builder::new()
                 .name("data-source".to_owned())
                 .spawn(move || files.read(&directory, path))

@@ -216,7 +216,8 @@ pub fn read_source(
     field: &SourceField<'_>,
     local: &LocalSources,
 ) -> Result<String, CaSourceError> {
-    let (source, expected) = (field.source, field.takes);
+    let source = field.source;
+    let expected = field.takes;
     let (value, error) = match &source.kind {
         DataSourceType::Secret => {
             let name = source.secret_ref.as_ref().map_or("", |r| r.name.as_str());

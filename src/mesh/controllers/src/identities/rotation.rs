@@ -107,7 +107,8 @@ enum NextCa {
 /// The CA that Vault has signed for an identity. A key from before the last request for a rotation may be among the stolen ones.
 pub(super) fn find_offer(pass: &Pass, identity: &Resource) -> Option<CertificatePair> {
     let state = pass.state();
-    let (secret, ca) = (state.get(&next_secret(identity))?, next_authority(state, identity)?);
+    let secret = state.get(&next_secret(identity))?;
+    let ca = next_authority(state, identity)?;
     let age = IntermediateAge::from_pem(&ca.certificate_pem, pass.system_time())?;
     (age == IntermediateAge::Fresh && !predates(secret, requested(state, &identity.key.mesh))).then_some(ca)
 }
@@ -123,7 +124,8 @@ fn discard_aged(pass: &mut Pass, trust: &Resource) -> serde_json::Result<()> {
     let Some(spec) = trust.spec::<MeshTrust>().filter(|spec| spec.ca_bundles.len() > 1) else { return Ok(()) };
     let Some(next) = spec.pems().last().and_then(Intermediate::parse) else { return Ok(()) };
     if IntermediateAge::at(&next, pass.system_time()) >= IntermediateAge::Critical {
-        let (mut labels, mut spec) = (trust.meta.labels.clone(), spec.clone());
+        let mut labels = trust.meta.labels.clone();
+        let mut spec = spec.clone();
         spec.ca_bundles.pop();
         TrustStage::clear(&mut labels);
         pass.put(trust.key.clone(), labels, Spec::from_typed(spec)?, None);
@@ -159,7 +161,8 @@ pub(super) fn is_due(state: &State, trust: &Resource) -> bool {
 fn start(pass: &mut Pass, identity: &Resource, trust: &Resource, next: NextCa) -> Result<(), MeshRotationError> {
     let Some(spec) = trust.spec::<MeshTrust>() else { return Ok(()) };
     let requested = requested(pass.state(), &trust.key.mesh);
-    let (mut labels, rotation) = (trust.meta.labels.clone(), requested.to_string());
+    let mut labels = trust.meta.labels.clone();
+    let rotation = requested.to_string();
     if check_rotatable(pass.state(), identity).is_err() {
         // The API reports this. The request must not take effect later, when the identity is changed.
         if labels.insert(ROTATION.to_owned(), rotation.clone()) != Some(rotation) {
@@ -201,7 +204,8 @@ fn end_stage(
     current_pem: &str,
 ) -> Result<(), MeshRotationError> {
     let (Some(stage), Some(spec)) = (TrustStage::from_trust(trust), trust.spec::<MeshTrust>()) else { return Ok(()) };
-    let (mut labels, mut spec) = (trust.meta.labels.clone(), spec.clone());
+    let mut labels = trust.meta.labels.clone();
+    let mut spec = spec.clone();
     let anchor = trust_anchor(current_pem, &spec);
     match stage {
         TrustStage::Distributing => match next_authority(pass.state(), identity) {
@@ -218,7 +222,8 @@ fn end_stage(
                     && TrustStage::from_trust(other).is_some_and(|stage| stage < TrustStage::Removing)
             };
             // An automatic renewal leaves the CAs of other identities alone.
-            let (orphans, rotation) = (orphans(pass.state(), &trust.key.mesh), time_label(trust, ROTATING));
+            let orphans = orphans(pass.state(), &trust.key.mesh);
+            let rotation = time_label(trust, ROTATING);
             let is_requested = predates(trust, rotation) || orphans.iter().any(|orphan| predates(orphan, rotation));
             if is_requested && !published(pass.state(), &trust.key.mesh).any(is_behind) {
                 orphans.iter().for_each(|orphan| pass.delete(&orphan.key));

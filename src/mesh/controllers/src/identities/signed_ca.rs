@@ -69,7 +69,8 @@ pub fn warn_of_foreign_copies(state: &State, identity: &Resource) -> Vec<Fault> 
 /// # Errors
 /// If it cannot be encoded.
 pub fn offer(state: &State, identity: &Resource, ca: &CertificatePair) -> serde_json::Result<Txn> {
-    let (key, spec) = (next_secret(identity), Spec::from_typed(Secret::new(ca.to_bundle()))?);
+    let key = next_secret(identity);
+    let spec = Spec::from_typed(Secret::new(ca.to_bundle()))?;
     let labels = rotation::secret_labels(rotation::requested(state, &key.mesh));
     Ok(Txn::new().require_as_in(state, key.clone()).put_owned(key, labels, spec, identity.key.clone()))
 }

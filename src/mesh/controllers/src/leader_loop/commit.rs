@@ -143,7 +143,9 @@ impl RefusedResources {
         F: Future<Output = Result<T, CommitError>>,
     {
         // The services of a mesh must not rely on identities that were not written.
-        let (mut conflict, mut without_identities, mut resources) = (None, BTreeSet::new(), Vec::new());
+        let mut conflict = None;
+        let mut without_identities = BTreeSet::new();
+        let mut resources = Vec::new();
         for (of, part) in parts(txn) {
             match of {
                 // After a conflict, the addresses of this pass may be those of deleted services.
@@ -166,7 +168,8 @@ impl RefusedResources {
         let (deletions, others) =
             resources.into_iter().partition(|(_, part)| matches!(part.ops.last(), Some(Op::Delete(_))));
         for changes in [deletions, others] {
-            let (mut waiting, mut running) = (in_fair_order(changes, state).into_iter(), FuturesUnordered::new());
+            let mut waiting = in_fair_order(changes, state).into_iter();
+            let mut running = FuturesUnordered::new();
             loop {
                 for (key, part) in waiting.by_ref().take(CONCURRENT_WRITES - running.len()) {
                     let write = commit(part);
@@ -206,7 +209,8 @@ impl RefusedResources {
 
     /// The changes of other resources, and those of the refused ones.
     fn set_apart(&self, txn: Txn) -> (Txn, Txn) {
-        let (mut usual, mut refused) = (Txn { author: txn.author, ..Txn::new() }, Txn::new());
+        let mut usual = Txn { author: txn.author, ..Txn::new() };
+        let mut refused = Txn::new();
         (refused.ops, usual.ops) = txn.ops.into_iter().partition(|op| self.counts.contains_key(op.key()));
         for guard in txn.guards {
             match guard.key() {
@@ -221,7 +225,8 @@ impl RefusedResources {
 
 /// Orders changes round-robin by zone and namespace.
 fn in_fair_order(changes: Vec<(Key, Txn)>, state: &State) -> Vec<(Key, Txn)> {
-    let (mut queue, mut changes) = (FairQueue::default(), BTreeMap::from_iter(changes.into_iter().enumerate()));
+    let mut queue = FairQueue::default();
+    let mut changes = BTreeMap::from_iter(changes.into_iter().enumerate());
     queue.extend(changes.iter().map(|(index, (key, _))| (format!("{:?}", author(state, key)), *index)));
     std::iter::from_fn(|| changes.remove(&queue.pop()?.1)).collect()
 }
@@ -320,7 +325,8 @@ mod tests {
             attempts.push(names.join("+"));
             std::future::ready(if names.contains(&"large") { Err(CommitError::Refused(String::new())) } else { Ok(()) })
         };
-        let (mut refused, state) = (RefusedResources::default(), State::default());
+        let mut refused = RefusedResources::default();
+        let state = State::default();
         refused.commit_pass(txn, &state, Timestamp::UNIX_EPOCH, Atomicity::Transaction, commit).await.unwrap();
         assert_eq!(attempts, ["large+web", "large", "web"]);
     }
@@ -361,7 +367,8 @@ mod tests {
 
     #[tokio::test]
     async fn refused_resources_of_one_zone_do_not_delay_the_retries_of_another() {
-        let (refused, all) = (&mut RefusedResources::default(), ["a", "b", "c", "web"]);
+        let refused = &mut RefusedResources::default();
+        let all = ["a", "b", "c", "web"];
         pass(refused, 0, &all, &all).await;
         assert_eq!(pass(refused, 10, &all, &all[..3]).await.1, ["a"]);
         assert_eq!(pass(refused, 20, &all, &all[..3]).await.1, ["web", "b"]);
@@ -371,7 +378,8 @@ mod tests {
     async fn an_identity_that_keeps_changing_keeps_back_only_its_mesh() {
         let keys = [(MESH_IDENTITY, "evil"), (MESH_IDENTITY, "shop"), (MESH_SERVICE, "evil"), (MESH_SERVICE, "shop")];
         let txn = keys.into_iter().fold(Txn::new(), |txn, (kind, mesh)| txn.delete(Key::new(kind, mesh, "a")));
-        let (mut refused, mut written) = (RefusedResources::default(), Vec::new());
+        let mut refused = RefusedResources::default();
+        let mut written = Vec::new();
         for _ in 0..=CONFLICTS_MAX {
             let commit = |part: Txn| {
                 let first = part.ops[0].key().clone();
@@ -383,7 +391,8 @@ mod tests {
                     Ok(())
                 })
             };
-            let (state, now) = (State::default(), Timestamp::UNIX_EPOCH);
+            let state = State::default();
+            let now = Timestamp::UNIX_EPOCH;
             assert!(refused.commit_pass(txn.clone(), &state, now, Atomicity::Transaction, commit).await.is_err());
         }
         assert_eq!(written, [MESH_IDENTITY, MESH_SERVICE].map(|kind| (kind, "shop".to_owned())));

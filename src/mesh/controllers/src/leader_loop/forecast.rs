@@ -51,7 +51,8 @@ pub fn forecast(
     if !changes.iter().any(concerns) {
         return Ok(true);
     }
-    let (mut work_set, mut remembered) = (WorkSet::default(), ReconcileState::default());
+    let mut work_set = WorkSet::default();
+    let mut remembered = ReconcileState::default();
     let mut index = if changes.iter().any(|change| [MESH, HOSTNAME_GENERATOR].contains(&change.key.kind)) {
         changes.clear();
         Index::from_state(draft.state(), settings, &mut work_set)

@@ -114,7 +114,8 @@ mod tests {
         for (namespace, suffix) in [(None, ""), (Some(system), ".kuma-system")] {
             let site = Site::Zone { name: "east".to_owned(), federated: false, kubernetes: namespace.is_some() };
             let defaults = DefaultPolicies { mesh: "m", spec: Some(&spec), namespace };
-            let (mut state, mut puts) = (State::new(), defaults.build(&site).unwrap());
+            let mut state = State::new();
+            let mut puts = defaults.build(&site).unwrap();
             let names: Vec<_> = puts.iter().map(|put| put.key.name.to_string()).collect();
             assert_eq!(names, [format!("mesh-retry-all-m{suffix}"), format!("mesh-scope-all-m{suffix}")]);
             assert_eq!(defaults.find_replaced(&state), None);

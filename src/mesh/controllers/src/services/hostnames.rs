@@ -40,7 +40,8 @@ fn judge(rendered: Result<&str, &HostnameError>, wins: bool, destination: &Key) 
         Err(error) => (None, Condition::fails("Generated", "TemplateError", error.to_string())),
         Ok(hostname) if wins => (Some(hostname.to_owned()), Condition::holds("Generated", "Generated", "")),
         Ok(_) => {
-            let (kind, name) = (destination.kind, &destination.name);
+            let kind = destination.kind;
+            let name = &destination.name;
             (None, Condition::fails("Generated", "Collision", format!("Hostname collision with {kind}: {name}")))
         }
     }

@@ -66,7 +66,8 @@ pub(crate) fn reconcile(
     timers: &mut ResourceTimers,
     term: &mut OfflineTimers,
 ) {
-    let (state, now) = (pass.state(), pass.now());
+    let state = pass.state();
+    let now = pass.now();
     let term_start = *term.term_start.get_or_insert(now);
     let retires = term.next_retirement <= now && !pass.is_forecast();
     term.next_retirement = next_multiple(now, RETIREMENT_INTERVAL_S);
@@ -178,7 +179,8 @@ mod tests {
     fn zone() -> State {
         let mut txn = Txn::new().put(Key::global(MESH, "m"), Labels::new(), MESH.codec.admit(json!({})).unwrap());
         for name in NAMES.into_iter().chain(["web-1", "web-2"]) {
-            let (key, (workload, how)) = (Key::new(DATAPLANE, "m", name), name.split_once('-').unwrap());
+            let key = Key::new(DATAPLANE, "m", name);
+            let (workload, how) = name.split_once('-').unwrap();
             let networking = match workload {
                 "ingress" => json!({"address": "10.0.0.1", "listeners": [{"type": "ZoneIngress", "port": 80}]}),
                 _ if how == "drained" => {
@@ -205,9 +207,11 @@ mod tests {
     #[test]
     fn a_new_leader_waits_for_proxies_and_retires_only_those_that_others_replace() {
         let settings = ControllerSettings::default();
-        let (mut state, mut leader) = (zone(), ReconcileState::default());
+        let mut state = zone();
+        let mut leader = ReconcileState::default();
         let at = |second| Timestamp::from_second(second).unwrap();
-        let (serving, offline) = (Some(Presence::Serving), Some(Presence::Offline(at(1041))));
+        let serving = Some(Presence::Serving);
+        let offline = Some(Presence::Offline(at(1041)));
         let pending = Some(Presence::Pending);
         for (second, expected, db_state, next) in [
             (1000, [serving; 5], ServiceState::Available, 1041),

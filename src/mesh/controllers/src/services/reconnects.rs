@@ -32,7 +32,8 @@ pub(crate) struct ReconnectProgress {
 
 /// Does nothing outside a period.
 pub(crate) fn reconcile(pass: &mut Pass, timed: bool, settings: &ControllerSettings, progress: &mut ReconnectProgress) {
-    let (state, now) = (pass.state(), pass.now());
+    let state = pass.state();
+    let now = pass.now();
     let Some((period, marker)) = ReconnectPeriod::find(state).zip(state.get(&ReconnectPeriod::key())) else {
         *progress = ReconnectProgress::default();
         return;
@@ -128,8 +129,9 @@ mod tests {
             (AfterOutage, &[(4, "new")], 36, Presence::Offline(at(34))),
             (AfterRestore, &endless, 118, Presence::Pending),
         ] {
-            let (mut state, mut progress, settings) =
-                (State::new(), ReconnectProgress::default(), ControllerSettings::default());
+            let mut state = State::new();
+            let mut progress = ReconnectProgress::default();
+            let settings = ControllerSettings::default();
             connect(&mut state, "old", 0);
             let marker = Spec::from_typed(period.to_config()).unwrap();
             state.apply(&Txn::new().put(ReconnectPeriod::key(), Labels::new(), marker), at(0), 1).unwrap();

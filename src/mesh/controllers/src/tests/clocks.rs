@@ -29,11 +29,13 @@ fn nothing_is_deleted_early_or_kept_forever_because_of_a_clock() {
         deletion_grace_period: Duration::from_secs(200),
         ..Default::default()
     };
-    let (gone, service) = (Key::new(DATAPLANE, "m", "gone"), Key::new(MESH_SERVICE, "m", "empty"));
+    let gone = Key::new(DATAPLANE, "m", "gone");
+    let service = Key::new(MESH_SERVICE, "m", "empty");
     let closed = Key::new(DATAPLANE_INSIGHT, "m", "gone");
     // The error of the leader's clock at its start, and 40 seconds later.
     for (boot, later) in [(0, 0), (0, YEARS), (0, -YEARS), (YEARS, YEARS), (YEARS, 0), (-YEARS, 0), (45, 45)] {
-        let (mut state, mut leader) = (State::new(), ReconcileState::default());
+        let mut state = State::new();
+        let mut leader = ReconcileState::default();
         put(&mut state, &Key::global(MESH, "m"), Labels::new(), json!({}), 0);
         put(&mut state, &gone, Labels::new(), json!({"networking": {"address": "10.0.0.1"}}), 0);
         put(&mut state, &closed, Labels::new(), json!({"subscriptions": [{"disconnectTime": START}]}), 0);

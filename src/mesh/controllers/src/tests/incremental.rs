@@ -270,7 +270,8 @@ proptest! {
 
 #[test]
 fn a_forecast_indexes_only_the_changes_since_the_last_one() {
-    let (mut state, cache) = (Zone::new().state, crate::IndexCache::default());
+    let mut state = Zone::new().state;
+    let cache = crate::IndexCache::default();
     let count_indexed = |state: &mut State, name: &str| {
         let spec = DATAPLANE.codec.admit(json!({"networking": {"address": "10.0.0.1"}})).unwrap();
         let txn = Txn::new().put(Key::new(DATAPLANE, "one", name), Labels::new(), spec);

@@ -17,7 +17,9 @@ const PROXIES: i64 = 81;
 /// All proxies disconnect after a second, and then so many reconnect each second, but never the last one. Returns the first second
 /// at which instances are offline, and their number.
 fn find_first_offline(returns_per_second: i64) -> Option<(i64, usize)> {
-    let (settings, mut state, mut leader) = (ControllerSettings::default(), State::new(), ReconcileState::default());
+    let settings = ControllerSettings::default();
+    let mut state = State::new();
+    let mut leader = ReconcileState::default();
     let key = |kind, proxy: i64| Key::new(kind, "m", &format!("proxy-{proxy}"));
     put(&mut state, &Key::global(MESH, "m"), Labels::new(), json!({}), 0);
     for proxy in 0..PROXIES {

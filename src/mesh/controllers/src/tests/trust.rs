@@ -70,7 +70,8 @@ async fn writes_to_a_mesh_trust_neither_prevent_nor_repeat_a_rotation() {
     let with_both = world.stage("main", Some(TrustStage::Distributing)).await;
     world.acknowledge(&with_both);
     world.acknowledge(&*world.stage("main", Some(TrustStage::Issuing)).await);
-    let (removing, new) = (world.stage("main", Some(TrustStage::Removing)).await, world.issuer());
+    let removing = world.stage("main", Some(TrustStage::Removing)).await;
+    let new = world.issuer();
     let finish = async || {
         for stage in [TrustStage::Issuing, TrustStage::Removing] {
             world.acknowledge(&*world.stage("main", Some(stage)).await);

@@ -35,7 +35,8 @@ impl Zone {
 
     fn commit(&mut self, txn: Txn) {
         self.state.apply(&txn, self.now, 1).unwrap();
-        let (settings, mut work_set) = (ControllerSettings::default(), WorkSet::default());
+        let settings = ControllerSettings::default();
+        let mut work_set = WorkSet::default();
         let index = Index::from_state(&self.state, &settings, &mut work_set);
         let mut pass = Pass::new(Arc::new(self.state.clone()), index, work_set, self.now);
         reconcile_all(&mut pass, true, &settings, &mut ReconcileState::default());
@@ -53,7 +54,8 @@ impl Zone {
     }
 
     fn sign(&self) -> Txn {
-        let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
+        let key = KeyPair::generate().unwrap();
+        let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::OrganizationalUnitName, INTERMEDIATE_UNIT);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.not_before = std::time::SystemTime::from(self.now).into();
@@ -134,7 +136,8 @@ fn a_requested_rotation_takes_no_key_from_before_the_request() {
 
 #[test]
 fn a_manual_copy_in_the_same_mesh_delays_a_renewal_until_it_is_overdue() {
-    let (mut zone, copy) = (Zone::new(), Key::new(MESH_TRUST, "m", "copy"));
+    let mut zone = Zone::new();
+    let copy = Key::new(MESH_TRUST, "m", "copy");
     let foreign = Key::new(MESH_TRUST, "other", "copy");
     zone.commit(Txn::new().put(foreign.clone(), Labels::new(), zone.get(MESH_TRUST).spec.clone()));
     assert!(matches!(zone.demand(), CaDemand::Optional(_)));

@@ -92,7 +92,8 @@ impl ClusterObjects {
             let selector = if selector.is_empty() { metadata.labels.clone() } else { selector };
             let is_gateway =
                 metadata.annotations.get(GATEWAY).is_some_and(|value| value == "enabled" || value == "true");
-            let (workload, labels) = (owner.name.clone(), metadata.labels);
+            let workload = owner.name.clone();
+            let labels = metadata.labels;
             let proxy = KnownProxy { workload, selector, labels, is_gateway, ..KnownProxy::default() };
             self.add_pods(proxy, namespace, &template["spec"]);
         }

@@ -42,8 +42,8 @@ impl<'a> KnownGateway<'a> {
         shared.extend(read_tags(&old.spec["tags"]));
         let all = items(&old.spec["conf"]["listeners"]);
         let listeners = all.iter().enumerate().map(|(index, listener)| {
-            let (protocol, port) =
-                (listener["protocol"].as_str().unwrap_or_default().to_lowercase(), &listener["port"]);
+            let protocol = listener["protocol"].as_str().unwrap_or_default().to_lowercase();
+            let port = &listener["port"];
             let name = match all[..index].iter().filter(|it| it["port"] == *port).count() {
                 0 => format!("{protocol}-{port}"),
                 earlier => format!("{protocol}-{port}-{}", earlier + 1),
@@ -69,11 +69,13 @@ impl<'a> KnownGateway<'a> {
     /// Its service tag and its Pods, if it runs on Kubernetes.
     pub(crate) fn describe_pods(&self) -> Option<(String, KnownProxy)> {
         let (instance, namespace) = self.find_deployment()?;
-        let (tags, selector) = (read_instance_tags(instance)?, one_label(GATEWAY, &self.name()));
+        let tags = read_instance_tags(instance)?;
+        let selector = one_label(GATEWAY, &self.name());
         let account = one_label(SERVICE_ACCOUNT, &name_service_account(instance));
         let labels =
             Labels::from_iter([selector.clone(), one_label(NAMESPACE, namespace), account].into_iter().flatten());
-        let (service, inbounds) = (tags.get(SERVICE)?.clone(), vec![(String::new(), tags)]);
+        let service = tags.get(SERVICE)?.clone();
+        let inbounds = vec![(String::new(), tags)];
         Some((
             service,
             KnownProxy {
@@ -121,7 +123,8 @@ fn read_instance_tags(old: &OldResource) -> Option<Labels> {
         let gateway = &old.spec["networking"]["gateway"];
         return (gateway["type"] == "BUILTIN" && !old.is_generated()).then(|| read_tags(&gateway["tags"]));
     }
-    let (mut tags, namespace) = (read_tags(&old.spec["tags"]), old.namespace.as_deref().unwrap_or("default"));
+    let mut tags = read_tags(&old.spec["tags"]);
+    let namespace = old.namespace.as_deref().unwrap_or("default");
     tags.insert_if_absent(SERVICE, &format!("{}_{namespace}_svc", old.name));
     tags.extend(one_label(NAMESPACE, namespace));
     Some(tags)

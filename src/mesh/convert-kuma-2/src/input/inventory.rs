@@ -26,8 +26,10 @@ pub(crate) struct Inventory<'a> {
 
 impl<'a> Inventory<'a> {
     pub(crate) fn new(mesh: &'a str, all: &'a [OldResource], cluster: &ClusterObjects) -> Self {
-        let (mut proxies, mut services) = (cluster.proxies.clone(), cluster.services.clone());
-        let (mut has_kubernetes, mut resources) = (!proxies.is_empty(), BTreeMap::<_, Vec<_>>::new());
+        let mut proxies = cluster.proxies.clone();
+        let mut services = cluster.services.clone();
+        let mut has_kubernetes = !proxies.is_empty();
+        let mut resources = BTreeMap::<_, Vec<_>>::new();
         for old in all.iter().filter(|old| old.mesh == mesh || mesh.is_empty() && old.kind == "Mesh") {
             has_kubernetes |= old.is_object || old.namespace.is_some() || has_cluster_tag(&old.spec);
             resources.entry(old.kind.as_str()).or_default().push(old);

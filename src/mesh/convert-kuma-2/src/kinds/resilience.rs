@@ -127,8 +127,8 @@ pub(crate) fn circuit_breaker(job: &mut ResourceJob<'_>) -> Result<()> {
 pub(crate) fn health_check(job: &mut ResourceJob<'_>) -> Result<()> {
     let mut conf = job.old.spec["conf"].clone();
     if let Some(list) = get_mut(&mut conf, "http.requestHeadersToAdd") {
-        let (field, moves) =
-            ("conf.http.requestHeadersToAdd", [("header.key", "key"), ("header.value", "value"), ("append", "append")]);
+        let field = "conf.http.requestHeadersToAdd";
+        let moves = [("header.key", "key"), ("header.value", "value"), ("append", "append")];
         let headers =
             decode::<Vec<Value>>(field, list)?.into_iter().map(|item| decode(field, &move_all(field, item, &moves)?));
         *list = header_changes(&headers.collect::<Result<Vec<_>>>()?, true);

@@ -63,7 +63,8 @@ pub(super) fn add_for_destination(
 
 /// Adds a policy with `rules` for each destination.
 pub(super) fn add_for_inbounds(job: &mut ResourceJob<'_>, kind: Kind, conf: &Value) -> Result<()> {
-    let (policy, mut callers) = (ConnectionPolicy::read(job.old)?, Vec::new());
+    let policy = ConnectionPolicy::read(job.old)?;
+    let mut callers = Vec::new();
     for (i, source) in policy.sources.iter().enumerate() {
         let field = format!("sources[{i}]");
         callers.extend(job.read_callers(&field, RuleEffect::Other).read_tags(&source.tags)?);

@@ -77,7 +77,9 @@ fn add(job: &mut ResourceJob<'_>, kind: Kind, top: &OldRef, suffix: &str, mut sp
 }
 
 fn rules_of_from(job: &mut ResourceJob<'_>, from: Vec<FromItem>) -> Result<Vec<Value>> {
-    let (old, mut rules, mut earlier) = (job.old, Vec::new(), Vec::<CallerSet>::new());
+    let old = job.old;
+    let mut rules = Vec::new();
+    let mut earlier = Vec::<CallerSet>::new();
     for (i, item) in from.into_iter().enumerate() {
         let field = format!("spec.from[{i}]");
         let callers = job.read_callers(&field, RuleEffect::Other).read_reference(old, &item.target_ref)?;
@@ -95,7 +97,8 @@ fn rules_of_from(job: &mut ResourceJob<'_>, from: Vec<FromItem>) -> Result<Vec<V
 
 fn to_item(job: &mut ResourceJob<'_>, field: &str, item: &mut Value) -> Result<()> {
     if let Some(value) = item.get_mut("targetRef") {
-        let (old, field) = (job.old, format!("{field}.targetRef"));
+        let old = job.old;
+        let field = format!("{field}.targetRef");
         let reference = OldRef::read(old, &field, value)?;
         if is_by_tags(job, &reference) {
             *value = destinations::target(job.inventory, &field, &reference.selected_tags(&field)?)?;

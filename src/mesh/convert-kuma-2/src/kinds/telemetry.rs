@@ -211,8 +211,8 @@ pub(super) fn open_telemetry(job: &mut ResourceJob<'_>, field: &str, backend: &m
             "create a MeshOpenTelemetryBackend in the system namespace, and use backendRef",
         );
     };
-    let (kind, name) =
-        (registry::MESH_OPEN_TELEMETRY_BACKEND, format!("{}-{}", job.old.name, job.old.kind.to_lowercase()));
+    let kind = registry::MESH_OPEN_TELEMETRY_BACKEND;
+    let name = format!("{}-{}", job.old.name, job.old.kind.to_lowercase());
     let draft = job.add(kind, &name, json!({"endpoint": {"address": address, "port": port}, "protocol": "grpc"}));
     put(backend, "openTelemetry.backendRef", json!({"kind": kind.name, "labels": {DISPLAY_NAME: draft.name}}));
     Ok(())

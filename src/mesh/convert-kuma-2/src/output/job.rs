@@ -81,9 +81,10 @@ impl<'a> ResourceJob<'a> {
         if sidecars == gateways {
             return Ok(Some(top));
         }
-        let (field, proxies) = ("spec.targetRef.proxyTypes", &self.inventory.proxies);
-        let (reason, remedy) =
-            ("a gateway is now a proxy like any other", "label the proxies, and use kind Dataplane with labels");
+        let field = "spec.targetRef.proxyTypes";
+        let proxies = &self.inventory.proxies;
+        let reason = "a gateway is now a proxy like any other";
+        let remedy = "label the proxies, and use kind Dataplane with labels";
         let has_gateway = proxies.iter().any(|proxy| proxy.is_gateway);
         // Leaving the policy out would also take it from built-in gateways.
         let is_needed = gateways && has_gateway && !self.inventory.gateways.is_empty();

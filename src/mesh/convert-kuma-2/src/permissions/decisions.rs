@@ -78,7 +78,8 @@ pub(super) fn read(all: &CallerSet, jobs: &mut [ResourceJob<'_>]) -> Vec<Decisio
         });
     }
     blocks.sort_by_key(|(order, ..)| *order);
-    let (mut decisions, mut merged) = (Vec::new(), Vec::new());
+    let mut decisions = Vec::new();
+    let mut merged = Vec::new();
     for (_, job, Block { rank, target, items }) in blocks {
         let decision = |(callers, action)| Decision { job, target: target.clone(), callers, action };
         decisions.push(decision((all.clone(), Decided::Reset)));
@@ -91,7 +92,8 @@ pub(super) fn read(all: &CallerSet, jobs: &mut [ResourceJob<'_>]) -> Vec<Decisio
 
 /// Refuses meshes in which it depended on the proxy which permissions applied.
 fn check_mesh(job: &mut ResourceJob<'_>) -> Result<()> {
-    let (old, permissions) = (job.old, job.inventory.list_kind("MeshTrafficPermission"));
+    let old = job.old;
+    let permissions = job.inventory.list_kind("MeshTrafficPermission");
     let mut newer = permissions.iter().filter(|other| other.spec.get("rules").is_some());
     if let Some(other) = newer.next().or(job.inventory.list_kind("MeshIdentity").first()) {
         return refuse(
@@ -143,9 +145,11 @@ fn skip_destination(job: &mut ResourceJob<'_>, field: &str, tags: &Labels) -> Re
 }
 
 fn by_selectors(job: &mut ResourceJob<'_>) -> Result<Vec<Block>> {
-    let (inventory, policy) = (job.inventory, ConnectionPolicy::read(job.old)?);
+    let inventory = job.inventory;
+    let policy = ConnectionPolicy::read(job.old)?;
     move_all("conf", policy.conf, &[])?;
-    let (mut items, mut blocks) = (Vec::new(), Vec::new());
+    let mut items = Vec::new();
+    let mut blocks = Vec::new();
     for (i, source) in policy.sources.iter().enumerate() {
         match job.read_callers(&format!("sources[{i}]"), RuleEffect::Allow).read_tags(&source.tags) {
             Ok(sets) => items.extend(sets.into_iter().map(|set| (set, Decided::Allow))),
@@ -174,7 +178,8 @@ fn by_selectors(job: &mut ResourceJob<'_>) -> Result<Vec<Block>> {
 }
 
 fn by_reference(job: &mut ResourceJob<'_>) -> Result<Vec<Block>> {
-    let (old, inventory) = (job.old, job.inventory);
+    let old = job.old;
+    let inventory = job.inventory;
     let permission: Permission = decode("spec", &old.spec)?;
     if old.label(EFFECT) == Some("shadow") {
         job.warn("labels", "is left out, because a shadow permission has no effect");

@@ -40,7 +40,8 @@ fn is_for_other_services(old: &OldResource, service: &str) -> bool {
 }
 
 fn allows_all(inventory: &Inventory<'_>, old: &OldResource) -> bool {
-    let (any, mesh) = (json!([{"match": {SERVICE: ANY}}]), json!({"kind": "Mesh"}));
+    let any = json!([{"match": {SERVICE: ANY}}]);
+    let mesh = json!({"kind": "Mesh"});
     let from = json!([{"targetRef": mesh, "default": {"action": "Allow"}}]);
     let specs =
         [json!({"sources": any, "destinations": any}), json!({"targetRef": mesh, "from": from}), json!({"from": from})];

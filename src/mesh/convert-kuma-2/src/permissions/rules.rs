@@ -119,7 +119,8 @@ fn subtract(job: &mut ResourceJob<'_>, decision: &Decision, denials: &[&Decision
     let inbounds =
         inventory.proxies.iter().flat_map(|proxy| proxy.inbounds.iter().map(move |(section, _)| (proxy, section)));
     let inbounds = inbounds.filter(|(proxy, section)| !section.is_empty() && decision.target.selects(proxy, section));
-    let (mut outcomes, mut targets) = (Vec::new(), BTreeMap::new());
+    let mut outcomes = Vec::new();
+    let mut targets = BTreeMap::new();
     for (proxy, section) in inbounds {
         let own: Vec<_> = denials.iter().copied().filter(|denial| denial.target.selects(proxy, section)).collect();
         outcomes.push((proxy, section, remaining_callers(inventory, &decision.callers, &own)));

@@ -169,7 +169,8 @@ impl OldMesh {
         }
         for (i, proxy) in self.proxies.iter().enumerate() {
             let labels = proxy.pod_labels();
-            let (app, version) = (&labels["app"], labels.get("version"));
+            let app = &labels["app"];
+            let version = labels.get("version");
             if self.is_kubernetes {
                 let metadata = |name: &str| json!({"name": name, "namespace": labels[NAMESPACE], "labels": {"app": app, "version": version}});
                 let spec = json!({"serviceAccountName": labels[SERVICE_ACCOUNT]});
@@ -253,8 +254,8 @@ fn check(mesh: &OldMesh) -> bool {
         for (client, own) in mesh.proxies.iter().zip(&dataplanes) {
             let id = model::kinds::mesh_identity::spiffe_id(&identity, &own.meta.labels, "zone").expect("an ID");
             for port in PORTS {
-                let (before, after) =
-                    (mesh.allows(client, server, port), is_allowed(rules.inbound("192.0.2.1", port), &id));
+                let before = mesh.allows(client, server, port);
+                let after = is_allowed(rules.inbound("192.0.2.1", port), &id);
                 assert!(
                     before == after || before && !is_complete,
                     "{client:?} to {server:?}:{port}: {before} before, {conversion:?}"
@@ -273,7 +274,8 @@ fn the_same_clients_may_call_each_inbound() {
             failure_persistence: None,
             ..ProptestConfig::default()
         };
-        let (cases, complete) = (config.cases, std::cell::Cell::new(0));
+        let cases = config.cases;
+        let complete = std::cell::Cell::new(0);
         let outcome = proptest::test_runner::TestRunner::new(config).run(&meshes(is_kubernetes), |mesh| {
             complete.set(complete.get() + u32::from(check(&mesh)));
             Ok(())

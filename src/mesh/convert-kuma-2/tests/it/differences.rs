@@ -70,7 +70,8 @@ fn build_example(difference: ConversionDifference) -> String {
 fn each_difference_needs_its_own_flag_and_is_reported() {
     let mut lines = Vec::new();
     for difference in ConversionDifference::ALL {
-        let (input, flag) = (build_input(&build_example(difference)), format!("--accept {}", difference.name()));
+        let input = build_input(&build_example(difference));
+        let flag = format!("--accept {}", difference.name());
         let others = Vec::from_iter(ConversionDifference::ALL.into_iter().filter(|it| *it != difference));
         let refusals = convert_resources(&input, "kuma-system", &others).refusals;
         assert!(!refusals.is_empty() && refusals.iter().all(|it| it.message.contains(&flag)), "{flag}: {refusals:?}");

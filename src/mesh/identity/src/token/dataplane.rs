@@ -67,7 +67,9 @@ impl DataplaneClaims {
         for (tag, allowed) in &self.tags {
             let value = dataplane.labels.get(tag).ok_or_else(|| DataplaneRefusal::NoTag(tag.clone()))?;
             if !allowed.contains(value) {
-                let (tag, value, allowed) = (tag.clone(), value.clone(), quoted(allowed));
+                let tag = tag.clone();
+                let value = value.clone();
+                let allowed = quoted(allowed);
                 return Err(DataplaneRefusal::Tag { tag, value, allowed });
             }
         }

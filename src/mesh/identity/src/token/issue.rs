@@ -72,6 +72,7 @@ fn sign<C: Serialize>(
     key: &SigningKey,
     now: Timestamp,
 ) -> Result<String, KeyError> {
-    let (iat, exp) = (now.as_second() - ISSUED_EARLIER_S, now.as_second().saturating_add(valid_for.as_secs()));
+    let iat = now.as_second() - ISSUED_EARLIER_S;
+    let exp = now.as_second().saturating_add(valid_for.as_secs());
     jwt::sign(&Registered { claims, exp, nbf: not_before.as_second(), iat, jti }, &key.id, &key.key)
 }

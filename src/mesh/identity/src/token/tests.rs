@@ -52,7 +52,8 @@ fn segments(token: &str) -> (Value, Value) {
 
 #[test]
 fn tokens_that_nobody_can_replace_are_valid_after_the_clock_is_corrected() {
-    let (key, day) = (signing_key("1"), SignedDuration::from_hours(24));
+    let key = signing_key("1");
+    let day = SignedDuration::from_hours(24);
     for token in [
         issue_with_id(&user(), "id".to_owned(), day, &key, now() + day * 1000),
         issue_long_lived(&user(), &key, now() + day * 1000),
@@ -92,7 +93,8 @@ fn a_valid_token_gives_its_claims() {
 #[test]
 fn a_zone_takes_tokens_of_its_own_key_and_of_the_key_of_global_with_the_same_id() {
     let ring = KeyRing::dataplane("default");
-    let (own, global) = (RsaPrivateKey::generate().unwrap(), signing_key("1"));
+    let own = RsaPrivateKey::generate().unwrap();
+    let global = signing_key("1");
     let public_half = (ring.public_half("1").unwrap(), global.key.public_key().to_pem().into_bytes());
     let mut secrets = BTreeMap::from([public_half]);
     let claims = DataplaneClaims { mesh: "default".to_owned(), ..DataplaneClaims::default() };

@@ -128,8 +128,8 @@ impl Authority {
             ParsedExtension::SubjectKeyIdentifier(identifier) => Some(KeyIdMethod::PreSpecified(identifier.0.into())),
             _ => None,
         });
-        let (subject, key_identifier) =
-            (certificate.subject().as_raw().to_vec(), key_identifier.unwrap_or(KeyIdMethod::Sha256));
+        let subject = certificate.subject().as_raw().to_vec();
+        let key_identifier = key_identifier.unwrap_or(KeyIdMethod::Sha256);
         // The usual date for "never", the end of the year 9999, is beyond the range of timestamps.
         let expires_at = Timestamp::from_second(certificate.validity().not_after.timestamp()).unwrap_or(Timestamp::MAX);
         Ok(Self { chain, certificate_pem: pair.certificate_pem.clone(), key, subject, key_identifier, expires_at })

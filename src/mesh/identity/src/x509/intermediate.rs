@@ -22,7 +22,8 @@ impl SigningRequest {
     /// # Errors
     /// If the generator fails.
     pub fn generate(trust_domain: &str) -> Result<Self, X509Error> {
-        let (key, mut params) = (rsa_key()?, CertificateParams::default());
+        let key = rsa_key()?;
+        let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, trust_domain);
         Ok(Self { csr_pem: params.serialize_request(&key)?.pem()?, key_pem: key_pem(&key)? })

@@ -116,7 +116,8 @@ mod tests {
         let hosts = [HOST.to_owned()];
         let mut now: Timestamp = "2026-05-01T10:00:00Z".parse().unwrap();
         let mut certificate = RenewableCertificate::default().renewed("kuma-ca", &hosts, now).unwrap().unwrap();
-        let (mut clients, mut renewals) = (std::collections::VecDeque::new(), 0);
+        let mut clients = std::collections::VecDeque::new();
+        let mut renewals = 0;
         for _ in 0..360 {
             if let Some(renewed) = certificate.renewed("kuma-ca", &hosts, now).unwrap() {
                 assert_eq!(renewed.renewed("kuma-ca", &hosts, now).unwrap(), None, "one renewal is enough");

@@ -235,14 +235,16 @@ mod tests {
 
     #[test]
     fn a_rotation_keeps_clients_connected_and_ends_trust_in_the_old_certificate() {
-        let (hosts, algorithm) = (&["cp".to_owned()], KeyAlgorithm::P256);
+        let hosts = &["cp".to_owned()];
+        let algorithm = KeyAlgorithm::P256;
         let of_kuma = generate_for_hosts(hosts, Purpose::Server, algorithm, NOW).unwrap();
         let older = generate_server(GeneratedServer { common_name: "older", hosts, algorithm }, NOW).unwrap();
         let unrelated = format!("# other\n{}", ServerCa::generate(None, NOW).unwrap().update().newest);
         for inherited in [None, Some(of_kuma), Some(older)] {
             let mut ca = ServerCa::generate(None, NOW).unwrap();
             let first = inherited.clone().unwrap_or_else(|| issued(&ca, None, NOW));
-            let (mut served, mut file) = (first.clone(), format!("{unrelated}{}", first.certificate_pem));
+            let mut served = first.clone();
+            let mut file = format!("{unrelated}{}", first.certificate_pem);
             for _ in 0..4 {
                 ca.advance(NOW).unwrap();
                 if !ca.inherit(&served) {

@@ -201,7 +201,8 @@ fn a_client_that_trusts_a_generated_chain_accepts_the_server() {
 
 #[test]
 fn the_issuer_of_a_certificate_is_the_subject_of_its_authority_byte_for_byte() {
-    let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::default();
     params.distinguished_name.push(rcgen::DnType::OrganizationName, "example");
     params.distinguished_name.push(rcgen::DnType::OrganizationalUnitName, "mesh");
     let made = params.self_signed(&key).unwrap();

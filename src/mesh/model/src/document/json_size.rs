@@ -29,7 +29,9 @@ pub fn to_bounded_json(value: &impl Serialize) -> Result<String, serde_json::Err
 
 /// About the memory that JSON needs when it is parsed, in bytes. The seven bytes `{"":0},` need hundreds.
 pub fn parsed_json_len(json: &[u8]) -> usize {
-    let (mut len, mut in_string, mut bytes) = (json.len(), false, json.iter());
+    let mut len = json.len();
+    let mut in_string = false;
+    let mut bytes = json.iter();
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => in_string = !in_string,

@@ -74,7 +74,8 @@ pub fn substitute<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) ->
         let why = "the keys of its list may have letters, digits and '_./-'; write other keys with ':' between them";
         return Err(FormatError::Parameter { operator: operator.to_owned(), why });
     }
-    let (mut rest, mut made) = (text, String::new());
+    let mut rest = text;
+    let mut made = String::new();
     while let Some(at) = rest.find('%') {
         made.push_str(&rest[..at]);
         rest = &rest[at..];

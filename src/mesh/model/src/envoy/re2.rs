@@ -247,7 +247,8 @@ impl<'a> Parser<'a> {
 
     /// Reads `i-s:` or `i-s)`: whether case is ignored from there on, and whether a group opens.
     fn flags(&mut self, start: Cursor<'a>) -> Result<(bool, bool), Re2Error> {
-        let (mut is_off, mut is_empty) = (false, false);
+        let mut is_off = false;
+        let mut is_empty = false;
         let mut folds_case = self.open.folds_case;
         loop {
             let flag = self.rest.next();

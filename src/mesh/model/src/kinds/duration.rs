@@ -78,7 +78,8 @@ impl fmt::Display for GoDuration {
         }
         let nanos = self.nanos.unsigned_abs();
         let with_fraction = |f: &mut fmt::Formatter<'_>, unit: u64, suffix: &str, value: u64| {
-            let (whole, rest) = (value / unit, value % unit);
+            let whole = value / unit;
+            let rest = value % unit;
             write!(f, "{whole}")?;
             if rest > 0 {
                 let width = unit.ilog10() as usize;
@@ -94,7 +95,8 @@ impl fmt::Display for GoDuration {
             n if n < 1_000_000_000 => with_fraction(f, 1_000_000, "ms", n),
             n => {
                 let second = SECOND.unsigned_abs();
-                let (minutes, seconds) = (n / (60 * second), n % (60 * second));
+                let minutes = n / (60 * second);
+                let seconds = n % (60 * second);
                 if minutes >= 60 {
                     write!(f, "{}h", minutes / 60)?;
                 }
@@ -205,7 +207,8 @@ impl fmt::Display for ProtoDuration {
         if self.nanos < 0 {
             f.write_char('-')?;
         }
-        let (seconds, nanos) = (self.nanos.unsigned_abs() / 1_000_000_000, self.nanos.unsigned_abs() % 1_000_000_000);
+        let seconds = self.nanos.unsigned_abs() / 1_000_000_000;
+        let nanos = self.nanos.unsigned_abs() % 1_000_000_000;
         write!(f, "{seconds}")?;
         let digits = usize::from(fraction_digits(nanos as u32));
         if digits > 0 {

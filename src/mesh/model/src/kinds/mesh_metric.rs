@@ -254,7 +254,8 @@ impl SpecType for MeshMetric {
 
 /// Each Prometheus has a listener of its own at every proxy, which needs a port and a name of its own.
 fn check_listeners(violations: &mut Violations, backends: &[MetricBackend]) {
-    let (mut by_port, mut by_client) = (BTreeMap::new(), BTreeMap::new());
+    let mut by_port = BTreeMap::new();
+    let mut by_client = BTreeMap::new();
     for (i, prometheus) in backends.iter().enumerate().filter_map(|(i, backend)| Some((i, backend.prometheus()?))) {
         let path = format!("spec.default.backends.backend[{i}]");
         let first = *by_port.entry(prometheus.port).or_insert(i);

@@ -266,7 +266,8 @@ pub fn is_generated_key(resource: &Resource) -> bool {
 
 /// Whether an administrator has stored a Secret of a mesh, so that nobody else may delete it with its mesh.
 pub fn is_stored_secret(secret: &Resource) -> bool {
-    let (name, owner) = (&secret.key.name, secret.meta.owner.as_ref());
+    let name = &secret.key.name;
+    let owner = secret.meta.owner.as_ref();
     is_revocation_list(name) || !is_for_tokens(name) && owner.is_none_or(|owner| owner.kind != MESH_IDENTITY)
 }
 

@@ -94,7 +94,8 @@ fn unknown_reserved_labels_and_values_are_refused_with_a_remedy() {
 
 #[test]
 fn a_computed_label_has_the_computed_or_the_stored_value() {
-    let (computed, stored) = (labels(&[(ZONE, "east")]), labels(&[(ZONE, "renamed"), (MANAGED_BY, "generator")]));
+    let computed = labels(&[(ZONE, "east")]);
+    let stored = labels(&[(ZONE, "renamed"), (MANAGED_BY, "generator")]);
     for (key, value, is_accepted) in [
         (ZONE, "east", true),
         (ZONE, "renamed", true),

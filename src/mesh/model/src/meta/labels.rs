@@ -238,9 +238,11 @@ mod tests {
     proptest! {
         #[test]
         fn labels_behave_like_an_ordered_map(steps in prop::collection::vec((0..6, "[a-d]", "[x-z]"), 0..30)) {
-            let (mut labels, mut map) = (Labels::new(), BTreeMap::new());
+            let mut labels = Labels::new();
+            let mut map = BTreeMap::new();
             for (step, key, value) in steps {
-                let (copy, map_before) = (labels.clone(), map.clone());
+                let copy = labels.clone();
+                let map_before = map.clone();
                 match step {
                     0 => prop_assert_eq!(labels.insert(key.clone(), value.clone()), map.insert(key, value)),
                     1 => prop_assert_eq!(labels.insert_if_absent(&key, &value), &*map.entry(key).or_insert(value)),
@@ -266,7 +268,8 @@ mod tests {
 
     #[test]
     fn the_pool_shares_pairs_in_use_and_forgets_the_others() {
-        let (mut pool, pair) = (Pool::default(), |value: usize| Arc::new(("pod".to_owned(), value.to_string())));
+        let mut pool = Pool::default();
+        let pair = |value: usize| Arc::new(("pod".to_owned(), value.to_string()));
         let used = pool.intern(&pair(0));
         (1..1000).for_each(|value| drop(pool.intern(&pair(value))));
         assert!(Arc::ptr_eq(&used, &pool.intern(&pair(0))));

@@ -63,7 +63,9 @@ enum Next {
 
 /// Checks a text whose merges may copy `copies_max` nodes. Its anchors may have as many.
 pub(super) fn check(text: &str, copies_max: usize) -> Result<(), Refused> {
-    let (mut open, mut anchors, mut copies) = (Vec::<Open>::new(), HashMap::new(), 0_usize);
+    let mut open = Vec::<Open>::new();
+    let mut anchors = HashMap::new();
+    let mut copies = 0_usize;
     let mut anchored = 0_usize;
     for event in Parser::new_from_str(text) {
         let (event, span) = event?;

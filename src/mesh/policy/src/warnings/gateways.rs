@@ -110,7 +110,8 @@ pub fn list_route_mistakes(gateway: &GatewayConf, routes: &[Arc<Policy>]) -> Vec
                     let winner = *winners.entry(matched).or_insert(policy);
                     let (reason, why) = match Arc::ptr_eq(winner, policy) {
                         true if loops => {
-                            let (name, remedy) = (listener.section_name(), "name the HTTP listener in sectionName");
+                            let name = listener.section_name();
+                            let remedy = "name the HTTP listener in sectionName";
                             (
                                 InvalidConfiguration,
                                 format!("the listener {name} redirects {hostname} to itself: {remedy}"),

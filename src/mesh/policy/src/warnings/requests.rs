@@ -35,7 +35,8 @@ where
         describe_effect(policy.resource.spec()?)?
     };
     let port = in_mesh(DATAPLANE).filter(|dataplane| selects(policy, dataplane)).find_map(|dataplane| {
-        let (spec, selection) = (dataplane.spec::<Dataplane>()?, select(policy, &ProxySubject::read(dataplane).ok()?));
+        let spec = dataplane.spec::<Dataplane>()?;
+        let selection = select(policy, &ProxySubject::read(dataplane).ok()?);
         let mut selected = spec.inbounds().iter().filter(|inbound| selection.covers(&inbound.section_name()));
         if let Some(inbound) = selected.find(|inbound| !inbound.parsed_protocol().is_http()) {
             return Some(format!("port {} of {:?}", inbound.port, dataplane.key.name));

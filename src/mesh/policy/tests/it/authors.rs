@@ -59,7 +59,8 @@ fn merging_leads_no_request_of_a_producer_elsewhere() {
 fn a_producer_does_not_switch_off_the_logs_of_others() {
     let log =
         |name, author, backends| policy(MESH_ACCESS_LOG, name, author, json!({"default": {"backends": backends}}));
-    let (file, collector) = (json!({"type": "File"}), json!({"type": "OpenTelemetry"}));
+    let file = json!({"type": "File"});
+    let collector = json!({"type": "OpenTelemetry"});
     for (client, author, backends, expected) in [
         ("ns=web", PRODUCER, json!([collector]), json!([file])),
         ("ns=shop", PRODUCER, json!([]), json!([file])),

@@ -88,7 +88,8 @@ fn a_destination_can_be_replaced_and_removed() {
 #[test]
 fn no_other_namespace_or_zone_takes_a_reference() {
     let called = Kri::parse("kri_msvc_m_west_bank_front_").expect("an identifier");
-    let (zone, namespace) = (("kuma.io/zone", "north"), ("k8s.kuma.io/namespace", "other"));
+    let zone = ("kuma.io/zone", "north");
+    let namespace = ("k8s.kuma.io/namespace", "other");
     let cases: [(&[&str], &[_], bool); 10] = [
         (&["ns=shop"], &[], true),
         (&["ns=other"], &[], false),

@@ -116,7 +116,8 @@ fn a_route_inherits_field_by_field_from_the_service_that_it_is_attached_to() {
         {"targetRef": backend(), "default": {"idle": "30s", "request": "25s"}},
         {"targetRef": {"kind": "MeshHTTPRoute", "labels": {"kuma.io/display-name": "r1"}}, "default": {"request": "15s"}}]));
     let rules = rules(&[timeout("t", &[], spec)], &[service("backend", &[]), route], &web(&[]));
-    let (route, origin) = (kri("kri_mhttpr_m___r1_rule_0"), kri("kri_msvc_m___backend_http"));
+    let route = kri("kri_mhttpr_m___r1_rule_0");
+    let origin = kri("kri_msvc_m___backend_http");
     let of_route = |route: &Kri| rules.to.for_route(route, &origin).map(|rule| rule.conf.value().clone());
     assert_eq!(of_route(&route), Some(json!({"connect": "10s", "idle": "30s", "request": "15s"})));
     assert_eq!(of_route(&kri("kri_mhttpr_m___other_rule_0")), None);
@@ -190,10 +191,8 @@ fn every_item_of_a_namespace_applies_to_every_service_that_it_selects() {
 fn dataplanes_share_equal_rules_and_unused_ones_do_not_pile_up() {
     let large = timeout("large", &[], to(json!([{"targetRef": backend(), "default": {"body": "a".repeat(10 << 20)}}])));
     let selecting = |n, target: &Value| {
-        let (selector, item) = (
-            json!({"kind": "Dataplane", "labels": {"n": format!("{n}")}}),
-            json!({"targetRef": target, "default": {}}),
-        );
+        let selector = json!({"kind": "Dataplane", "labels": {"n": format!("{n}")}});
+        let item = json!({"targetRef": target, "default": {}});
         timeout(&format!("of-{n}"), &[], json!({"targetRef": selector, "to": [item]}))
     };
     let other = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "other"}});

@@ -31,7 +31,8 @@ fn dataplanes_with_the_same_policies_share_their_rules() {
 
 #[test]
 fn only_a_changed_policy_is_decoded_again() {
-    let (a, b) = (timeout("a", &[], json!({})), timeout("b", &[], json!({})));
+    let a = timeout("a", &[], json!({}));
+    let b = timeout("b", &[], json!({}));
     let set = PolicySet::new(a.key.kind, [&a, &b]);
     let changed = timeout("b", &["origin=zone"], json!({}));
     let next = set.with(&[(changed.key.clone(), Some(changed.clone()))].into());
@@ -43,7 +44,8 @@ fn only_a_changed_policy_is_decoded_again() {
 
 #[test]
 fn an_invalid_policy_does_not_affect_the_others() {
-    let (good, bad) = (timeout("good", &[], json!({})), timeout("bad", &[], json!({"to": 1})));
+    let good = timeout("good", &[], json!({}));
+    let bad = timeout("bad", &[], json!({"to": 1}));
     let set = PolicySet::new(good.key.kind, [&good, &bad]);
     assert_eq!(set.policies().len(), 1);
     assert_eq!(set.invalid()[0].key, bad.key);

@@ -19,8 +19,10 @@ async fn a_crash_loses_no_acknowledged_write_and_a_restore_is_noticed() -> Resul
     }
     let (server, settings) = migrated().await?;
     server.sql("ALTER DATABASE kuma SET synchronous_commit = off").await?;
-    let (a, b) = (open(&settings).await?, open(&settings).await?);
-    let (acknowledged, next) = (RefCell::new(Vec::new()), Cell::new(0));
+    let a = open(&settings).await?;
+    let b = open(&settings).await?;
+    let acknowledged = RefCell::new(Vec::new());
+    let next = Cell::new(0);
     let write = async |store: &PostgresStore| loop {
         let key = config(&next.replace(next.get() + 1).to_string());
         match store.commit(put(key.clone(), number(1))).await {
@@ -75,7 +77,9 @@ const GETS_NO_ANSWER: &str = "gets-no-answer";
 
 async fn forward(mut client: TcpStream, port: u16) -> Result<()> {
     let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
-    let (mut request, mut answer, mut is_muted) = (vec![0; 1 << 16], vec![0; 1 << 16], false);
+    let mut request = vec![0; 1 << 16];
+    let mut answer = vec![0; 1 << 16];
+    let mut is_muted = false;
     let has = |bytes: &[u8], text: &str| String::from_utf8_lossy(bytes).contains(text);
     loop {
         tokio::select! {
@@ -102,14 +106,16 @@ async fn a_leader_that_goes_silent_with_the_lock_is_replaced_and_fenced() -> Res
         return Ok(());
     }
     let (server, settings) = migrated().await?;
-    let (listener, port) = (TcpListener::bind("127.0.0.1:0").await?, server.port());
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let port = server.port();
     let faulty = PostgresSettings { port: listener.local_addr()?.port(), ..settings.clone() };
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
             tokio::spawn(forward(client, port));
         }
     });
-    let (a, b) = (open(&faulty).await?, open(&settings).await?);
+    let a = open(&faulty).await?;
+    let b = open(&settings).await?;
     assert!(matches!(a.commit(put(config(GETS_NO_ANSWER), number(1))).await, Err(CommitError::Unknown)));
     eventually("it reads its own write", async || a.snapshot().get(&config(GETS_NO_ANSWER)).is_some()).await?;
 

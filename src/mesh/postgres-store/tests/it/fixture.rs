@@ -41,7 +41,8 @@ pub(crate) async fn agree(settings: &PostgresSettings, replicas: &[&PostgresStor
     new.close().await;
     for replica in replicas {
         eventually("it is connected", async || replica.consistent().await.is_ok()).await?;
-        let (found, expected) = (replica.snapshot(), new.snapshot());
+        let found = replica.snapshot();
+        let expected = new.snapshot();
         ensure!(found.revision() == expected.revision() && found.len() == expected.len(), "{found:?}, {expected:?}");
         let difference = found.iter().zip(expected.iter()).find(|(found, expected)| found != expected);
         ensure!(difference.is_none() && found.fingerprint() == expected.fingerprint(), "{difference:?}");

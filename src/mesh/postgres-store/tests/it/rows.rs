@@ -89,7 +89,8 @@ async fn only_an_unused_database_takes_an_import_and_only_kuma_3_schemas_are_ope
         return Ok(());
     }
     let server = Postgres::start().await?;
-    let (settings, mut state) = (settings(&server), State::new());
+    let settings = settings(&server);
+    let mut state = State::new();
     let owned = |txn: Txn, n: u64| txn.put_owned(config(&n.to_string()), Labels::new(), number(n), global("owner"));
     state.apply(&canonical((0..600).fold(put(global("owner"), number(1)), owned)), Timestamp::now(), 1)?;
     import(&settings, &state, true).await?;

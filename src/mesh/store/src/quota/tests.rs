@@ -27,7 +27,8 @@ fn apply(state: &mut State, txn: &Txn) {
 
 #[test]
 fn a_quota_refuses_only_growth_and_names_usage_limit_and_setting() {
-    let (tracker, mut state) = (ten_ports(), State::new());
+    let tracker = ten_ports();
+    let mut state = State::new();
     apply(&mut state, &service("a", &[SHOP], 20));
     assert_eq!(
         tracker.check(&state, &service("a", &[SHOP], 21)).unwrap_err().to_string(),
@@ -45,7 +46,9 @@ fn a_quota_refuses_only_growth_and_names_usage_limit_and_setting() {
 
 #[test]
 fn usage_follows_the_store_with_and_without_its_history() {
-    let (following, recounting, mut state) = (ten_ports(), ten_ports(), State::new());
+    let following = ten_ports();
+    let recounting = ten_ports();
+    let mut state = State::new();
     for (txn, free) in [
         (service("a", &[SHOP], 6), 4),
         (service("b", &[SHOP], 3), 1),

@@ -77,7 +77,9 @@ fn major_minor(version: &str) -> Option<(u64, u64)> {
     }
     let core = version.split(['-', '+']).next()?;
     let mut parts = core.split('.');
-    let (major, minor, patch) = (parts.next()?, parts.next()?, parts.next()?);
+    let major = parts.next()?;
+    let minor = parts.next()?;
+    let patch = parts.next()?;
     patch.parse::<u64>().ok()?;
     let pair = (major.parse().ok()?, minor.parse().ok()?);
     parts.next().is_none().then_some(pair)

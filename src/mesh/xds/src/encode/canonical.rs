@@ -60,7 +60,8 @@ fn sort_packed(tables: &Tables, bytes: &mut [u8], depth: usize) {
 
 /// The type of an `Any`, and the position of its payload.
 pub(super) fn unpack(tables: &Tables, bytes: &[u8]) -> Option<(TypeId, Range<usize>)> {
-    let (mut ty, mut value) = (None, None);
+    let mut ty = None;
+    let mut value = None;
     let mut at = 0;
     while let Some(field) = next_field(bytes, at) {
         at = field.end;

@@ -8,7 +8,8 @@ use crate::proxy_config::{Body, PLACEHOLDER_PREFIX, Placeholder, Segment};
 
 /// The body of an encoded message of the type `full_name`.
 pub(super) fn compile(full_name: &str, bytes: Vec<u8>) -> Body {
-    let (mut found, mut end) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut end = 0;
     for start in memchr::memmem::find_iter(&bytes, PLACEHOLDER_PREFIX) {
         if let Some((placeholder, len)) = Placeholder::parse(&bytes[start..]).filter(|_| start >= end) {
             end = start + len;
@@ -36,9 +37,11 @@ impl Compiler<'_> {
     }
 
     fn message(&self, id: TypeId, range: Range<usize>, depth: usize) -> Box<[Segment]> {
-        let (tables, bytes) = (Tables::get(), &self.bytes[range.clone()]);
+        let tables = Tables::get();
+        let bytes = &self.bytes[range.clone()];
         let Some(ty) = tables.by_id(id).filter(|_| depth < DEPTH_MAX) else { return [Segment::Literal(range)].into() };
-        let (mut segments, mut at) = (Vec::new(), range.start);
+        let mut segments = Vec::new();
+        let mut at = range.start;
         for field in fields(bytes) {
             let payload = range.start + field.payload..range.start + field.end;
             if self.within(&payload).is_empty() {
@@ -68,7 +71,8 @@ impl Compiler<'_> {
     }
 
     fn text(&self, range: Range<usize>) -> Box<[Segment]> {
-        let (mut segments, mut at) = (Vec::new(), range.start);
+        let mut segments = Vec::new();
+        let mut at = range.start;
         for (position, placeholder) in self.within(&range) {
             segments.extend([Segment::Literal(at..position.start), Segment::Value(*placeholder)]);
             at = position.end;

@@ -88,7 +88,8 @@ impl<'a> Search<'a> {
     /// Puts back the MeshTrusts of all trust domains but one, if there is one without which the proxy has not rejected them
     /// yet. The domain that changed last is tried first.
     fn one_trust_domain(&self, excluded: BTreeSet<Key>) -> BTreeSet<Key> {
-        let (mut policies, mut domains) = (BTreeSet::new(), BTreeMap::<_, (u64, BTreeSet<Key>)>::new());
+        let mut policies = BTreeSet::new();
+        let mut domains = BTreeMap::<_, (u64, BTreeSet<Key>)>::new();
         for resource in excluded.iter().filter_map(|key| self.view.resource(key)) {
             let Some(trust) = resource.spec::<MeshTrust>() else {
                 policies.insert(resource.key.clone());

@@ -96,7 +96,8 @@ fn a_policy_that_was_blamed_wrongly_is_back_when_the_right_one_is_found() {
 #[test]
 fn each_of_two_refused_policies_of_one_resource_is_named() {
     let (world, inputs) = world(&[timeout("first", "3s"), breaker("second", 7)]);
-    let (first, second) = (causes(registry::MESH_TIMEOUT, "first"), causes(registry::MESH_CIRCUIT_BREAKER, "second"));
+    let first = causes(registry::MESH_TIMEOUT, "first");
+    let second = causes(registry::MESH_CIRCUIT_BREAKER, "second");
     let mut exclusions = ExcludedPolicies::default();
     for blamed in [&first, &second, &first] {
         let config = made(&mut exclusions, &world, &inputs);
@@ -126,7 +127,8 @@ fn a_policy_is_offered_again_when_what_its_listener_lacked_is_there() {
         let mut exclusions = ExcludedPolicies::default();
         let whole = made(&mut exclusions, &world, &inputs);
         let version = whole.get(ResourceType::Listener, "refused").unwrap().version;
-        let (name, message) = ("refused".into(), "unknown cluster 'needed'".into());
+        let name = "refused".into();
+        let message = "unknown cluster 'needed'".into();
         let rejection = Rejection { ty: ResourceType::Listener, name, version, message, ..refusal(&whole) };
         for may_try in [true, false] {
             exclusions.refused(&rejection, &causes(registry::MESH_PROXY_PATCH, "refused"));
@@ -156,7 +158,8 @@ fn everything_is_offered_once_more_after_a_refusal_and_on_a_new_stream() {
     let (world, inputs) = world(&[timeout("bad", "3s")]);
     let mut exclusions = ExcludedPolicies::default();
     let whole = made(&mut exclusions, &world, &inputs);
-    let (refusal, causes) = (refusal(&whole), causes(registry::MESH_TIMEOUT, "bad"));
+    let refusal = refusal(&whole);
+    let causes = causes(registry::MESH_TIMEOUT, "bad");
     exclusions.refused(&refusal, &causes);
     assert_ne!(made(&mut exclusions, &world, &inputs), whole);
     assert!(exclusions.try_again());
@@ -218,10 +221,12 @@ fn steps(policies: &[Value], changed: Option<&[Key]>) -> Vec<Vec<String>> {
     let mut pay = service("pay", "pay", "241.0.0.2");
     pay["labels"][model::labels::NAMESPACE] = json!("shop");
     let (world, inputs) = world(&[policies, &[pay, as_producer("other", timeout("other", "1s"))]].concat());
-    let (ty, name) = (ResourceType::Cluster, "kri_msvc_m_east_shop_pay_http");
+    let ty = ResourceType::Cluster;
+    let name = "kri_msvc_m_east_shop_pay_http";
     let bad: BTreeSet<_> =
         policies.iter().map(|p| resource(p).key.clone()).filter(|key| key.name.starts_with("bad")).collect();
-    let (mut exclusions, mut steps) = (ExcludedPolicies::default(), Vec::new());
+    let mut exclusions = ExcludedPolicies::default();
+    let mut steps = Vec::new();
     let mut config = made(&mut exclusions, &world, &inputs);
     while !bad.is_subset(exclusions.excluded()) && steps.len() < 5 {
         let rejection =
@@ -253,7 +258,8 @@ fn a_producer_does_not_have_the_policies_of_others_left_out() {
 
 #[test]
 fn policies_of_a_producer_that_are_not_the_cause_stay_or_come_back() {
-    let (good, bad) = (as_producer("shop", timeout("good", "3s")), breaker("bad", 7));
+    let good = as_producer("shop", timeout("good", "3s"));
+    let bad = breaker("bad", 7);
     let changed = causes(registry::MESH_CIRCUIT_BREAKER, "bad");
     assert_eq!(steps(&[good.clone(), bad.clone()], Some(&changed)), [["good"], ["bad"]]);
     assert_eq!(steps(&[good, as_producer("shop", bad)], Some(&changed)), [["bad"]]);
@@ -271,7 +277,8 @@ fn a_trust_that_envoy_refuses_does_not_take_the_others_with_it() {
     let mut documents = vec![identity(), own];
     documents.extend((0..12).map(|n| of_domain(&format!("a{n}"), 0)).chain((0..40).map(|n| of_domain("broken", n))));
     documents.push(of_domain("corrupt", 0));
-    let (ty, name) = (ResourceType::Secret, crate::names::TRUST_BUNDLE);
+    let ty = ResourceType::Secret;
+    let name = crate::names::TRUST_BUNDLE;
     for (bad, left_out) in [(&["broken"][..], 40), (&["corrupt"], 1), (&["broken", "corrupt"], 53)] {
         let (world, inputs) = world(&documents);
         let mut exclusions = ExcludedPolicies::default();
@@ -296,7 +303,8 @@ fn rejections_of_many_services_do_not_end_the_exclusion_for_an_inbound() {
     let log = json!({"type": "MeshAccessLog", "name": "log", "spec": {"rules": [
         {"default": {"backends": [{"type": "File", "file": {"path": "/nonexistent/log"}}]}}]}});
     let (world, inputs) = world(&[log]);
-    let (ty, name) = (ResourceType::Listener, "self_inbound_dp_main");
+    let ty = ResourceType::Listener;
+    let name = "self_inbound_dp_main";
     for (of_services, remembered) in [(Arc::default(), 1), (causes(registry::MESH_SERVICE, "backend"), REFUSALS_MAX)] {
         let mut exclusions = ExcludedPolicies::default();
         let whole = made(&mut exclusions, &world, &inputs);

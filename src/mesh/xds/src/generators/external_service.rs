@@ -145,7 +145,8 @@ mod tests {
     #[test]
     fn an_inline_key_does_not_pass_for_a_certificate() {
         let block = |tag: &str| format!("-----BEGIN {tag}-----\nAAAA\n-----END {tag}-----\n");
-        let (certificate, key) = (block("CERTIFICATE"), block("EC PRIVATE KEY"));
+        let certificate = block("CERTIFICATE");
+        let key = block("EC PRIVATE KEY");
         let certificates = |value: &str| {
             let source = json!({"type": "InsecureInline", "insecureInline": {"value": value}});
             material(&serde_json::from_value(source).unwrap(), Material::Certificates, &|_, _| None).ok()

@@ -167,7 +167,8 @@ fn direct_access_leaves_taken_addresses_and_other_services_out() {
 fn names_of_the_own_outbounds_are_served_with_their_hash() {
     let mut set = ResourceSet::new();
     let place = super::dynamic_config::ListenerLocation { work_dir: "/w", ipv6: false };
-    let (web, gone) = (["web.mesh".to_owned(), "a.mesh".to_owned()], ["gone.mesh".to_owned()]);
+    let web = ["web.mesh".to_owned(), "a.mesh".to_owned()];
+    let gone = ["gone.mesh".to_owned()];
     let vips = [
         dns::VipDomains { address: "241.0.0.1", domains: &web },
         dns::VipDomains { address: "241.0.0.2", domains: &gone },
@@ -292,7 +293,8 @@ fn an_ingress_passes_through_by_server_name() {
 }
 
 fn egress(services: &[egress::ExternalDestination]) -> (ResourceSet, Vec<egress::OmittedService>) {
-    let (me, internal) = (TlsIdentity::issued("id"), internal());
+    let me = TlsIdentity::issued("id");
+    let internal = internal();
     let traits = egress::EgressTraits { identity: &me, internal: &internal, ipv6: false, system_ca_path: "" };
     egress::generate(&zone_listener(), &traits, services)
 }

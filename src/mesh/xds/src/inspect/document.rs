@@ -58,7 +58,8 @@ fn by_type(config: &ProxyConfig) -> BTreeMap<&str, ByName<'_>> {
 impl ConfigDocument<'_> {
     /// The masked JSON of a resource. Its values are taken from `room`.
     fn json<E: Error>(&self, entry: &ProxyResource<'_>, room: &mut usize) -> Result<Value, E> {
-        let (resource, bytes) = (entry.resource, entry.bytes());
+        let resource = entry.resource;
+        let bytes = entry.bytes();
         let left = room.checked_sub(values_in(&bytes));
         *room =
             left.ok_or_else(|| E::custom(format_args!("{} is too large to be shown or compared", resource.name)))?;
@@ -140,7 +141,8 @@ fn pairs<'a, T>(
 
 /// At least as many as a Protobuf message has messages and texts, also in packed messages. A text that looks like a message counts as one.
 fn nested_values(message: &[u8]) -> usize {
-    let (mut count, mut open) = (0, vec![message]);
+    let mut count = 0;
+    let mut open = vec![message];
     while let Some(rest) = open.last_mut() {
         match next_nested(rest) {
             Some(inner) => {
@@ -217,7 +219,9 @@ mod tests {
 
     #[test]
     fn why_a_resource_is_malformed_is_not_in_the_error() {
-        let (ty, hash, malformed) = (ResourceType::Listener, ContentHash(1), &OnceCell::new());
+        let ty = ResourceType::Listener;
+        let hash = ContentHash(1);
+        let malformed = &OnceCell::new();
         let resource = Arc::new(EncodedResource { ty, name: "a".into(), hash, body: vec![0xff].into() });
         let shown = &ProxyConfig::new(
             [(ty, [VersionedResource { resource, version: hash }].into_iter().collect())],

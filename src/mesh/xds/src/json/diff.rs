@@ -141,7 +141,8 @@ impl Stretch<'_> {
 fn compare_lists(path: &str, from: &[Value], to: &[Value], ops: &mut Ops) -> Option<()> {
     let common = common_elements(from, to);
     let mut common = common.into_iter().peekable();
-    let (mut i, mut j) = (0, 0);
+    let mut i = 0;
+    let mut j = 0;
     let mut stretch = Stretch::default();
     while i < from.len() || j < to.len() {
         let (a, b) = common.peek().copied().unwrap_or((from.len(), to.len()));
@@ -177,7 +178,8 @@ fn common_elements(from: &[Value], to: &[Value]) -> Vec<(usize, usize)> {
     }
     let start = from.iter().zip(to).take_while(|(a, b)| a == b).count();
     let end = from[start..].iter().rev().zip(to[start..].iter().rev()).take_while(|(a, b)| a == b).count();
-    let (old, new) = (&from[start..from.len() - end], &to[start..to.len() - end]);
+    let old = &from[start..from.len() - end];
+    let new = &to[start..to.len() - end];
     let middle = if is_short(old, new) { common_subsequence(old, new) } else { Vec::new() };
     let middle = middle.into_iter().map(|(i, j)| (start + i, start + j));
     (0..start).zip(0..).chain(middle).chain((from.len() - end..from.len()).zip(to.len() - end..)).collect()
@@ -192,7 +194,8 @@ fn common_subsequence(from: &[Value], to: &[Value]) -> Vec<(usize, usize)> {
                 if from[i] == to[j] { lengths[i + 1][j + 1] + 1 } else { lengths[i + 1][j].max(lengths[i][j + 1]) };
         }
     }
-    let (mut i, mut j) = (0, 0);
+    let mut i = 0;
+    let mut j = 0;
     let mut places = Vec::new();
     while i < from.len() && j < to.len() {
         if from[i] == to[j] {
@@ -265,7 +268,8 @@ mod tests {
         #[test]
         fn applying_the_difference_gives_the_other_document(from in document(), to in document()) {
             // A value at the root cannot be removed, so the documents must differ below it.
-            let (from, to) = (json!({"root": from}), json!({"root": to}));
+            let from = json!({"root": from});
+            let to = json!({"root": to});
             let ops: Vec<Value> = diff(&from, &to)
                 .iter()
                 .map(|op| json!({"op": op.op, "path": op.path, "value": op.value}))

@@ -174,7 +174,8 @@ pub(crate) fn limit_grpc_statistics(set: &mut ResourceSet) {
     for filter in outbounds.flat_map(ListenerResource::hcms_mut).flat_map(|hcm| &mut hcm.http_filters) {
         if let (GRPC_STATS, Some(ConfigType::TypedConfig(config))) = (&*filter.name, &mut filter.config_type) {
             let inner = name_extension(GRPC_STATS, config.clone());
-            let (extension_config, xds_matcher) = (Some(inner), skip_odd_status());
+            let extension_config = Some(inner);
+            let xds_matcher = skip_odd_status();
             *config = pack(&ExtensionWithMatcher { extension_config, xds_matcher, ..Default::default() });
         }
     }

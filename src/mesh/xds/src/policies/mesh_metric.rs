@@ -71,7 +71,8 @@ enum PrometheusTlsError {
 /// # Errors
 /// Why the proxy cannot use that mode. Kuma serves plain text then.
 fn chains(plain: Chain, conf: &Prometheus, proxy: &ProxyTraits<'_>) -> Result<Vec<Chain>, PrometheusTlsError> {
-    let (cert, key) = (&proxy.metadata.metrics_cert_path, &proxy.metadata.metrics_key_path);
+    let cert = &proxy.metadata.metrics_cert_path;
+    let key = &proxy.metadata.metrics_key_path;
     let file = |path: &str| DataSource { specifier: Some(Specifier::Filename(path.to_owned())), ..Default::default() };
     match conf.tls.as_ref().and_then(|tls| tls.mode.as_ref()) {
         None | Some(PrometheusTlsMode::Disabled) => Ok(vec![plain]),

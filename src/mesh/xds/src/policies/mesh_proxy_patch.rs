@@ -135,8 +135,8 @@ impl Patches {
     /// Patches a part. An added resource belongs to the base part, and to a part in which it replaces one.
     pub(crate) fn apply(&self, part: Part, set: &mut ResourceSet) -> PatchOutcome {
         let mut outcome = PatchOutcome { unapplied: self.invalid.clone(), ..PatchOutcome::default() };
-        let (budget, unapplied) =
-            (Budget::for_resources(set.clusters.len() + set.listeners.len()), &mut outcome.unapplied);
+        let budget = Budget::for_resources(set.clusters.len() + set.listeners.len());
+        let unapplied = &mut outcome.unapplied;
         let own = (!part.has(Origin::MeshProxyPatch)).then(|| OwnNames {
             clusters: set.clusters.keys().cloned().collect(),
             listeners: set.listeners.keys().cloned().collect(),

@@ -67,7 +67,8 @@ pub(crate) fn generate_for_gateway(
     let references = rule.default.backend_refs.iter().flatten().filter(|reference| reference.weight > 0);
     let backends =
         Vec::from_iter(references.filter_map(|it| Backend::resolve(inputs.destinations, &route.namespace, route, it)));
-    let (first, mut clusters) = (&backends.first()?.port, Clusters::new(inputs.traits));
+    let first = &backends.first()?.port;
+    let mut clusters = Clusters::new(inputs.traits);
     let splits = Vec::from_iter(backends.iter().map(|backend| clusters.split(backend)));
     clusters.finish(inputs, set);
     Some(tcp_listener(&OutboundListener::new("", 0, first.kri.clone()), Protocol::Tcp, inputs.traits, &splits))

@@ -130,7 +130,8 @@ impl ProxyContext<'_> {
     /// Encodes the resources of a part. Its endpoint sets only say which destination each cluster has.
     pub(super) fn encode(&self, set: ResourceSet, problems: Problems) -> EncodedPart {
         let ResourceSet { listeners, clusters, mut endpoints, secrets, callers } = set;
-        let (of_listeners, mut eds) = (self.encode_listeners(listeners, &callers), Vec::new());
+        let of_listeners = self.encode_listeners(listeners, &callers);
+        let mut eds = Vec::new();
         let clusters = clusters.into_iter().map(|(name, cluster)| {
             self.shared().count(|count| &mut count.encoded_clusters);
             let mut own = labels_of(&cluster);
@@ -164,7 +165,9 @@ impl ProxyContext<'_> {
         listeners: BTreeMap<String, ListenerResource>,
         callers: &BTreeMap<String, CallerRules>,
     ) -> EncodedPart {
-        let (mut moved, mut labels, mut all) = (SplitResources::default(), EndpointLabels::default(), Vec::new());
+        let mut moved = SplitResources::default();
+        let mut labels = EndpointLabels::default();
+        let mut all = Vec::new();
         for (name, listener) in listeners {
             self.shared().count(|count| &mut count.encoded_listeners);
             let selects_endpoints = matches!(

@@ -110,7 +110,9 @@ pub(super) struct ProxyParts {
 impl ProxyParts {
     /// Unchanged lists are taken from the former configuration. If nothing has changed, it is returned itself.
     pub(super) fn assemble(&self, proxy: &ProxyContext<'_>, former: Option<&Arc<ProxyConfig>>) -> Arc<ProxyConfig> {
-        let (outbounds, inbounds, others) = (&self.outbounds.part, &self.inbounds.part, self.others());
+        let outbounds = &self.outbounds.part;
+        let inbounds = &self.inbounds.part;
+        let others = self.others();
         let clusters =
             [&outbounds.clusters, &inbounds.clusters].into_iter().chain(others.clone().map(|part| &part.clusters));
         let listeners =

@@ -72,7 +72,8 @@ impl ProxyContext<'_> {
     }
 
     pub(super) fn secret_part(&self) -> EncodedPart {
-        let (mut set, mut problems) = (ResourceSet::new(), Problems::default());
+        let mut set = ResourceSet::new();
+        let mut problems = Problems::default();
         self.secrets(&mut set, &mut problems.unapplied);
         self.encode(set, problems)
     }

@@ -137,7 +137,8 @@ impl ProxyContext<'_> {
         let drains = self.rules.get(&MESH_DRAIN).and_then(|rules| rules.proxy.as_deref()).map(hash_proxy_conf);
         let policies = (inputs.affinity.as_ref().map(|affinity| affinity.key(self)), drains);
         let class = digest((S::ORIGIN, inputs.clusters.hash, inputs.labels, inputs.source, policies));
-        let (version, former) = (self.view.endpoints_version(), former.filter(|former| former.class == class));
+        let version = self.view.endpoints_version();
+        let former = former.filter(|former| former.class == class);
         if let Some(former) = former.filter(|former| former.version == version) {
             return Arc::clone(former);
         }
@@ -159,7 +160,8 @@ impl ProxyContext<'_> {
         let changed_max = 8 * inputs.clusters.list.len();
         let changed = changed.map(|all| Vec::from_iter(all.take(changed_max).map(|kri| (&kri.name, &kri.namespace))));
         let changed = changed.filter(|changed| changed.len() < changed_max).map(BTreeSet::from_iter);
-        let (mut entries, mut unapplied) = (Vec::with_capacity(inputs.clusters.list.len()), BTreeMap::new());
+        let mut entries = Vec::with_capacity(inputs.clusters.list.len());
+        let mut unapplied = BTreeMap::new();
         for (index, eds) in inputs.clusters.list.iter().enumerate() {
             let Kri { name, namespace, .. } = &eds.destination;
             let unchanged =
@@ -185,7 +187,8 @@ impl ProxyContext<'_> {
         origin: Origin,
         selection: Option<&Selection<'_>>,
     ) -> Arc<EncodedResource> {
-        let (name, destination) = (&eds.name, &eds.destination);
+        let name = &eds.name;
+        let destination = &eds.destination;
         let all = selection.map_or(&[][..], |it| &it.all.endpoints);
         let unusable = selection.map_or(&[][..], |it| &it.unusable);
         let balancing = inputs.affinity.as_ref().and(self.rules.get(&MESH_LOAD_BALANCING_STRATEGY));

@@ -52,9 +52,11 @@ impl ProxyContext<'_> {
 
     /// `last` is for the same Dataplane and metadata.
     fn parts(&self, last: Option<&Last>, extent: &Extent) -> ProxyParts {
-        let (omits_own, is_narrowed) = (!matches!(extent, Extent::Whole), matches!(extent, Extent::CallsTo(_)));
+        let omits_own = !matches!(extent, Extent::Whole);
+        let is_narrowed = matches!(extent, Extent::CallsTo(_));
         let own = |part: fn(&Self) -> EncodedPart| if omits_own { Arc::default() } else { Arc::new(part(self)) };
-        let (former, shared) = (last.map(|last| &last.parts), self.shared());
+        let former = last.map(|last| &last.parts);
+        let shared = self.shared();
         let with_same_admin = last.filter(|last| is_same(last.inputs.admin.as_ref(), self.inputs.admin.as_ref()));
         let with_same_secrets = with_same_admin.filter(|last| {
             is_same(last.inputs.identity.as_ref(), self.inputs.identity.as_ref())

@@ -160,7 +160,8 @@ mod tests {
 
     #[test]
     fn a_forged_version_gets_no_resource_of_another_proxy() {
-        let (shared, hash) = (SharedParts::default(), ContentHash(1));
+        let shared = SharedParts::default();
+        let hash = ContentHash(1);
         let [own, forged, equal] = ["private key", "forged", "private key"].map(|body| {
             shared.intern(EncodedResource { ty: ResourceType::Cluster, name: "a".into(), hash, body: body.into() })
         });

@@ -60,7 +60,8 @@ impl ProxyContext<'_> {
 
     pub(super) fn outbound_part(&self, key: InputsHash) -> Adapted<OutboundPart> {
         let shared = self.shared().outbound_lists.get_or_make(key, || self.outbound_list());
-        let (mut listeners, mut own) = (shared.all.listeners.clone(), BTreeSet::new());
+        let mut listeners = shared.all.listeners.clone();
+        let mut own = BTreeSet::new();
         for address in self.addresses_without_outbounds() {
             let later = &shared.each[shared.each.partition_point(|outbound| *outbound.address < *address)..];
             let there = later.iter().take_while(|outbound| outbound.address == address);
@@ -82,8 +83,10 @@ impl ProxyContext<'_> {
     fn outbound_list(&self) -> OutboundPart {
         self.shared().count(|count| &mut count.assembled_outbounds);
         let mut problems = Problems { unapplied: self.outbounds.unapplied.clone(), ..Problems::default() };
-        let (inputs, mut patches) = (self.outbound_inputs(), self.patches.as_deref());
-        let (mut each, mut lookups) = (Vec::new(), Lookups::default());
+        let inputs = self.outbound_inputs();
+        let mut patches = self.patches.as_deref();
+        let mut each = Vec::new();
+        let mut lookups = Lookups::default();
         // Each backend counts, so that no route can use up the limit of the other outbounds.
         let mut count = 2 * self.outbounds.list.len();
         for outbound in self.outbounds.list.iter() {
@@ -169,10 +172,12 @@ impl ProxyContext<'_> {
 
     /// Listeners and clusters of outbounds, with routes applied.
     pub(super) fn routed(&self, outbounds: &[OutboundListener], unapplied: &mut Vec<Fault>) -> ResourceSet {
-        let (traits, identity) = (&self.outbound_traits, self.identity.as_ref());
+        let traits = &self.outbound_traits;
+        let identity = self.identity.as_ref();
         let inputs = OutboundInputs { outbounds, traits, identity, destinations: self.view };
         let rules_for = |kind: Kind| self.rules.get(&kind).cloned().unwrap_or_else(|| Rules::none(kind));
-        let (http, tcp) = (rules_for(registry::MESH_HTTP_ROUTE), rules_for(registry::MESH_TCP_ROUTE));
+        let http = rules_for(registry::MESH_HTTP_ROUTE);
+        let tcp = rules_for(registry::MESH_TCP_ROUTE);
         let mut set = ResourceSet::new();
         mesh_http_route::generate(
             &inputs,
@@ -195,7 +200,8 @@ impl ProxyContext<'_> {
     fn unused_backends(&self, routes: &Rules, called: &Kri) -> impl Iterator<Item = Fault> {
         routes.to.compute(called).into_iter().flat_map(|rule| &rule.origin).filter_map(move |item| {
             let referrer = self.view.settings().referrer(&item.policy.kri.namespace, Some(called));
-            let (index, why) = (item.rule_index, Unresolved::OnlyElsewhere);
+            let index = item.rule_index;
+            let why = Unresolved::OnlyElsewhere;
             let backend = backend::list_in_route(&item.policy.spec.to[index].conf)
                 .find(|backend| referrer.resolve(backend, self.view.policies().destinations()).err() == Some(why))?;
             let message = format!("spec.to[{index}]: the backend {:?} is not used: {why}", backend.target.labels?);

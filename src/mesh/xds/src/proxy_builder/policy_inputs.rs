@@ -51,7 +51,8 @@ impl ProxyRules {
         listeners: &[(&str, u16)],
     ) {
         view.cache.shared.count(|count| &mut count.matched);
-        let (policies, current) = (view.policies(), view.policies().rule_versions());
+        let policies = view.policies();
+        let current = view.policies().rule_versions();
         if self.versions.iter().map(|(kind, _)| kind).ne(current.keys()) {
             *self = Self { versions: current.keys().map(|kind| (*kind, Weak::new())).collect(), ..Self::default() };
         }

@@ -271,6 +271,7 @@ fn a_moved_collector_is_told_to_who_sends_to_it() {
         assert_eq!(world.put(&collector(address)), Touched::All);
         world.config("web").expect("a proxy")
     };
-    let (before, after) = (config_with("10.9.0.1"), config_with("10.9.0.2"));
+    let before = config_with("10.9.0.1");
+    let after = config_with("10.9.0.2");
     assert_ne!(before, after);
 }

@@ -104,7 +104,8 @@ impl Body {
                 Segment::Literal(range) => sink.share(&self.shared, range.clone()),
                 Segment::Value(placeholder) => sink.copy(values.get(*placeholder)),
                 Segment::Length(count) => {
-                    let (len, mut varint) = ((remaining[next] - remaining[next + count]) as u64, [0; 10]);
+                    let len = (remaining[next] - remaining[next + count]) as u64;
+                    let mut varint = [0; 10];
                     encode_varint(len, &mut &mut varint[..]);
                     sink.copy(&varint[..encoded_len_varint(len)]);
                 }
@@ -116,7 +117,8 @@ impl Body {
 impl Template {
     /// The number of bytes from each segment to the end of the message, and then 0.
     fn remaining_lens(&self, values: &ProxyValues) -> Vec<usize> {
-        let (mut remaining, mut len) = (vec![0; self.segments.len() + 1], 0);
+        let mut remaining = vec![0; self.segments.len() + 1];
+        let mut len = 0;
         for (at, segment) in self.segments.iter().enumerate().rev() {
             len += match segment {
                 Segment::Literal(range) => range.len(),

@@ -54,11 +54,13 @@ impl Layer {
         if self.is_same(other) {
             return;
         }
-        let (mut ours, mut theirs) = (self.entries(), other.entries());
+        let mut ours = self.entries();
+        let mut theirs = other.entries();
         loop {
             match (ours.split_first(), theirs.split_first()) {
                 (Some((a, after_a)), Some((b, after_b))) => {
-                    let (name, other_name) = (&a.resource.name, &b.resource.name);
+                    let name = &a.resource.name;
+                    let other_name = &b.resource.name;
                     // Most resources are shared, so their names need no comparison.
                     if Arc::ptr_eq(&a.resource, &b.resource) || name == other_name {
                         if a.version != b.version {
@@ -301,7 +303,8 @@ mod tests {
                     b.layers[at] = a.layers[at].clone();
                 }
             }
-            let (in_a, in_b) = (flat(&a), flat(&b));
+            let in_a = flat(&a);
+            let in_b = flat(&b);
             let names: std::collections::BTreeSet<_> = in_a.keys().chain(in_b.keys()).collect();
             let expected: Vec<_> = names.into_iter().filter(|n| in_a.get(*n) != in_b.get(*n)).collect();
             prop_assert_eq!(a.differences(&b), expected);

@@ -39,7 +39,8 @@ impl ProxyConfig {
 
     /// A warning if this configuration takes most of the memory that the proxy has reported.
     pub fn memory_warning(&self, proxy: &ProxyMetadata) -> Option<String> {
-        let (available, needed) = (proxy.memory_bytes()?, self.estimated_memory(proxy.workers()));
+        let available = proxy.memory_bytes()?;
+        let needed = self.estimated_memory(proxy.workers());
         (needed > available / 100 * WARNING_PERCENT).then(|| {
             format!(
                 "the configuration needs about {} MiB and the proxy has {} MiB, so it may run out of memory: limit the \

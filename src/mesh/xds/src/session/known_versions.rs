@@ -91,7 +91,8 @@ impl KnownVersions {
             return;
         }
         let former = std::mem::replace(&mut self.base, config.clone());
-        let (mut of_former, mut of_config) = (former.get_in_order(), config.get_in_order());
+        let mut of_former = former.get_in_order();
+        let mut of_config = config.get_in_order();
         let mut added = Vec::new();
         for name in config.listed_differently(&former) {
             let has = self.except.remove(name).unwrap_or_else(|| ProxyHas::from_entry(of_former(name)));
@@ -176,7 +177,8 @@ mod tests {
     proptest! {
         #[test]
         fn it_says_what_a_map_would(steps in prop::collection::vec(step(), 0..30)) {
-            let (mut known, mut map) = (KnownVersions::default(), BTreeMap::<Arc<str>, ProxyHas>::new());
+            let mut known = KnownVersions::default();
+            let mut map = BTreeMap::<Arc<str>, ProxyHas>::new();
             let mut config = TypeConfig::default();
             for step in steps {
                 match step {
@@ -201,7 +203,8 @@ mod tests {
                     }
                 }
                 for n in (0..6).map(name) {
-                    let (has, wanted) = (map.get(&n).copied().unwrap_or(ProxyHas::Nothing), wanted(&config, &n));
+                    let has = map.get(&n).copied().unwrap_or(ProxyHas::Nothing);
+                    let wanted = wanted(&config, &n);
                     prop_assert_eq!(known.get(&n), has);
                     prop_assert_eq!(known.differences().get(&n).copied(), (has != wanted).then_some(has), "{}", n);
                 }

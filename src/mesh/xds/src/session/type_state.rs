@@ -394,7 +394,8 @@ impl TypeState {
 
     /// Removes rejections of versions that are not wanted any more, once the proxy runs the wanted ones.
     fn heal(&mut self, config: &TypeConfig, withholds_removals: bool) {
-        let (known, is_quiet) = (&self.known, self.in_flight.is_empty());
+        let known = &self.known;
+        let is_quiet = self.in_flight.is_empty();
         self.rejected.retain(|name, refused| match config.get(name) {
             Some(wanted) if wanted.version == refused.rejection.version => true,
             Some(wanted) => !(is_quiet && known.get(name) == ProxyHas::Version(wanted.version)),

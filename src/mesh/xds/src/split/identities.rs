@@ -45,7 +45,8 @@ impl AcceptedIdentities {
 
     /// The secret. It shares the bytes of the trust bundle: protobuf merges two messages that follow each other.
     pub(crate) fn with_trust_bundle(&self, bundle: &EncodedResource) -> EncodedResource {
-        let (name, body) = (Arc::clone(&self.name), bundle.body.with_fields(self.fields.clone()));
+        let name = Arc::clone(&self.name);
+        let body = bundle.body.with_fields(self.fields.clone());
         EncodedResource { ty: bundle.ty, name, hash: bundle.hash.mix(self.hash), body }
     }
 }

@@ -19,7 +19,8 @@ use crate::proxy_config::{ContentHash, EncodedResource};
 /// The same filter, but different for each `attempt`; `None` if it is not from a filter chain.
 pub(crate) fn make_distinct(filter: &EncodedResource, attempt: ContentHash) -> Option<EncodedResource> {
     let mut resource = TypedExtensionConfig::decode(&*filter.body.bytes()).ok()?;
-    let (config, unused) = (resource.typed_config.as_mut()?, || format!("kuma-attempt-{attempt}"));
+    let config = resource.typed_config.as_mut()?;
+    let unused = || format!("kuma-attempt-{attempt}");
     let is_edited = edit(config, |hcm: &mut HttpConnectionManager| {
         let enabled = Some(BoolValue { value: false });
         hcm.upgrade_configs.push(UpgradeConfig { upgrade_type: unused(), enabled, filters: Vec::new() });

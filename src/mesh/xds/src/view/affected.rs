@@ -62,7 +62,8 @@ pub struct PolicyReach {
 impl PolicyReach {
     /// Compares a policy in two views. The parts that are the same in both do not count.
     pub fn compare(views: [&MeshView; 2], key: &Key) -> Self {
-        let (mut reach, versions) = (Self::default(), views.map(|view| view.policies.get(key).filter(|it| !it.shadow)));
+        let mut reach = Self::default();
+        let versions = views.map(|view| view.policies.get(key).filter(|it| !it.shadow));
         reach.may_stop_calls = [MESH_PASSTHROUGH, MESH_PROXY_PATCH, MESH_SCOPE].contains(&key.kind);
         for (side, view) in views.into_iter().enumerate() {
             let Some(policy) = versions[side] else { continue };
@@ -113,7 +114,8 @@ impl MeshView {
         if *dataplanes == Touched::All || self.zone_proxies().any(|entry| dataplanes.contains(entry.name())) {
             return self.destinations().map(|it| it.kri.clone()).collect();
         }
-        let (all, entries) = (&self.destinations, self.list_touched(dataplanes));
+        let all = &self.destinations;
+        let entries = self.list_touched(dataplanes);
         let services =
             entries.iter().flat_map(|it| all.candidates(it.name(), &it.labels)).filter_map(|key| all.get(key));
         let with_parents = services.flat_map(|it| all.with_member(&it.kri).filter_map(|key| all.get(key)).chain([it]));

@@ -124,7 +124,8 @@ impl DataplaneEntry {
 
     /// Whether both are equal for all proxies. Times and versions are ignored.
     pub(super) fn same(&self, other: &Self) -> bool {
-        let (own, others) = (&self.resource, &other.resource);
+        let own = &self.resource;
+        let others = &other.resource;
         // The status decides which SPIFFE ID of a zone egress is accepted.
         self.labels == other.labels
             && own.spec == others.spec

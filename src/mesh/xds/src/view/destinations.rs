@@ -82,7 +82,8 @@ impl Destination {
         };
         let Parts { mut ports, vips, hostnames, details } = read.ok_or(UnreadableSpec::WrongType(kind))?;
         // Two listeners can share neither an address nor a name.
-        let (mut numbers, mut sections) = (BTreeSet::new(), BTreeSet::new());
+        let mut numbers = BTreeSet::new();
+        let mut sections = BTreeSet::new();
         ports.retain(|port| numbers.insert(port.number) && sections.insert(Arc::clone(&port.section)));
         Ok(Self {
             key: resource.key.clone(),

@@ -149,7 +149,8 @@ impl MeshView {
                     (ids, EndpointSet::new(self.egress_endpoints(destination, spec), &self.settings), Arc::clone(&none))
                 }
                 Details::MultiZone(_) => {
-                    let (mut endpoints, mut local) = (Vec::new(), Vec::new());
+                    let mut endpoints = Vec::new();
+                    let mut local = Vec::new();
                     for (member, is_available) in &members {
                         let Some(port) = self.port_of(member, &port.section) else { continue };
                         let ranked = |it: &Endpoint| Endpoint {
@@ -291,7 +292,8 @@ impl MeshView {
     /// For a MeshMultiZoneService: the members that may answer, whether each is available, and the SPIFFE IDs of all members.
     fn members(&self, destination: &Destination) -> (Vec<(&Destination, bool)>, Arc<BTreeSet<String>>) {
         let Details::MultiZone(selected) = &destination.details else { return Default::default() };
-        let (mut called, mut ids) = (Vec::new(), BTreeSet::new());
+        let mut called = Vec::new();
+        let mut ids = BTreeSet::new();
         for member in selected.iter().filter_map(|kri| self.destinations.by_kri(kri)) {
             let Details::Service { available, spiffe_ids, .. } = &member.details else { continue };
             ids.extend(spiffe_ids.iter().cloned());

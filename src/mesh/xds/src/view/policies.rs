@@ -56,7 +56,8 @@ impl Policies {
             Some(set) => (set.with(changes), changed(set)),
             None => (PolicySet::new(kind, changes.values().flatten()), Vec::new()),
         };
-        let (after, mut next) = (changed(&set), self.clone());
+        let after = changed(&set);
+        let mut next = self.clone();
         for (route, backends) in changes.keys().filter_map(|key| next.routes.remove(key)) {
             backends.iter().for_each(|labels| next.by_backend.remove(&route.resource.key, labels));
         }

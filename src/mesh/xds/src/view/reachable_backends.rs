@@ -103,7 +103,8 @@ impl MeshView {
 
 /// The destinations that a MeshScope refers to.
 pub(super) fn select_for_scope(reference: &ScopeRef) -> Option<BackendSelector> {
-    let (kind, section) = (destination_kind(reference.kind.as_str())?, reference.port.map(|port| port.to_string()));
+    let kind = destination_kind(reference.kind.as_str())?;
+    let section = reference.port.map(|port| port.to_string());
     Some(BackendSelector { kind, labels: reference.labels.clone(), section })
 }
 
@@ -152,7 +153,10 @@ fn named(name: &str, namespace: Option<&str>) -> Labels {
 /// The parts of a name of the form `name_namespace_svc_port`.
 fn legacy_name(text: &str) -> Option<(&str, &str, &str)> {
     let mut parts = text.split('_');
-    let (name, namespace, svc, port) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
+    let name = parts.next()?;
+    let namespace = parts.next()?;
+    let svc = parts.next()?;
+    let port = parts.next()?;
     (svc == "svc" && parts.next().is_none()).then_some((name, namespace, port))
 }
 

@@ -98,7 +98,8 @@ impl MeshView {
         let kept: BTreeSet<_> = owners.into_values().collect();
         let destinations = list.iter().filter_map(|outbound| self.destination(&outbound.destination));
         let hostnames = digest(destinations.map(|it| (it.vips.first(), &it.hostnames)).collect::<Vec<_>>());
-        let (mut listeners, mut names_only) = (Vec::new(), Vec::new());
+        let mut listeners = Vec::new();
+        let mut names_only = Vec::new();
         for (index, outbound) in list.into_iter().enumerate() {
             if kept.contains(&index) { listeners.push(outbound) } else { names_only.push(outbound) }
         }

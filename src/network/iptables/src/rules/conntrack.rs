@@ -48,7 +48,8 @@ impl Maker<'_> {
 
     fn drop_disagreements(&self, lines: &mut Vec<String>) {
         let ports = [self.config.redirect.inbound.port, self.config.redirect.outbound.port];
-        let (uid, loopback) = (&self.machine.uid, &self.machine.loopback);
+        let uid = &self.machine.uid;
+        let loopback = &self.machine.loopback;
         // Conntrack also sees what a bridge passes on.
         let rule = "-p tcp -m addrtype --dst-type LOCAL -j DROP";
         self.chain("FORWARD", lines).insert(rule, "nothing for an address of this machine is forwarded");
@@ -97,7 +98,8 @@ impl Maker<'_> {
     /// go to whoever claims it. For IPv4 the kernel prevents a part of that, unless `route_localnet` is set.
     fn keep_on_machine(&self, lines: &mut Vec<String>) {
         const COMMENT: &str = "packets between applications and envoy stay on this machine";
-        let (redirect, loopback) = (&self.config.redirect, &self.machine.loopback);
+        let redirect = &self.config.redirect;
+        let loopback = &self.machine.loopback;
         let (arriving, mut leaving) = match self.family {
             Family::V6 => (Some("-d ::/96 -p tcp"), vec!["-s ::/96 -p tcp".to_owned()]),
             Family::V4 if self.config.accept_routed_traffic => (None, Vec::new()),
@@ -128,7 +130,8 @@ impl Maker<'_> {
 
     /// A connection or query of the proxy leaves an entry behind. That of an application with the same port and destination would use it.
     fn require_outbound_redirection(&self, lines: &mut Vec<String>) -> Result<(), BadExclusion> {
-        let (outbound, dns) = (&self.config.redirect.outbound, &self.config.redirect.dns);
+        let outbound = &self.config.redirect.outbound;
+        let dns = &self.config.redirect.dns;
         lines.push(format!("-N {OUTBOUND}"));
         let mut output = self.chain("OUTPUT", lines);
         if outbound.enabled {

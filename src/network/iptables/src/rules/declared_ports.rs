@@ -68,7 +68,8 @@ impl Maker<'_> {
     fn separate_own_queries(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if self.redirects_dns() {
-            let (uid, zone) = (&self.machine.uid, self.config.redirect.dns.port);
+            let uid = &self.machine.uid;
+            let zone = self.config.redirect.dns.port;
             let rule = format!("-p udp --dport {DNS_PORT} -m owner --uid-owner {uid} -j CT --zone-orig {zone}");
             self.chain("OUTPUT", &mut lines).append(&rule, "track DNS queries of kuma-dp apart");
         }
@@ -90,7 +91,8 @@ impl Maker<'_> {
     }
 
     fn deliver_declared_ports(&self, traffic: &DeclaredTraffic) -> Vec<String> {
-        let (loopback, envoy_port) = (&self.machine.loopback, self.config.redirect.inbound.port);
+        let loopback = &self.machine.loopback;
+        let envoy_port = self.config.redirect.inbound.port;
         let mut lines = vec![format!("-N {INBOUND}"), format!("-N {INBOUND_REDIRECT}")];
         let rule = format!("! -i {loopback} {FOR_THIS_MACHINE} -j {INBOUND}");
         self.chain("PREROUTING", &mut lines).append(&rule, "find connections to the declared ports");
@@ -209,7 +211,8 @@ impl Maker<'_> {
     }
 
     fn select_own_calls(&self, chain: &mut Chain<'_>, traffic: &DeclaredTraffic) {
-        let (redirect, loopback) = (&self.config.redirect, &self.machine.loopback);
+        let redirect = &self.config.redirect;
+        let loopback = &self.machine.loopback;
         let by_proxy = format!("-m owner --uid-owner {}", self.machine.uid);
         chain.append(&format!("-s {} -o {loopback} -j RETURN", self.passthrough()), "envoy calls its application");
         for port in &traffic.ports {

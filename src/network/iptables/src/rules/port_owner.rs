@@ -8,7 +8,8 @@ const COMMENT: &str = "only kuma-dp answers at a redirect port";
 impl Maker<'_> {
     /// The rules for the table `mangle`.
     pub(super) fn require_port_owner(&self, lines: &mut Vec<String>) {
-        let (redirect, uid) = (&self.config.redirect, &self.machine.uid);
+        let redirect = &self.config.redirect;
+        let uid = &self.machine.uid;
         let ports = [
             ("tcp", redirect.inbound.port, redirect.inbound.enabled),
             ("tcp", redirect.outbound.port, redirect.outbound.enabled),
@@ -25,7 +26,8 @@ impl Maker<'_> {
             let answer = format!("-p tcp --sport {} --tcp-flags SYN,ACK SYN,ACK", redirect.outbound.port);
             output.insert(&format!("{answer} -m owner ! --uid-owner {uid} -j DROP"), COMMENT);
             // So a SYN flood at this port would stop all calls.
-            let (loopback, port) = (&self.machine.loopback, redirect.outbound.port);
+            let loopback = &self.machine.loopback;
+            let port = redirect.outbound.port;
             let rule = format!("! -i {loopback} -p tcp --dport {port} -m conntrack ! --ctstate DNAT -j DROP");
             self.chain("INPUT", lines).insert(&rule, "other machines do not reach the outbound port");
         }

@@ -11,7 +11,8 @@ impl Maker<'_> {
         if !self.config.preserve_source_address {
             return;
         }
-        let (loopback, port) = (&self.machine.loopback, self.config.redirect.inbound.port);
+        let loopback = &self.machine.loopback;
+        let port = self.config.redirect.inbound.port;
         let from_caller = format!("-o {loopback} -p tcp -m addrtype ! --src-type LOCAL");
         let is_marked = format!("-m connmark --mark {MARK}");
         let mut add = |chain, rule: String, comment| self.chain(chain, lines).insert(&rule, comment);

@@ -77,8 +77,8 @@ impl Host {
 
     fn send(&self, Syn { from_port, to, sequence, options, data }: Syn) {
         let header_words = u8::try_from(5 + options.len() / 4).unwrap();
-        let (ports, rest) =
-            ([from_port, to.1].map(u16::to_be_bytes), [header_words << 4, 0x02, 0xff, 0xff, 0, 0, 0, 0]);
+        let ports = [from_port, to.1].map(u16::to_be_bytes);
+        let rest = [header_words << 4, 0x02, 0xff, 0xff, 0, 0, 0, 0];
         let mut segment = [ports.as_flattened(), &sequence.to_be_bytes(), &[0; 4], &rest, options, data].concat();
         let len = u16::try_from(segment.len()).unwrap().to_be_bytes();
         let summed = [&self.address.octets()[..], &to.0.octets(), &[0, 6], &len, &segment].concat();
@@ -94,10 +94,13 @@ impl Host {
         let last = Syn { from_port: syn.from_port + 1, to: (self.peer, APPLICATION_PORT), ..CALL };
         self.send(syn);
         self.send(last);
-        let (mut packet, mut accepted) = ([0; 1500], None);
+        let mut packet = [0; 1500];
+        let mut accepted = None;
         loop {
             self.socket.recv(&mut packet).expect("an answer to an ordinary SYN");
-            let (ttl, port, flags) = (packet[8], u16::from_be_bytes([packet[22], packet[23]]), packet[33]);
+            let ttl = packet[8];
+            let port = u16::from_be_bytes([packet[22], packet[23]]);
+            let flags = packet[33];
             if port == last.from_port {
                 return accepted;
             }
@@ -145,7 +148,8 @@ impl Network {
         for over in [json!({"ipFamilyMode": "ipv4", "retry": {"maxRetries": 0}}), self.settings.clone(), further] {
             merge(&mut settings, over);
         }
-        let (settings, programs) = (TproxySettings::read(&settings).unwrap(), find(&Value::Null).ok()?);
+        let settings = TproxySettings::read(&settings).unwrap();
+        let programs = find(&Value::Null).ok()?;
         let rules = MachineRules::new(&settings, &PROXY_USER.to_string(), Some(&programs), &|_| {}).unwrap();
         rules.apply(&programs, &settings, &|_| {}).ok().map(drop)
     }

@@ -75,7 +75,8 @@ where
     B: HttpBody<Data = Bytes>,
     B::Error: Into<BoxError>,
 {
-    let (mut body, mut all) = (pin!(body), Vec::new());
+    let mut body = pin!(body);
+    let mut all = Vec::new();
     while let Some(frame) =
         poll_fn(|cx| body.as_mut().poll_frame(cx).map_err(|e| ReadBodyError::Broken(e.into()))).await
     {
@@ -118,7 +119,8 @@ mod tests {
     async fn bodies_of_anonymous_clients_count_until_they_are_dropped() {
         for is_sent in [true, false] {
             let limits = crate::limits::GateLimits { buffered_bytes: 1 << 20, ..Default::default() };
-            let (gate, body) = (crate::limits::Gate::new("test", limits), || Body::from(vec![0; 600 << 10]));
+            let gate = crate::limits::Gate::new("test", limits);
+            let body = || Body::from(vec![0; 600 << 10]);
             let [reader, writer] = [1, 2].map(|last| gate.admit((), [10, 0, 0, last].into()).unwrap());
             let _unsent = Some(count_response(reader.client(), Response::new(body())).await).filter(|_| !is_sent);
             read_counted_body(writer.client(), body(), usize::MAX).await.unwrap();

@@ -123,8 +123,10 @@ where
 {
     let Shared { router, settings, stopping, .. } = shared;
     let entered = settings.connections.enter();
-    let (drain, stopping) = (entered.drain.clone(), stopping.clone());
-    let (server, peer) = (settings.name, connection.peer);
+    let drain = entered.drain.clone();
+    let stopping = stopping.clone();
+    let server = settings.name;
+    let peer = connection.peer;
     let requests = Requests { router: router.clone(), connection, handshake, client, drain: drain.clone() };
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new()).max_buf_size(HEADERS_LEN_MAX);

@@ -30,7 +30,8 @@ impl OpenConnections {
     }
 
     pub(crate) fn enter(&self) -> Entered {
-        let (number, drain) = (self.next.fetch_add(1, Ordering::Relaxed), ConnectionDrain::default());
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        let drain = ConnectionDrain::default();
         self.open.lock().unwrap_or_else(PoisonError::into_inner).insert(number, drain.clone());
         Entered { number, drain, connections: self.clone() }
     }

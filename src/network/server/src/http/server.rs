@@ -101,8 +101,10 @@ impl HttpServer {
     /// their connections are closed.
     pub async fn run(self, router: Router, stop: CancellationToken) -> bool {
         let Self { listener, other_loopback, settings, runtimes } = self;
-        let (name, drain_timeout) = (settings.name, settings.drain_timeout);
-        let (stopping, abort) = (CancellationToken::new(), CancellationToken::new());
+        let name = settings.name;
+        let drain_timeout = settings.drain_timeout;
+        let stopping = CancellationToken::new();
+        let abort = CancellationToken::new();
         let tasks = TaskTracker::new();
         if let Ok(address) = listener.local_addr() {
             tracing::info!(server = name, %address, tls = settings.tls.is_some(), "serving");
@@ -190,7 +192,8 @@ mod tests {
         let bound = bound(Duration::ZERO).await;
         let client = TcpStream::connect(bound.address().unwrap());
         let (client, accepted) = tokio::join!(client, bound.listener.accept());
-        let (_client, (accepted, _)) = (client.unwrap(), accepted);
+        let _client = client.unwrap();
+        let (accepted, _) = accepted;
         let socket = SockRef::from(accepted.tcp());
         assert!(socket.keepalive().unwrap());
         assert_eq!(socket.tcp_keepalive_time().unwrap(), KEEPALIVE);
@@ -201,7 +204,8 @@ mod tests {
         let bound = bound(Duration::ZERO).await;
         let mut client = TcpStream::connect(bound.address().unwrap()).await.unwrap();
         let (mut accepted, _) = bound.listener.accept().await;
-        let (sent, mut read) = (vec![0; 16 << 20], vec![0; 16 << 20]);
+        let sent = vec![0; 16 << 20];
+        let mut read = vec![0; 16 << 20];
         tokio::try_join!(client.write_all(&sent), accepted.read_exact(&mut read)).unwrap();
         assert_eq!(SockRef::from(accepted.tcp()).recv_buffer_size().unwrap(), 128 << 10);
     }
@@ -210,8 +214,10 @@ mod tests {
     async fn stopped_during_a_request(drain_timeout: Duration, finishes: bool) -> (bool, String) {
         let bound = bound(drain_timeout).await;
         let address = bound.address().unwrap();
-        let (entered, go) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
-        let (entered_in, go_in) = (Arc::clone(&entered), Arc::clone(&go));
+        let entered = Arc::new(Notify::new());
+        let go = Arc::new(Notify::new());
+        let entered_in = Arc::clone(&entered);
+        let go_in = Arc::clone(&go);
         let handler = get(async move || {
             entered_in.notify_one();
             go_in.notified().await;

@@ -41,7 +41,10 @@ fn encode_request(client: SocketAddr, server: SocketAddr) -> Vec<u8> {
         IpAddr::V6(ip) => ip.octets(),
     };
     let family = if client.ip().to_canonical().is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
-    let (sequence_and_pid, all_states, any_interface, no_cookie) = ([0; 8], [0xff; 4], [0; 4], [0xff; 8]);
+    let sequence_and_pid = [0; 8];
+    let all_states = [0xff; 4];
+    let any_interface = [0; 4];
+    let no_cookie = [0xff; 8];
     [
         &REQUEST_LEN.to_ne_bytes()[..],
         &SOCK_DIAG_BY_FAMILY.to_ne_bytes(),

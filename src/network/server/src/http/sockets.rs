@@ -15,7 +15,8 @@ const BACKLOG: u32 = 4096;
 /// # Errors
 /// If the address is in use, or not one of this machine.
 pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let (ip, port) = (address.ip(), address.port());
+    let ip = address.ip();
+    let port = address.port();
     let socket = match bind(if ip.is_unspecified() { Ipv6Addr::UNSPECIFIED.into() } else { ip }, port) {
         Err(error) if ip.is_unspecified() && is_family_missing(&error) => bind(Ipv4Addr::UNSPECIFIED.into(), port)?,
         bound => bound?,

@@ -195,7 +195,8 @@ impl Gate {
         let Inner { limits, metrics, .. } = &*self.0;
         let source = if limits.groups_ipv6 { Source::from(peer) } else { Source(peer.to_canonical()) };
         let mut connections = lock(&self.0.connections);
-        let (of_source, count) = (connections.anonymous.total_of(source), connections.anonymous.total());
+        let of_source = connections.anonymous.total_of(source);
+        let count = connections.anonymous.total();
         let is_full = count >= limits.anonymous || count + connections.authenticated >= limits.connections;
         if of_source >= limits.anonymous_by_address {
             connections.anonymous.evict_from(source);
@@ -220,8 +221,10 @@ impl Gate {
         if !self.0.warnings.allows() {
             return;
         }
-        let (authenticated, anonymous) = (connections.authenticated, connections.anonymous.total());
-        let (limit, total_limit) = (limits.anonymous, limits.connections);
+        let authenticated = connections.authenticated;
+        let anonymous = connections.anonymous.total();
+        let limit = limits.anonymous;
+        let total_limit = limits.connections;
         tracing::warn!(server, authenticated, anonymous, limit, total_limit, "more connections than the limits allow");
     }
 

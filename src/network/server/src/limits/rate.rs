@@ -12,7 +12,8 @@ const INTERVAL: Duration = Duration::from_millis(1);
 
 /// Delays the messages that exceed the rate. None is dropped. `source` names the peer in the metric and in the log.
 pub fn rate_limited<S: Stream>(messages: S, source: String) -> impl Stream<Item = S::Item> + Unpin {
-    let (mut full_at, mut throttled) = (Instant::now(), None);
+    let mut full_at = Instant::now();
+    let mut throttled = None;
     Box::pin(messages.then(move |message| {
         let now = Instant::now();
         full_at = full_at.max(now) + INTERVAL;

@@ -200,7 +200,8 @@ mod tests {
     async fn an_anonymous_flood_lets_other_tasks_run_and_is_cut_off() {
         let gate = Gate::new("test", GateLimits { buffered_bytes: 1 << 20, ..GateLimits::default() });
         let mut flood = gate.admit(tokio::io::repeat(0), [10, 0, 0, 1].into()).unwrap();
-        let (other_task, mut reads) = (tokio::spawn(async {}), 0);
+        let other_task = tokio::spawn(async {});
+        let mut reads = 0;
         while flood.read_exact(&mut [0; YIELD_BYTES]).await.is_ok() {
             reads += 1;
             assert_eq!(other_task.is_finished(), reads > 1);

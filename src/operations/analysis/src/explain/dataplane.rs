@@ -35,7 +35,8 @@ const ROUTE_KINDS: [Kind; 4] = [MESH_TIMEOUT, MESH_RETRY, MESH_LOAD_BALANCING_ST
 /// If `to` is not exactly one service, or the configuration of the proxy cannot be read.
 pub fn dataplane(facts: MeshFacts<'_>, name: &str, to: Option<&str>) -> Result<DataplaneExplanation, ExplainError> {
     let proxy = Configured::new(facts, name)?;
-    let (mut sections, mut ignored) = (Vec::new(), Vec::new());
+    let mut sections = Vec::new();
+    let mut ignored = Vec::new();
     if let Some(to) = to {
         let (service, ports) = find_service(facts.view, proxy.entry, to)?;
         for port in ports {
@@ -201,7 +202,8 @@ fn explain_port(
     let cluster = proxy.resource(proxy.find_gateway_cluster(kri).unwrap_or(&kri.to_string()))?;
     probes::cluster(&mut values, &cluster);
     probes::load_balancer(&mut values, &cluster);
-    let (mut sections, mut seen) = (vec![of_all(values)], BTreeSet::new());
+    let mut sections = vec![of_all(values)];
+    let mut seen = BTreeSet::new();
     for route in originals {
         let Some(rule) = outbound.source_of(route).filter(|rule| seen.insert(rule.origin.clone())) else { continue };
         let mut own = find_forwarding_action(route)

@@ -109,7 +109,8 @@ impl<'a> Backends<'a> {
     ) -> Vec<EndpointGroup> {
         let facts = self.proxy.facts;
         let local = instances(facts.view, service, port);
-        let (mut here, mut ingresses) = (ServerSide::default(), BTreeMap::<_, Vec<_>>::new());
+        let mut here = ServerSide::default();
+        let mut ingresses = BTreeMap::<_, Vec<_>>::new();
         for LocatedEndpoint { address, standby, location } in locate(facts.view, &local, call.tls.is_some(), assignment)
         {
             match location {

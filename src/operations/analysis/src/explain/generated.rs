@@ -46,7 +46,8 @@ impl<'a> MeshFacts<'a> {
 
     /// Why a proxy may not do what its policies say.
     pub(super) fn caveats_of(&self, entry: &DataplaneEntry) -> Vec<Caveat> {
-        let (mut caveats, name) = ((self.caveats)(&entry.resource.key), entry.name());
+        let mut caveats = (self.caveats)(&entry.resource.key);
+        let name = entry.name();
         if let Some(staged) = self.view.staged() {
             let version = if staged.members.contains(name) { "runs" } else { "does not yet run" };
             let message = format!("{name} {version} the policies of rollout {}", display_name(&staged.rollout));

@@ -57,8 +57,8 @@ pub fn request(
             "not checked: explain a URL to see the listener and the route",
         ));
         let backends = backends.follow(&[(cluster, 1.0)], 100.0, Some(&sample.to_arriving()))?;
-        let (message, values) =
-            ("any with this backend".to_owned(), outbound.values(&[MESH_TIMEOUT, MESH_RETRY], None, &[]));
+        let message = "any with this backend".to_owned();
+        let values = outbound.values(&[MESH_TIMEOUT, MESH_RETRY], None, &[]);
         vec![ExplainedRoute { percent: 100.0, message, values, backends, ..ExplainedRoute::default() }]
     } else if !outbound.filter.is_http() {
         let rules = proxy.rules(MESH_TCP_ROUTE).to;

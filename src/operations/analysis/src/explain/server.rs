@@ -101,7 +101,8 @@ pub(crate) struct Instance<'a> {
 
 /// What happens to a call from another zone.
 pub fn arrival(facts: MeshFacts<'_>, call: &ArrivingCall) -> ServerSide {
-    let (view, mut side) = (facts.view, ServerSide::default());
+    let view = facts.view;
+    let mut side = ServerSide::default();
     let ingresses: Vec<_> = view.dataplanes().filter(|it| it.spec.has_listener(ListenerType::ZoneIngress)).collect();
     side.caveats.extend(ingresses.iter().flat_map(|ingress| facts.caveats_of(ingress)));
     if let Some(kri) = Kri::parse(&call.port).filter(|_| !ingresses.is_empty())
@@ -205,7 +206,8 @@ impl<'a> Instance<'a> {
     }
 
     fn receive(&self, facts: MeshFacts<'_>, call: &ArrivingCall) -> EndpointGroup {
-        let (view, tls) = (facts.view_for(self.entry.name()), call.tls.as_ref());
+        let view = facts.view_for(self.entry.name());
+        let tls = call.tls.as_ref();
         let receiver = Receiver::new(view, self);
         if let Some(failure) = receiver.check_handshake(tls.map(|it| (it, &*it.spiffe_id))) {
             return empty_group(view, RequestVerdict::Failed, failure);

@@ -223,8 +223,10 @@ fn an_answer_is_partial_without_the_zone_of_the_server() {
 
 #[test]
 fn a_value_names_its_source_and_why_others_lost() {
-    let (mesh, api) = (|| json!({"kind": "Mesh"}), || select("MeshService", "api"));
-    let (first, second) = (|| timeout("a", mesh(), "1s"), || timeout("b", mesh(), "2s"));
+    let mesh = || json!({"kind": "Mesh"});
+    let api = || select("MeshService", "api");
+    let first = || timeout("a", mesh(), "1s");
+    let second = || timeout("b", mesh(), "2s");
     let labelled = |key: &str, value: &str| with(second(), "labels", json!({key: value}));
     let patch = json!({"virtualHost": {"operation": "Patch", "match": {"origin": "outbound"},
         "jsonPatches": [{"op": "replace", "path": "/routes/1/route/timeout", "value": "9s"}]}});

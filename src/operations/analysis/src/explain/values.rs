@@ -146,7 +146,8 @@ pub(super) fn collect_for_gateway_hostname(policy: &Policy, item: usize) -> Vec<
 
 /// For one of the merged rules of MeshHTTPRoutes: the rule with the highest precedence, and the values.
 pub(super) fn collect_for_http_rule(all: &ResourceRule, merged: &Value) -> (Option<PolicyField>, Vec<EffectiveValue>) {
-    let (confs, mut items) = (all.confs(), Vec::new());
+    let confs = all.confs();
+    let mut items = Vec::new();
     for (origin, conf) in all.origin.iter().zip(&confs) {
         let same = list(&conf["rules"]).iter().enumerate().rev().filter(|(_, it)| it["matches"] == merged["matches"]);
         let path = |at| format!("spec.to[{}].rules[{at}]", origin.rule_index);

@@ -78,7 +78,8 @@ pub(super) fn is_partial(caveats: &BTreeSet<Caveat>) -> bool {
 }
 
 pub(super) fn shortened(caveats: BTreeSet<Caveat>) -> BTreeSet<Caveat> {
-    let (mut all, mut listed) = (Vec::from_iter(caveats), BTreeSet::new());
+    let mut all = Vec::from_iter(caveats);
+    let mut listed = BTreeSet::new();
     for same in all.chunk_by_mut(|a, b| a.reason == b.reason) {
         if let more @ 1.. = same.len().saturating_sub(CAVEATS_MAX) {
             same[CAVEATS_MAX - 1].message += &format!(" (and {more} more like this)");

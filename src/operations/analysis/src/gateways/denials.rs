@@ -36,7 +36,8 @@ pub struct GatewayDenial {
 
 /// The calls of the wanted routes, each with its routes. Gateways without instances have no identity, and make none.
 pub fn list_gateway_calls(view: &MeshView, is_wanted: impl Fn(&Key) -> bool) -> BTreeMap<GatewayCall, BTreeSet<Key>> {
-    let (mut calls, mut zones) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeMap::new());
+    let mut calls = BTreeMap::<_, BTreeSet<_>>::new();
+    let mut zones = BTreeMap::new();
     for gateway in view.gateways() {
         for (id, entry) in BTreeMap::from_iter(view.list_instances(gateway).map(|it| (identity_of(view, it), it))) {
             let kinds = ROUTES.into_iter().filter_map(|kind| view.policies().rules_for(kind));
@@ -76,7 +77,8 @@ fn list_zones(view: &MeshView, backend: &Kri) -> Option<BTreeSet<String>> {
 pub fn decide_gateway_calls(view: &MeshView, calls: &[GatewayCall], undo: &[Change]) -> Vec<Option<GatewayDenial>> {
     let mut before = None;
     let decide = |call: &GatewayCall| {
-        let (port, id) = (Kri::parse(&call.port)?, call.spiffe_id.as_deref());
+        let port = Kri::parse(&call.port)?;
+        let id = call.spiffe_id.as_deref();
         let message = explain_denial(view, &port, id)?;
         let is_new =
             !undo.is_empty() && explain_denial(before.get_or_insert_with(|| view.fold(undo).0), &port, id).is_none();
@@ -94,6 +96,7 @@ fn explain_denial(view: &MeshView, backend: &Kri, spiffe_id: Option<&str>) -> Op
         let access = InboundAccess::all(view, it.entry).remove(&it.inbound)?.for_service(it.service);
         (!access.allows(caller)).then_some(access)
     })?;
-    let (from, to) = (spiffe_id.unwrap_or("no identity"), describe_port(service, port).name);
+    let from = spiffe_id.unwrap_or("no identity");
+    let to = describe_port(service, port).name;
     Some(format!("calls of the gateway ({from}) to {to} are {}", denying.decide(caller)))
 }

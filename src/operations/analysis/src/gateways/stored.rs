@@ -61,7 +61,8 @@ impl<'a> StoredGateways<'a> {
 
     /// `read_expiry` takes a MeshGateway and the name of one of its Secrets.
     pub fn summarize(&self, read_expiry: impl Fn(&Resource, &str) -> Option<Timestamp>) -> Vec<GatewaySummary> {
-        let (all, read_zone) = (self.read_routes(), |it: &Resource| it.label(ZONE).unwrap_or_default().to_owned());
+        let all = self.read_routes();
+        let read_zone = |it: &Resource| it.label(ZONE).unwrap_or_default().to_owned();
         let summaries = self.gateways.values().map(|gateway @ StoredGateway { resource, conf, instances }| {
             let routes = select_gateway_routes(resource, &all);
             let index = GatewayRouteIndex::new(&routes);
@@ -102,7 +103,8 @@ impl<'a> StoredGateways<'a> {
     /// # Errors
     /// If the URL is malformed, no gateway or several serve it, or its gateway has no instance.
     pub fn find_instance(&self, url: &str) -> Result<&'a str, ExplainError> {
-        let (url, all) = (GatewayUrl::parse(url)?, self.read_routes());
+        let url = GatewayUrl::parse(url)?;
+        let all = self.read_routes();
         let mut by_rank = BTreeMap::<_, Vec<_>>::new();
         for gateway in self.gateways.values() {
             let Ok(listener) = url.find_listener(gateway.conf) else { continue };

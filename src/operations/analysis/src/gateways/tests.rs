@@ -108,7 +108,8 @@ fn a_preview_names_the_urls_that_break() {
 #[test]
 fn a_denial_is_new_only_if_the_gateway_was_allowed_before() {
     let decide = |former: Value, current: Value| {
-        let (before, after) = (resource(&current), Some(resource(&former)));
+        let before = resource(&current);
+        let after = Some(resource(&former));
         let undo = [Change { key: before.key.clone(), before: Some(before), after }];
         ask(&mesh(&[current]), |facts| {
             let calls = Vec::from_iter(list_gateway_calls(facts.view, |_| true).into_keys());

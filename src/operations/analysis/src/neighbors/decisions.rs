@@ -61,7 +61,8 @@ fn other_callers(view: &MeshView, participants: &Participants) -> Vec<CallParty>
 fn callee(view: &MeshView, called: &Destination, participants: &Participants) -> Option<Neighbor> {
     let mut decisions: Option<BTreeSet<_>> = None;
     for port in &called.ports {
-        let (kri, mut served) = (called.port_kri(port).to_string(), None);
+        let kri = called.port_kri(port).to_string();
+        let mut served = None;
         for (caller, _) in participants.own.iter().filter(|(_, scope)| scope.contains(&kri)) {
             let served = served.get_or_insert_with(|| ServedPort::new(view, called, port));
             decisions.get_or_insert_default().extend(served.decide(caller));
@@ -88,7 +89,8 @@ struct ServedPort {
 impl ServedPort {
     fn new(view: &MeshView, service: &Destination, port: &Port) -> Self {
         let kri = service.port_kri(port);
-        let (server_name, is_external) = (sni::server_name(&kri).ok(), matches!(service.details, Details::External(_)));
+        let server_name = sni::server_name(&kri).ok();
+        let is_external = matches!(service.details, Details::External(_));
         let mut distinct = BTreeMap::new();
         for instance in instances(view, service, port).into_values() {
             let Some(access) = InboundAccess::all(view, instance.entry).remove(&instance.inbound) else { continue };

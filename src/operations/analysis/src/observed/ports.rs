@@ -89,7 +89,8 @@ pub(super) fn index_ports<'a>(view: &'a MeshView, proxies: &Touched) -> BTreeMap
                 port.access.push((access.clone(), access.list_grants()));
             }
         };
-        let (all, served) = (InboundAccess::all(view, entry), view.list_served_ports(entry));
+        let all = InboundAccess::all(view, entry);
+        let served = view.list_served_ports(entry);
         for (key, section) in entry.subject.inbounds().filter(|(key, _)| key.port != u32::from(NO_SERVICE_PORT)) {
             let Some(access) = all.get(key) else { continue };
             if entry.find_port_role(key) == PortRole::ZoneEgress {

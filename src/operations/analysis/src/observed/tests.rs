@@ -100,8 +100,8 @@ fn a_zone_gets_only_those_callers_of_another_that_it_allows() {
 fn a_proxy_cannot_claim_callers_for_another_identity() {
     for (id, policies) in [(format!("{DOMAIN}/workload/api"), 1), (format!("{DOMAIN}/team/b"), 0), (String::new(), 0)] {
         let zone = ask(&[], |facts| {
-            let (mut history, port) =
-                (CallerHistory::default(), facts.view.dataplane("api-2").unwrap().identify_port(inbound_port()));
+            let mut history = CallerHistory::default();
+            let port = facts.view.dataplane("api-2").unwrap().identify_port(inbound_port());
             history.add(WorkloadPort { claimed_by: Some(id.clone()), ..port }, format!("{DOMAIN}/team/b"), 60);
             review_callers(facts.view, history, &FailoverCallers::default(), |_| CallerReporting::Active)
         });

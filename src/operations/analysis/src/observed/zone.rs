@@ -96,7 +96,8 @@ pub fn review_callers(
     let members: BTreeSet<_> = members.collect();
     // A workload may be scaled to zero.
     let all: BTreeSet<_> = ports.keys().chain(history.ports.keys()).cloned().collect();
-    let (no_instances, failover) = (PortInstances::default(), failover.group_by_port());
+    let no_instances = PortInstances::default();
+    let failover = failover.group_by_port();
     for port in &all {
         let instances = ports.get(port).unwrap_or(&no_instances);
         let calls = history.ports.remove(port).map(|it| it.last_calls).unwrap_or_default();

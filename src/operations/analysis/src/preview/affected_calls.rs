@@ -79,8 +79,8 @@ pub(super) fn list_untouched_callers<'a>(
         denied.items.len() == denied.total && denied.items.iter().all(|it| it.callers.items.len() == it.callers.total);
     if is_whole && changes.iter().all(|change| change.key.kind == MESH_TRAFFIC_PERMISSION) {
         // Only the calls of denied workloads can break. One instance of each other one shows the routes that cannot be evaluated.
-        let (denied, mut seen) =
-            (BTreeSet::from_iter(denied.items.iter().flat_map(|it| &it.callers.items)), BTreeSet::new());
+        let denied = BTreeSet::from_iter(denied.items.iter().flat_map(|it| &it.callers.items));
+        let mut seen = BTreeSet::new();
         callers.retain(|entry| {
             let name = workload(entry);
             denied.contains(&name) || seen.insert(name)
@@ -104,7 +104,8 @@ pub(super) fn classify_callers<'a>(
     views: [&'a MeshView; 2],
     proxies: impl Iterator<Item = (&'a str, [&'a ProxyConfig; 2])>,
 ) -> Vec<CallerClass<'a>> {
-    let (mut classes, mut positions) = (Vec::new(), BTreeMap::new());
+    let mut classes = Vec::new();
+    let mut positions = BTreeMap::new();
     for (name, configs) in proxies {
         let [Some(old), Some(new)] = views.map(|view| view.dataplane(name)) else { continue };
         if is_zone_proxy(old) {

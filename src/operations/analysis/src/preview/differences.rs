@@ -61,7 +61,8 @@ impl<'a> Differences<'a> {
                 let positions = if let Some(known) = self.compared.get(&key).filter(|_| is_shared) {
                     Rc::clone(known)
                 } else {
-                    let (found, subject) = (self.describe(ty, pair, is_shared)?, wording::subject(name));
+                    let found = self.describe(ty, pair, is_shared)?;
+                    let subject = wording::subject(name);
                     let positions: Rc<[_]> = found.into_iter().map(|it| self.position(it, &subject)).collect();
                     self.compared.extend(is_shared.then(|| (key, Rc::clone(&positions))));
                     positions

@@ -67,7 +67,8 @@ impl Comparison<'_> {
         }
         // An inserted item does not change those after it.
         let same_end = old.iter().rev().zip(new.iter().rev()).take_while(|(old, new)| old == new).count();
-        let (old, new) = (&old[..old.len() - same_end], &new[..new.len() - same_end]);
+        let old = &old[..old.len() - same_end];
+        let new = &new[..new.len() - same_end];
         for at in 0..old.len().max(new.len()) {
             self.compare(&format!("{path}[{at}]"), old.get(at), new.get(at));
         }

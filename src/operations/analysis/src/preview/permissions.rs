@@ -156,7 +156,8 @@ impl Servers {
     fn compare_authorizers(&self, caller: CallerIdentity<'_>) -> Vec<NewDecision> {
         let [before, after] = &self.access;
         let added = after.find_additional_authorizer(before).map(|rule| {
-            let (reason, rule) = (AccessReason::Denied, Some(rule.clone()));
+            let reason = AccessReason::Denied;
+            let rule = Some(rule.clone());
             let denial = AccessDecision { allowed: false, reason, rule, authorizers: Vec::new() };
             (denial, vec!["those that the authorization service denies".to_owned()])
         });
@@ -173,7 +174,8 @@ pub(super) fn callers(views @ [before, after]: [&MeshView; 2], changes: &[Change
     let changes_identities = changes.iter().any(|it| it.key.kind == MESH_IDENTITY);
     let written = changes.iter().filter(|it| it.key.kind == DATAPLANE).map(|it| Arc::clone(&it.key.name));
     let changed = if changes_identities { Touched::All } else { Touched::Some(written.collect()) };
-    let (mut callers, only) = (BTreeSet::new(), list_changed_ids(views, changes));
+    let mut callers = BTreeSet::new();
+    let only = list_changed_ids(views, changes);
     for entry in after.sample_workloads(|entry| !changed.contains(entry.name()) && !is_zone_proxy(entry)) {
         let id = identity_of(after, entry);
         if only.as_ref().is_none_or(|only| id.as_ref().is_some_and(|id| only.contains(id))) {
@@ -236,7 +238,8 @@ fn list_changed_ids(views: [&MeshView; 2], changes: &[Change]) -> Option<BTreeSe
 fn servers(views @ [before, after]: [&MeshView; 2], touched: &Touched) -> Vec<Servers> {
     let external = after.destinations().filter(|it| it.key.kind == MESH_EXTERNAL_SERVICE);
     let external: Vec<_> = external.flat_map(|it| it.ports.iter().map(|port| Some(it.port_kri(port)))).collect();
-    let (by_inbound, mut classes) = (services_by_inbound(views), BTreeMap::new());
+    let by_inbound = services_by_inbound(views);
+    let mut classes = BTreeMap::new();
     for old in before.list_touched(touched) {
         let Some(new) = after.dataplane(old.name()) else { continue };
         let former = InboundAccess::all(before, old);

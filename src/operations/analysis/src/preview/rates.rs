@@ -14,7 +14,8 @@ pub fn rank_by_rate(broken: &mut Excerpt<BrokenCalls>, rates: Option<&CallRates>
     let compare =
         |a: Option<f64>, b: Option<f64>| b.unwrap_or(f64::MIN_POSITIVE).total_cmp(&a.unwrap_or(f64::MIN_POSITIVE));
     for calls in &mut broken.items {
-        let (callers, mut key) = (&mut calls.callers.items, (String::new(), calls.service_kri.clone()));
+        let callers = &mut calls.callers.items;
+        let mut key = (String::new(), calls.service_kri.clone());
         for caller in &mut *callers {
             key.0.clone_from(&caller.name);
             caller.calls_per_second = rates.filter(|_| !caller.foreign).map(|it| it.get(&key).copied().unwrap_or(0.0));

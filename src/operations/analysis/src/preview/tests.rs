@@ -126,7 +126,8 @@ fn each_type_of_match_is_tried_and_described() {
         ];
         check("web", cases);
     }
-    let (testers, beta) = (header("Exact", "1"), path("Exact", "/b"));
+    let testers = header("Exact", "1");
+    let beta = path("Exact", "/b");
     let stored = || vec![route_by(&[(&testers, "api")])];
     let cases = vec![
         (stored(), route_by(&[(&testers, "api"), (&beta, "typo")]), "100% [/b] status 500"),

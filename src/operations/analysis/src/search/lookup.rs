@@ -36,7 +36,8 @@ pub fn look_up(
 ) -> Option<SearchHit> {
     let kind = resource.key.kind;
     let service = kind.is_destination.then(|| Destination::read(resource).ok()).flatten();
-    let (service, id) = (service.as_ref(), std::cell::LazyCell::new(identity));
+    let service = service.as_ref();
+    let id = std::cell::LazyCell::new(identity);
     let hit = |(text, term): &(String, Term)| {
         let (quality, meaning) = match term {
             Term::Address(ip, port) => by_address(resource, service, zone, *ip, *port),
@@ -135,8 +136,8 @@ fn by_server_name(service: &Destination, name: &str) -> Found {
 }
 
 fn by_name(resource: &Resource, service: Option<&Destination>, name: &str, partly: bool) -> Found {
-    let (own, in_cluster) =
-        (display_name(resource), name.strip_suffix(".svc.cluster.local").or(name.strip_suffix(".svc")));
+    let own = display_name(resource);
+    let in_cluster = name.strip_suffix(".svc.cluster.local").or(name.strip_suffix(".svc"));
     if let Some(service) = service {
         if service.hostnames.iter().any(|it| it == name)
             || in_cluster.is_some_and(|it| it == namespaced_name(&service.kri))

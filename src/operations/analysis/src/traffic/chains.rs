@@ -21,7 +21,8 @@ const EXPLAINED_SHARE: f64 = 0.25;
 /// Marks the problems that others cause, and sorts the deepest first.
 pub(super) fn order<'a>(facts: &TrafficFacts<'_>, mut problems: Vec<CallProblem<'a>>) -> Vec<CallProblem<'a>> {
     let causes = find_causes(facts, &problems);
-    let (mut depths, mut effects) = (vec![0; problems.len()], vec![0; problems.len()]);
+    let mut depths = vec![0; problems.len()];
+    let mut effects = vec![0; problems.len()];
     for index in 0..problems.len() {
         let Some((root, depth)) = find_root(&causes, index) else { continue };
         (depths[index], effects[root]) = (depth, effects[root] + 1);

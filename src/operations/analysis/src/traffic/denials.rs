@@ -11,7 +11,8 @@ use super::problems::{CallProblem, is_denial};
 impl CallProblem<'_> {
     /// Corrects the code by the explanation of a call of one of its callers.
     pub(super) fn judge_denial(&mut self, explanation: &RequestExplanation) {
-        let (symptom, is_of_gateway) = (self.episode.symptom, !explanation.gateway.is_empty());
+        let symptom = self.episode.symptom;
+        let is_of_gateway = !explanation.gateway.is_empty();
         let is_lifted =
             symptom == Symptom::Failing(FailureCause::Denied) && explanation.verdict == RequestVerdict::Allowed;
         self.lifted_denials += usize::from(is_lifted);

@@ -98,7 +98,8 @@ impl MeshDirectory {
         let [mut members, mut parents]: [BTreeMap<_, Vec<_>>; 2] = Default::default();
         // Only zones list the members in the status.
         for (parent, spec) in services.iter().filter_map(|it| Some((it, it.spec::<MeshMultiZoneService>()?))) {
-            let (parent, wanted) = (Kri::from_resource(parent).to_string(), &spec.selector.mesh_service);
+            let parent = Kri::from_resource(parent).to_string();
+            let wanted = &spec.selector.mesh_service;
             let is_member = |it: &Destination| it.kri.kind == MESH_SERVICE && wanted.matches(&it.labels);
             for (id, _) in by_id.iter().filter(|(_, service)| is_member(service)) {
                 members.entry(parent.clone()).or_default().push(id.clone());
@@ -311,7 +312,8 @@ impl MeshDirectory {
             for resource in &self.others {
                 let zone = resource.label(ZONE).unwrap_or_default();
                 if let Some(spec) = resource.spec::<Dataplane>() {
-                    let (kri, zone) = (Kri::from_resource(resource), self.zone.as_deref().unwrap_or(zone));
+                    let kri = Kri::from_resource(resource);
+                    let zone = self.zone.as_deref().unwrap_or(zone);
                     let egresses =
                         zone_listeners(spec, ListenerType::ZoneEgress).into_iter().map(|it| (it.address, it.port));
                     let addresses = inbounds(spec).into_iter().map(|it| (it.address, it.port)).chain(egresses);

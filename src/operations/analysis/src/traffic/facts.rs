@@ -155,7 +155,8 @@ impl<'a> TrafficFacts<'a> {
 fn blame_refusals(timeline: &mut Timeline, refused: &Timeline, now: UnixSeconds) {
     // Scanners fail TLS handshakes all the time.
     let is_meant = |cause| cause != FailureCause::Tls;
-    let (mut blamed, mut others) = (Vec::new(), CallTally::default());
+    let mut blamed = Vec::new();
+    let mut others = CallTally::default();
     for bucket in &mut timeline.0 {
         // The two ends of a connection report it at different times.
         let end = bucket.start.saturating_add(bucket_length_s(now, bucket.start) + REPORT_INTERVAL_MAX_S);

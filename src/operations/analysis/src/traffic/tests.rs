@@ -56,14 +56,12 @@ fn report(flows: &[Flow], end: u32) -> Vec<(Arc<str>, PortSnapshot)> {
             });
             let service = if to == PASSTHROUGH { to.to_owned() } else { service(to, "east") };
             let calls = [(None, halves[usize::from(end - now < 30)].clone())];
-            let (table, port) = (
-                tables.entry(zone).or_insert_with(|| TrafficTable::new(0, 99)),
-                ReportedPort {
-                    service,
-                    section: if to == PASSTHROUGH { "bank.example" } else { "80" }.into(),
-                    mesh: "m".into(),
-                },
-            );
+            let table = tables.entry(zone).or_insert_with(|| TrafficTable::new(0, 99));
+            let port = ReportedPort {
+                service,
+                section: if to == PASSTHROUGH { "bank.example" } else { "80" }.into(),
+                mesh: "m".into(),
+            };
             table.record(
                 now,
                 &ReportingProxy { name: proxy.into(), workload, is_staged: false },
@@ -208,8 +206,8 @@ fn a_caller_is_named_only_if_its_own_link_is_broken() {
 #[test]
 fn what_may_be_normal_is_at_most_a_warning() {
     let tcp = |tally| CallTally { connections: 20, requests: 0, latencies: Vec::new(), ..tally };
-    let (silent, not_found) =
-        (|| tcp(CallTally { unanswered: 20, ..good() }), || CallTally { client_errors: 20, ..good() });
+    let silent = || tcp(CallTally { unanswered: 20, ..good() });
+    let not_found = || CallTally { client_errors: 20, ..good() };
     let found = diagnose_all([
         ("denials", vec![stays("batch-1>orders", bad(Denied)), breaks("web-1>orders", Denied)]),
         ("a silent TCP server", vec![("web-1>orders", [tcp(good()), silent()])]),
@@ -262,7 +260,8 @@ fn what_may_be_normal_is_at_most_a_warning() {
 
 #[test]
 fn the_deepest_service_of_a_chain_comes_first() {
-    let (edge, web) = (|| breaks("edge-1>web", ApplicationError), || breaks("web-1>orders", ApplicationError));
+    let edge = || breaks("edge-1>web", ApplicationError);
+    let web = || breaks("web-1>orders", ApplicationError);
     let found = diagnose_all([
         ("a chain", vec![edge(), web(), breaks("orders-1>stock", NoInstance)]),
         ("a slow end", vec![breaks("web-1>orders", Timeout), ("orders-1>stock", [good(), calls(20, None, 3000)])]),

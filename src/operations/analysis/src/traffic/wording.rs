@@ -180,7 +180,8 @@ impl TrafficFacts<'_> {
                 endpoints.iter().filter(|(it, has_symptom)| **has_symptom == wanted && is_server(it) == at_servers);
             Vec::from_iter(all.map(|(endpoint, _)| endpoint))
         };
-        let (bad, good) = (select(true), select(false));
+        let bad = select(true);
+        let good = select(false);
         let names =
             join(bad.iter().map(|endpoint| self.name_endpoint(endpoint))).filter(|_| !is_denial(episode.symptom))?;
         let zone = &bad.first()?.zone;

@@ -138,9 +138,11 @@ impl DirectAdmin {
         dataplane: &Resource,
     ) -> impl Future<Output = Result<(Client, String), RequestError>> + Send + use<> {
         let target = self.target(dataplane);
-        let (store, tls) = (Arc::clone(&self.store), Arc::clone(&self.tls));
+        let store = Arc::clone(&self.store);
+        let tls = Arc::clone(&self.tls);
         let is_remote = self.is_remote;
-        let (mesh, name) = (Arc::clone(&dataplane.key.mesh), Arc::clone(&dataplane.key.name));
+        let mesh = Arc::clone(&dataplane.key.mesh);
+        let name = Arc::clone(&dataplane.key.name);
         async move {
             match target? {
                 Target::Socket(path) => {
@@ -203,7 +205,9 @@ fn is_loopback(address: &str) -> bool {
 impl EnvoyAdmin for DirectAdmin {
     fn ask(&self, dataplane: &Arc<Resource>, request: AdminRequest) -> AdminAnswer {
         let client = self.client(dataplane);
-        let (queue, key, path) = (self.queue.clone(), dataplane.key.to_string(), request.path());
+        let queue = self.queue.clone();
+        let key = dataplane.key.to_string();
+        let path = request.path();
         Box::pin(async move {
             let permit = tokio::time::timeout(TOTAL_TIMEOUT, queue.wait(&key)).await;
             let permit =
@@ -241,7 +245,8 @@ async fn run_detached<T: Send + 'static>(
 /// The body of a successful response.
 async fn get(client: &Client, url: &str) -> Result<Vec<u8>, RequestError> {
     let cause = |error: reqwest::Error| RequestError::Connect(ConnectFailure::from_error(&error));
-    let (mut response, mut body) = (client.get(url).send().await.map_err(cause)?, Vec::new());
+    let mut response = client.get(url).send().await.map_err(cause)?;
+    let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(cause)? {
         if body.len() + chunk.len() > RESPONSE_MIB_MAX << 20 {
             return Err(RequestError::TooLarge);

@@ -169,7 +169,8 @@ impl<'de> Visitor<'de> for Walk<'_> {
     /// The credential in a bootstrap is the value of the header `authorization`. The `details` of a rejected resource are Envoy's
     /// error message.
     fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Self::Value, A::Error> {
-        let (mut is_credential, mut header) = (false, None);
+        let mut is_credential = false;
+        let mut header = None;
         while let Some(name) = fields.next_key::<String>()? {
             self.found.strings += 1;
             let place = match (self.place, &*name) {

@@ -99,7 +99,8 @@ impl Inspector {
         if !state.in_mesh(MESH_TRAFFIC_PERMISSION, mesh).any(|it| has_audit_rules(it)) {
             return report;
         }
-        let (question, mut zones) = (AuditQuestion { mesh: mesh.to_owned(), services }, self.status.zone_names(state));
+        let question = AuditQuestion { mesh: mesh.to_owned(), services };
+        let mut zones = self.status.zone_names(state);
         // The report already names these, and they would only delay it.
         zones.retain(|zone| !report.unknown.iter().any(|peer| peer.is_cut_off(zone)));
         let Gathered { mut answers, mut unreachable } = self.status.ask_zones(zones, &question).await;
@@ -131,7 +132,8 @@ impl Inspector {
         mesh: String,
         compute: impl FnOnce(&State, &MeshView, CallerHistory) -> T + Send + 'static,
     ) -> (T, Vec<UnreachablePeer>) {
-        let ((mut history, unreachable), inspector) = (self.status.ask_for_recent_callers(&mesh).await, self.clone());
+        let (mut history, unreachable) = self.status.ask_for_recent_callers(&mesh).await;
+        let inspector = self.clone();
         let result = run_blocking(move || {
             let state = inspector.status.store.snapshot();
             history.merge(inspector.status.read_callers(&mesh, &|_| true));

@@ -44,8 +44,8 @@ impl Inspector {
             MeshFilter::All => vec![None],
             MeshFilter::Only(names) => names.iter().map(|name| Some(name.as_str())).collect(),
         };
-        let (mut report, mut sum) =
-            (CheckReport::default(), CheckedTraffic { calls_per_second: 0.0, failures_per_second: 0.0 });
+        let mut report = CheckReport::default();
+        let mut sum = CheckedTraffic { calls_per_second: 0.0, failures_per_second: 0.0 };
         // After a check, no page shows an older result.
         self.problem_cache.lock().clear();
         for mesh in selections {
@@ -105,7 +105,8 @@ impl Inspector {
         let seconds = f64::from(collector.clock.now - collector.clock.start_of(CURRENT_S));
         let mut problems = Vec::new();
         for (mesh, services) in &suspects {
-            let (directory, mut ports) = (self.read_directory(state, mesh), Vec::new());
+            let directory = self.read_directory(state, mesh);
+            let mut ports = Vec::new();
             for chunk in Vec::from_iter(directory.add_related(services)).chunks(SERVICES_PER_QUERY) {
                 let chunk = BTreeSet::from_iter(chunk.to_vec());
                 ports.extend(

@@ -78,7 +78,8 @@ impl TrafficCollector<'_> {
         let Gathered { answers, mut unreachable } = self.inspector.status.collect_traffic(query).await;
         unreachable.retain(|peer| !self.unreachable.contains(peer));
         self.unreachable.extend(unreachable);
-        let (mut ports, mut coverage) = (Vec::new(), MeshCoverage::default());
+        let mut ports = Vec::new();
+        let mut coverage = MeshCoverage::default();
         for (zone, mut snapshot) in answers {
             snapshot.ports.retain(|it| is_in_mesh(&it.port, mesh.unwrap_or(&it.port.mesh)));
             self.inspector.attach_baselines(&mut snapshot);
@@ -133,7 +134,8 @@ impl TrafficCollector<'_> {
             }
         }));
         for ((zone, gap), time) in &self.gaps {
-            let (zone, age_s) = (of_zone(zone), self.clock.now.saturating_sub(*time));
+            let zone = of_zone(zone);
+            let age_s = self.clock.now.saturating_sub(*time);
             notes.extend((age_s < window_s).then(|| match gap {
                 TrafficGap::Restart => format!("A replica{zone} started or stopped {age_s}s ago, so earlier calls are missing."),
                 TrafficGap::Disconnected => format!("Proxies{zone} could not report their calls until {age_s}s ago."),

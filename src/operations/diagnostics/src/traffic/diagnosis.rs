@@ -31,7 +31,8 @@ impl Inspector {
             requests.extend(facts.suggest_requests(problem).into_iter().enumerate().map(|it| (index, it)));
         }
         requests.sort_by_key(|(_, (caller, request))| (*caller > 0, !request.is_likely));
-        let (deadline, mut asked) = (Instant::now() + EXPLAIN_TIMEOUT, Vec::new());
+        let deadline = Instant::now() + EXPLAIN_TIMEOUT;
+        let mut asked = Vec::new();
         for (index, (_, ProblemRequest { from, to, request, .. })) in requests {
             if asked.len() < EXPLAINED_MAX || problems[index].code == codes::CALLS_NEWLY_DENIED {
                 asked.push(async move {

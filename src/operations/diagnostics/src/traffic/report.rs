@@ -44,14 +44,18 @@ impl Inspector {
         page: Range<usize>,
         options: TrafficOptions,
     ) -> TrafficReport {
-        let (directory, mut collector) = (self.read_directory(state, mesh), self.start_collecting());
-        let (selected, window_s) = (directory.select(filter), options.window_s);
+        let directory = self.read_directory(state, mesh);
+        let mut collector = self.start_collecting();
+        let selected = directory.select(filter);
+        let window_s = options.window_s;
         let sums = SeriesFilter::Sums { window_s, with_callers: options.with_edges };
         let (ports, problems) =
             futures::join!(collector.query(Some(mesh), Some(&selected), sums), self.list_call_problems(state, mesh));
         let facts = collector.combine(&directory, ports).with_problems(&problems);
-        let (all, callers) = (facts.list_services(&selected, window_s), facts.list_callers(&selected, window_s));
-        let (total, mut services) = (all.len(), Vec::from_iter(all.into_iter().take(page.end).skip(page.start)));
+        let all = facts.list_services(&selected, window_s);
+        let callers = facts.list_callers(&selected, window_s);
+        let total = all.len();
+        let mut services = Vec::from_iter(all.into_iter().take(page.end).skip(page.start));
         if options.with_history {
             let shown = services.iter().map(|row| row.service.kri.clone()).collect();
             let ports = collector.query(Some(mesh), Some(&shown), SeriesFilter::History).await;
@@ -80,8 +84,10 @@ impl Inspector {
         name: &str,
         options: TrafficOptions,
     ) -> Result<TrafficReport, ExplainError> {
-        let (directory, mut collector) = (self.read_directory(state, mesh), self.start_collecting());
-        let (selected, window_s) = (directory.find_services(name)?, options.window_s);
+        let directory = self.read_directory(state, mesh);
+        let mut collector = self.start_collecting();
+        let selected = directory.find_services(name)?;
+        let window_s = options.window_s;
         let related = directory.add_related(&selected);
         let details = SeriesFilter::Details { with_outgoing: true };
         let (ports, problems) =
@@ -160,7 +166,8 @@ impl Inspector {
         let dataplane = find_dataplane(&all, &from.kri, |_| true).ok()?;
         let caller = xds::view::name_workload(&dataplane.meta.labels, &from.name);
 
-        let (directory, mut collector) = (self.read_directory(state, mesh), self.start_collecting());
+        let directory = self.read_directory(state, mesh);
+        let mut collector = self.start_collecting();
         let related = directory.add_related(&ports.iter().map(|port| port.service.clone()).collect());
         let details = SeriesFilter::Details { with_outgoing: true };
         let (reported, problems) =
@@ -196,8 +203,8 @@ impl Inspector {
     /// without calls is left out. `None` if calls are missing.
     pub(crate) async fn collect_call_rates(&self, mesh: &str, services: BTreeSet<String>) -> Option<CallRates> {
         // The resources of the mesh only add names and outcomes to the calls.
-        let (directory, mut collector) =
-            (MeshDirectory::new(self.status.site.zone(), std::iter::empty()), self.start_collecting());
+        let directory = MeshDirectory::new(self.status.site.zone(), std::iter::empty());
+        let mut collector = self.start_collecting();
         let mut rates = CallRates::new();
         // The current rate replaces the average, where there is one.
         for window_s in [PREVIEW_WINDOW_S, CURRENT_S / 2] {

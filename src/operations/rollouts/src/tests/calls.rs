@@ -178,7 +178,8 @@ fn two_percent_of_errors_stop_none_of_ten_thousand_stages() {
 
 #[test]
 fn a_crash_stops_a_stage_but_a_restart_or_a_new_connection_does_not() {
-    let (restarted, resumed) = (Some(true), Some(false));
+    let restarted = Some(true);
+    let resumed = Some(false);
     for (what, ended, age_s, is_announced, back, expected) in [
         ("a crash", &["web-1"][..], 10, false, None, (1, 0)),
         ("a crash, and systemd restarts it", &["web-1"], 1, false, restarted, (1, 0)),
@@ -188,7 +189,8 @@ fn a_crash_stops_a_stage_but_a_restart_or_a_new_connection_does_not() {
         ("a restart", &["web-1"], 20, true, restarted, (0, 0)),
         ("the network of all", &["web-1", "web-2"], 20, false, None, (0, 0)),
     ] {
-        let (table, mesh) = (TrafficTable::new(0, 99), "m".into());
+        let table = TrafficTable::new(0, 99);
+        let mesh = "m".into();
         ended.iter().for_each(|name| table.disconnect(NOW - age_s, &mesh, &(*name).into(), is_announced));
         back.into_iter().for_each(|has_started| table.connect(&mesh, &"web-1".into(), true, has_started));
         let seen = observe(&table, back.is_some());

@@ -25,7 +25,8 @@ pub(super) fn zone(proxies: &[(&str, u64, usize)]) -> ZoneCandidates {
 fn stages_begin_with_a_busy_proxy_that_has_replicas_and_grow() {
     let east = zone(&[("batch-1", 0, 0), ("db-1", 9000, 0), ("web-1", 0, 0), ("web-2", 100, 0), ("web-3", 100, 0)]);
     let all = [("east", east), ("idle", zone(&[("web-9", 0, 0)])), ("west", zone(&[("api-1", 0, 1), ("api-2", 3, 1)]))];
-    let (zones, mut members) = (all.map(|(name, it)| (name.to_owned(), it)).into(), BTreeMap::new());
+    let zones = all.map(|(name, it)| (name.to_owned(), it)).into();
+    let mut members = BTreeMap::new();
     for (size, untested, expected) in [
         ("1", &[][..], "1: east web-2"),
         ("10%", &[0], "1: east web-2"),
@@ -46,7 +47,8 @@ fn a_covering_stage_has_each_zone_and_each_workload_with_calls() {
     let east =
         zone(&[("batch-1", 0, 0), ("reports-1", 1, 0), ("reports-2", 1, 0), ("web-1", 900, 0), ("web-2", 900, 0)]);
     let all = [("east", east), ("idle", zone(&[("web-9", 0, 0)])), ("west", zone(&[("web-5", 9, 0), ("web-6", 9, 0)]))];
-    let (zones, mut members) = (all.map(|(name, it)| (name.to_owned(), it)).into(), BTreeMap::new());
+    let zones = all.map(|(name, it)| (name.to_owned(), it)).into();
+    let mut members = BTreeMap::new();
     StageSelection { size: &"10%".parse().unwrap(), untested: &[], is_covering: true }
         .add_members(&mut members, &zones);
     let named = Vec::from_iter(members.iter().map(|(zone, own)| format!("{zone} {own}")));

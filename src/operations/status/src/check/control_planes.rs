@@ -34,7 +34,8 @@ pub(super) fn check_replicas(report: &mut Report, replicas: &[ReplicaHealth], as
         if let Some(DiskSpace { available_bytes, size_bytes }) = replica.disk
             && available_bytes < DISK_ENOUGH_BYTES.min(size_bytes / 10)
         {
-            let (available, size) = (available_bytes >> 20, size_bytes >> 20);
+            let available = available_bytes >> 20;
+            let size = size_bytes >> 20;
             let message = format!("replica {instance} has {available} MiB of free disk space, of {size} MiB");
             report.add(codes::DISK_SPACE_LOW, CheckItem::new(zone, message));
         }

@@ -46,8 +46,8 @@ fn replicas_are_compared_with_the_one_that_asks() {
 
 #[test]
 fn who_does_not_answer_is_reported_once() {
-    let (replica, kuma) =
-        (json!({"id": 2, "address": "a", "why": ""}), json!({"zone": "kuma", "why": "", "unsupported": true}));
+    let replica = json!({"id": 2, "address": "a", "why": ""});
+    let kuma = json!({"zone": "kuma", "why": "", "unsupported": true});
     let unreachable = json!([kuma, replica, replica, {"zone": "east", "why": ""}, {"zone": "kuma", "why": ""}]);
     let unreachable: Vec<_> = from_value(unreachable).unwrap();
     assert_eq!(codes(|report| check_answers(report, unreachable.iter())), "ReplicaUnreachable ZoneOffline NotChecked");
@@ -162,7 +162,9 @@ fn a_proxy_that_may_be_at_a_silent_replica_is_not_called_offline() {
     for (silent_zone, expected) in [("", &["down"][..]), ("east", &["connected", "down"])] {
         let offline = ["connected", "down"].map(|name| ProxyName::new("m", name)).into();
         let mut impact = Impact { offline, ..Impact::default() };
-        let (zone, address, why) = (silent_zone.to_owned(), String::new(), String::new());
+        let zone = silent_zone.to_owned();
+        let address = String::new();
+        let why = String::new();
         excuse_unknown(&mut impact, &[UnreachablePeer::Replica { zone, id: 2, address, why }], &state);
         assert_eq!(Vec::from_iter(impact.offline.iter().map(|it| &it.name)), expected);
     }

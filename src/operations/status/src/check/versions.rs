@@ -41,8 +41,8 @@ mod tests {
 
     #[test]
     fn only_older_releases_are_outdated() {
-        let (agent, envoy) =
-            (format!("kuma-dp 0.0.9 is older than {RELEASE}"), format!("Envoy 1.9.0 is older than {ENVOY}"));
+        let agent = format!("kuma-dp 0.0.9 is older than {RELEASE}");
+        let envoy = format!("Envoy 1.9.0 is older than {ENVOY}");
         for (versions, expected) in [
             ((VERSION, ENVOY), None),
             (("3.0.0+99.0.0", "1.100.0"), None),

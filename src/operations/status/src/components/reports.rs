@@ -49,7 +49,9 @@ fn shortened(
     bytes_max: usize,
     listed: &mut BTreeSet<(FaultReason, Vec<NamedResource>)>,
 ) -> Vec<UnappliedStatus> {
-    let (mut shown, mut bytes, mut omitted) = (Vec::new(), 0, 0);
+    let mut shown = Vec::new();
+    let mut bytes = 0;
+    let mut omitted = 0;
     for item in items {
         if listed.insert((item.reason, item.origins.clone())) || bytes <= bytes_max {
             bytes += item.message.len() + OBJECT_BYTES * (1 + item.origins.len());

@@ -18,7 +18,8 @@ pub(crate) struct StoredCallers(Mutex<BTreeMap<Key, (Arc<Resource>, CallerHistor
 
 impl StoredCallers {
     pub(crate) fn read(&self, state: &State, mesh: &str, is_wanted: &dyn Fn(&WorkloadPort) -> bool) -> CallerHistory {
-        let (mut all, mut parsed) = (CallerHistory::default(), self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut all = CallerHistory::default();
+        let mut parsed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         parsed.retain(|key, (record, _)| state.get(key).is_some_and(|current| Arc::ptr_eq(current, record)));
         for record in state.list_kind(CONFIG).filter(|it| it.key.name.starts_with(NAME_PREFIX)) {
             let (_, history) = parsed.entry(record.key.clone()).or_insert_with(|| (Arc::clone(record), decode(record)));

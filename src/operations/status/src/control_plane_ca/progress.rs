@@ -94,7 +94,8 @@ async fn check_zones(status: &StatusService, state: &State) -> Vec<(String, Outc
 
 /// A zone uses the update as soon as its store has it.
 fn check_zone(state: &State, name: &str, vitals: Option<&ZoneVitals>) -> Outcome {
-    let (vitals, key) = (vitals.ok_or(Obstacle::Offline)?, Key::global(CONFIG, CA_UPDATE_FOR_ZONES));
+    let vitals = vitals.ok_or(Obstacle::Offline)?;
+    let key = Key::global(CONFIG, CA_UPDATE_FOR_ZONES);
     if vitals.acknowledged.is_none() || vitals.refused_by_zone.iter().any(|refusal| refusal.resource.is(&key)) {
         return Err(Obstacle::Unsupported);
     }
@@ -106,7 +107,8 @@ fn check_zone(state: &State, name: &str, vitals: Option<&ZoneVitals>) -> Outcome
     if settings["store"]["type"] == "memory" {
         return Err(Obstacle::MemoryStore);
     }
-    let (own, has_joined) = (&settings["multizone"]["zone"], state.get(&JoinedMember::key("", name)).is_some());
+    let own = &settings["multizone"]["zone"];
+    let has_joined = state.get(&JoinedMember::key("", name)).is_some();
     let has_tls = own["globalAddress"].as_str().is_some_and(|address| address.starts_with("grpcs:"));
     if has_tls && !has_joined && own["kds"]["rootCaFile"] == "" && own["kds"]["tlsSkipVerify"] != true {
         return Err(Obstacle::SystemTrust);

@@ -71,7 +71,8 @@ pub fn write(state: &State, ca: &ServerCa, is_global: bool) -> Result<Txn, serde
         let hosts: Vec<_> = ca.replicas.values().filter_map(|replica| replica.host.as_deref()).collect();
         (ANNOUNCEMENT_FOR_PROXIES, format!("{} {}", update.version, hosts.join(",")))
     };
-    let (key, config) = (Key::global(CONFIG, name), Config { config });
+    let key = Key::global(CONFIG, name);
+    let config = Config { config };
     let is_initial = update.version == 0 && (is_global || ca.replicas.len() < 2) && state.get(&key).is_none();
     if is_initial || state.spec(&key) == Some(&config) {
         return Ok(txn);

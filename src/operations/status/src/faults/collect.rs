@@ -167,7 +167,8 @@ fn set_zone(mut list: UnappliedList, zone: &str) -> UnappliedList {
 pub fn is_on_proxy(state: &State, dataplane: &Key, item: &UnappliedStatus) -> bool {
     let selects = || {
         let key = item.origins.first()?.key().filter(|key| key.kind.is_policy)?;
-        let (policy, subject) = (Policy::read(state.get(&key)?).ok()?, ProxySubject::read(state.get(dataplane)?).ok()?);
+        let policy = Policy::read(state.get(&key)?).ok()?;
+        let subject = ProxySubject::read(state.get(dataplane)?).ok()?;
         Some(select(&policy, &subject) != Selection::None)
     };
     item.mesh == *dataplane.mesh

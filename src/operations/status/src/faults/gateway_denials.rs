@@ -104,7 +104,8 @@ impl StatusService {
         written: &[Key],
         unreachable: &[UnreachablePeer],
     ) -> UnappliedList {
-        let (mut zones, mut list) = (self.zone_names(state), UnappliedList::default());
+        let mut zones = self.zone_names(state);
+        let mut list = UnappliedList::default();
         zones.retain(|name| {
             !unreachable.iter().any(|it| matches!(it, UnreachablePeer::Zone { zone, .. } if zone == name))
         });

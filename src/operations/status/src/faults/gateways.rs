@@ -24,7 +24,8 @@ pub(super) fn list_offline(state: &State, site: &Site) -> Vec<Fault> {
             let message = if site.is_origin_of(&gateway.meta.labels) {
                 "no instance is connected, so its clients may get no answer".to_owned()
             } else {
-                let (zone, remedy) = (site.zone()?, suggest_start(state, gateway, dataplane)?);
+                let zone = site.zone()?;
+                let remedy = suggest_start(state, gateway, dataplane)?;
                 format!("no instance is connected in zone {zone}, so its clients there may get no answer: {remedy}")
             };
             Some(Fault::new(&gateway.key, NoGatewayInstance, message))
@@ -84,7 +85,8 @@ mod tests {
     fn a_zone_misses_a_global_gateway_only_if_it_has_an_instance() {
         let count =
             |state: &State| [Site::Global, Site::universal_zone("east")].map(|site| list_offline(state, &site).len());
-        let (mut state, spec) = (State::new(), json!({"conf": {"listeners": [{"port": 80, "protocol": "HTTP"}]}}));
+        let mut state = State::new();
+        let spec = json!({"conf": {"listeners": [{"port": 80, "protocol": "HTTP"}]}});
         put(&mut state, MESH_GATEWAY, None, spec.clone());
         assert_eq!(count(&state), [1, 1]);
         put(&mut state, MESH_GATEWAY, Some((ORIGIN, ORIGIN_GLOBAL)), spec);

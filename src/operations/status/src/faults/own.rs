@@ -20,7 +20,8 @@ impl StatusService {
     }
 
     pub(crate) fn list_own_faults(&self, filter: Option<&StatusFilter>) -> UnappliedList {
-        let (state, mut resources) = (self.store.snapshot(), self.store.ignored());
+        let state = self.store.snapshot();
+        let mut resources = self.store.ignored();
         resources.extend(list_without_mesh(&state));
         resources.extend(rbac::list_unresolved(&state));
         resources.extend(list_waiting_meshes(&state));
@@ -59,7 +60,8 @@ impl StatusService {
     /// The workload certificates that are invalid by the clock of this replica. It includes those that other replicas and its
     /// connected zones have issued, because they cannot see that their own clocks are wrong.
     fn find_invalid_certificates(&self, state: &State, filter: Option<&StatusFilter>) -> Vec<Expiry> {
-        let (now, zones) = (model::Timestamp::now(), self.zones.as_ref().map(|zones| zones.vitals()));
+        let now = model::Timestamp::now();
+        let zones = self.zones.as_ref().map(|zones| zones.vitals());
         let is_current = |insight: &&Arc<Resource>| {
             zones.as_ref().is_none_or(|zones| insight.label(ZONE).is_some_and(|zone| zones.contains_key(zone)))
         };

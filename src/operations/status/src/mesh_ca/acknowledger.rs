@@ -75,7 +75,8 @@ async fn ask(status: &StatusService, state: &State, pending: &mut [PendingTrust]
     let asked: Vec<_> = zones.iter().filter(|zone| pending.iter().any(|it| it.wait.needs(zone))).collect();
     let reports = join_all(asked.iter().map(|zone| report(status, zone))).await;
     let vitals = if status.running.is_some() { BTreeMap::new() } else { status.collect_zone_vitals().await.answers };
-    let (mut done, mut waits) = (Vec::new(), Vec::new());
+    let mut done = Vec::new();
+    let mut waits = Vec::new();
     for PendingTrust { trust, since, wait } in pending {
         for (zone, report) in asked.iter().zip(&reports) {
             let mut refusals = vitals.get(*zone).into_iter().flat_map(|vitals| &vitals.refused_by_zone);
@@ -110,7 +111,8 @@ async fn report(status: &StatusService, zone: &str) -> Result<PropagationTotal, 
 }
 
 async fn acknowledge(status: &StatusService, trust: &Resource) {
-    let (key, mut labels) = (&trust.key, trust.meta.labels.clone());
+    let key = &trust.key;
+    let mut labels = trust.meta.labels.clone();
     labels.insert(ACKNOWLEDGED.to_owned(), "true".to_owned());
     let txn = Txn::new().require_version(key.clone(), trust.meta.version).put(key.clone(), labels, trust.spec.clone());
     match status.store.commit(txn).await {

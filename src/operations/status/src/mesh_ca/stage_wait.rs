@@ -124,7 +124,8 @@ impl StageWait {
 
     /// In a zone: whether other zones are waited for. The copies from the global control plane show what they trust.
     fn other_zones(&mut self, state: &State, trust: &Resource, age: Duration) -> Option<Obstacle> {
-        let (mesh, own) = (&trust.key.mesh, authorities(trust));
+        let mesh = &trust.key.mesh;
+        let own = authorities(trust);
         let newest = own.last().filter(|_| self.stage != TrustStage::Issuing)?;
         let copies = state.in_mesh(MESH_TRUST, mesh).filter(|copy| !copy.is_local());
         let copies: Vec<_> = copies.map(|copy| (copy, authorities(copy))).collect();
@@ -205,7 +206,8 @@ mod tests {
 
     /// The message after these reports of one zone, each with its pending proxies.
     fn message(reports: &[Result<&[&str], &str>], age: Duration, skips: bool) -> Option<String> {
-        let (state, mut wait) = (State::new(), StageWait::new(TrustStage::Distributing));
+        let state = State::new();
+        let mut wait = StageWait::new(TrustStage::Distributing);
         for report in reports {
             let report = report.map_err(|why| NoAnswer::Offline(why.to_owned())).map(|names| {
                 let mut total = PropagationTotal::empty(1, 1);
@@ -219,7 +221,8 @@ mod tests {
             });
             wait.record(&state, "m", "east", report.as_ref());
         }
-        let (key, meta) = (Key::new(MESH_TRUST, "m", "t"), Meta::new(Timestamp::UNIX_EPOCH));
+        let key = Key::new(MESH_TRUST, "m", "t");
+        let meta = Meta::new(Timestamp::UNIX_EPOCH);
         let trust = Resource { key, meta, spec: Spec::from_typed(serde_json::json!({})).unwrap(), status: None };
         wait.message(
             &state,

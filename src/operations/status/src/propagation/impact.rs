@@ -25,9 +25,11 @@ pub(super) fn measure(
     keys: &[Key],
     connected: &BTreeSet<ProxyName>,
 ) -> Impact {
-    let (state, mut list) = (status.store.snapshot(), status.own_faults());
+    let state = status.store.snapshot();
+    let mut list = status.own_faults();
     let undo = written::undo_last_changes(&state, keys);
-    let (mut affected, mut caused) = (BTreeSet::new(), BTreeSet::new());
+    let mut affected = BTreeSet::new();
+    let mut caused = BTreeSet::new();
     let mut denies_calls = false;
     for (view, _) in state.list_kind(registry::MESH).filter_map(|mesh| running.view(&mesh.key.name)) {
         let mut touched = if keys.is_empty() { Touched::All } else { Touched::None };
@@ -49,7 +51,8 @@ pub(super) fn measure(
     // A MeshGateway is created before its instances, so that write must not fail.
     list.warnings.extend(list.items.extract_if(.., |item| item.reason == FaultReason::NoGatewayInstance));
     let online = connected.iter().filter(|it| affected.remove(*it)).count();
-    let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());
+    let unapplied = list.items.into_iter().collect();
+    let warnings = list.warnings.into_iter().collect();
     let outages = outages::find(&state, &connected.iter().map(|it| &*it.mesh).collect(), keys);
     let disconnected_pods = affected.iter().filter(|proxy| is_ready_pod(&state, proxy)).cloned().collect();
     Impact {
@@ -71,12 +74,14 @@ pub(super) fn measure_proxies(
     filter: &StatusFilter,
     connected: &BTreeSet<ProxyName>,
 ) -> Impact {
-    let (list, view) = (status.list_own_faults(Some(filter)), running.view(&filter.mesh));
+    let list = status.list_own_faults(Some(filter));
+    let view = running.view(&filter.mesh);
     let stored =
         filter.proxies.iter().filter(|name| view.as_ref().is_some_and(|(view, _)| view.dataplane(name).is_some()));
     let mut offline: BTreeSet<_> = stored.map(|name| ProxyName::new(&filter.mesh, name)).collect();
     let online = connected.iter().filter(|it| offline.remove(*it)).count();
-    let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());
+    let unapplied = list.items.into_iter().collect();
+    let warnings = list.warnings.into_iter().collect();
     Impact { online, offline, unapplied, warnings, ..Impact::default() }
 }
 

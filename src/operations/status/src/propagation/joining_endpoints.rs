@@ -44,7 +44,8 @@ impl Pending {
 /// Runs until the store stops. Call it only while this replica is the leader.
 pub async fn admit_joining_endpoints(status: &StatusService) {
     let mut changes = status.store.watch(None, KindFilter::Only(vec![MESH_SERVICE]));
-    let (mut waiting, mut tasks) = (BTreeSet::new(), FuturesUnordered::new());
+    let mut waiting = BTreeSet::new();
+    let mut tasks = FuturesUnordered::new();
     loop {
         let keys: Vec<Key> = tokio::select! {
             event = changes.next() => match event {
@@ -103,7 +104,8 @@ fn joining<'a>(state: &'a State, service: &Key) -> impl Iterator<Item = &'a PodE
 }
 
 async fn admit(status: &StatusService, key: &Key, pending: &Pending) {
-    let (deadline, zone) = (Instant::now() + JOIN_TIMEOUT, status.site.zone().unwrap_or_default());
+    let deadline = Instant::now() + JOIN_TIMEOUT;
+    let zone = status.site.zone().unwrap_or_default();
     let acknowledged = async {
         let mut changes = status.store.watch(None, KindFilter::Only(vec![DATAPLANE, MESH_SERVICE]));
         let is_prepared = |state: &State| {

@@ -194,7 +194,9 @@ fn read_while_connected<T>(
     list: impl Fn() -> BTreeSet<ProxyName>,
     read: impl FnOnce() -> T,
 ) -> (T, BTreeSet<ProxyName>) {
-    let (mut connected, result, after) = (list(), read(), list());
+    let mut connected = list();
+    let result = read();
+    let after = list();
     connected.retain(|proxy| after.contains(proxy));
     (result, connected)
 }

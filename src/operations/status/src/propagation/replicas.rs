@@ -41,7 +41,8 @@ pub(crate) async fn collect(
         filter,
         ..ReplicaPropagationQuestion::new(&*status.store, awaited)
     };
-    let (current, for_others) = (Revision(question.newest), add_position(status, &question));
+    let current = Revision(question.newest);
+    let for_others = add_position(status, &question);
     let (others, own) = futures::join!(status.ask_replicas(&for_others), question.answer(status, running));
     sum_replicas(awaited.revision().unwrap_or(current), current, own, others)
 }
@@ -54,7 +55,8 @@ fn add_position(status: &StatusService, question: &ReplicaPropagationQuestion) -
 /// Waits until the proxies of all replicas have answered, or one has rejected something. Returns whether that happened in
 /// time. Replicas that do not answer are asked again.
 async fn settle(status: &StatusService, running: &dyn RunningControlPlane, awaited: &Awaited, wait: Duration) -> bool {
-    let (deadline, mut question) = (Instant::now() + wait, ReplicaPropagationQuestion::new(&*status.store, awaited));
+    let deadline = Instant::now() + wait;
+    let mut question = ReplicaPropagationQuestion::new(&*status.store, awaited);
     let settled = async {
         loop {
             // Longer than the own deadline, so that a replica answers in time only if it is settled.

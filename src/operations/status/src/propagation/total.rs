@@ -123,7 +123,8 @@ mod tests {
     fn total(own: PropagationReport, others: Vec<Result<PropagationReport, &str>>) -> PropagationTotal {
         let mut gathered = Gathered::default();
         for (id, answer) in (2..).zip(others) {
-            let (zone, address) = (String::new(), "b:1".to_owned());
+            let zone = String::new();
+            let address = "b:1".to_owned();
             match answer {
                 Ok(report) => drop(gathered.answers.insert((id, address), report)),
                 Err(why) => {
@@ -174,7 +175,9 @@ mod tests {
     fn an_unreachable_replica_is_named_and_never_counts_as_done() {
         let answer = total(report(2, 2), vec![Err("no route")]);
         assert_eq!((answer.complete, answer.replicas, answer.propagation.concerned), (false, 1, 2));
-        let (zone, address, why) = (String::new(), "b:1".to_owned(), "no route".to_owned());
+        let zone = String::new();
+        let address = "b:1".to_owned();
+        let why = "no route".to_owned();
         assert_eq!(answer.unknown, [UnreachablePeer::Replica { zone, id: 2, address, why }]);
     }
 

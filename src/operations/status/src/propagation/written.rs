@@ -81,7 +81,8 @@ mod tests {
 
     #[test]
     fn a_status_or_a_repeated_write_is_not_the_last_change_of_a_policy() {
-        let (mut state, key) = (State::new(), Key::new(MESH_TRACE, "m", "trace"));
+        let mut state = State::new();
+        let key = Key::new(MESH_TRACE, "m", "trace");
         let put = |n: u8| Txn::new().put(key.clone(), Labels::new(), Spec::from_typed(json!({"n": n})).unwrap());
         let status = Txn::new().put_status(key.clone(), Spec::from_typed(json!({"conditions": []})).unwrap());
         for txn in [put(1), put(2), status, put(2), Txn::new().delete(key.clone())] {

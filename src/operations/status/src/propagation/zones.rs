@@ -28,7 +28,8 @@ pub(super) async fn collect(
         // After a timeout the current state is reported.
         drop(timeout_at(deadline, settle(status, revision, deadline)).await);
     }
-    let (current, zones) = (status.store.snapshot().revision(), status.zone_names(&status.store.snapshot()));
+    let current = status.store.snapshot().revision();
+    let zones = status.zone_names(&status.store.snapshot());
     let question = ZonePropagationQuestion { filter, ..new_question(status, revision, Duration::ZERO) };
     let mut reports = status.ask_zones(zones, &question).await;
     // For a client that waits, a zone of Kuma is as unknown as one that is offline.

@@ -53,7 +53,8 @@ pub enum ZoneReply {
 }
 
 pub(crate) fn encode<Q: Question>(question: &Q) -> Result<String, serde_json::Error> {
-    let (name, fields) = (Q::NAME, serde_json::to_string(question)?);
+    let name = Q::NAME;
+    let fields = serde_json::to_string(question)?;
     Ok(if fields == "null" { format!(r#""{name}""#) } else { format!(r#"{{"{name}":{fields}}}"#) })
 }
 
@@ -154,7 +155,8 @@ mod tests {
 
     #[test]
     fn requests_keep_the_form_of_the_first_release() {
-        let (mesh, dataplane) = (|| "m".to_owned(), || "d".to_owned());
+        let mesh = || "m".to_owned();
+        let dataplane = || "d".to_owned();
         let request = AdminRequest::Stats { json: true, used_only: false };
         check(&ZoneFaultsQuestion, r#""faults""#);
         check(

@@ -29,7 +29,8 @@ pub struct ZoneLinks {
 
 impl ZoneConnections for ZoneLinks {
     fn ask(&self, zone: &str, request: ZoneRequest) -> BoxFuture<'static, ZoneReply> {
-        let (zones, zone) = (self.zones.clone(), zone.to_owned());
+        let zones = self.zones.clone();
+        let zone = zone.to_owned();
         async move {
             let answer = match request {
                 ZoneRequest::Propagation(ZonePropagationQuestion { revision, newest, wait_ms, filter }) => {

@@ -58,8 +58,8 @@ impl StatusService {
 
     /// What [`Self::read_callers`] lacks, and the replicas that did not answer.
     pub async fn ask_for_recent_callers(&self, mesh: &str) -> (CallerHistory, Vec<UnreachablePeer>) {
-        let (mut all, others) =
-            (CallerHistory::default(), self.ask_replicas(&ReplicaCallersQuestion(mesh.to_owned())).await);
+        let mut all = CallerHistory::default();
+        let others = self.ask_replicas(&ReplicaCallersQuestion(mesh.to_owned())).await;
         others.answers.into_values().for_each(|history| all.merge(history));
         (all, others.unreachable)
     }
@@ -88,9 +88,11 @@ impl StatusService {
 
 async fn save(store: &dyn Store, table: &TrafficTable, now: u32, may_expire: bool) -> Result<(), SaveError> {
     table.lock_callers().shrink_to(MEMORY_BYTES_MAX);
-    let (recent, mut has_conflict) = (table.lock_callers().clone(), false);
+    let recent = table.lock_callers().clone();
+    let mut has_conflict = false;
     for (number, shard) in recent.clone().into_shards().into_iter().enumerate() {
-        let (state, key) = (store.snapshot(), Key::global(CONFIG, &format!("{NAME_PREFIX}{number}")));
+        let state = store.snapshot();
+        let key = Key::global(CONFIG, &format!("{NAME_PREFIX}{number}"));
         let stored = state.get(&key).map(|it| decode(it)).unwrap_or_default();
         let mut merged = stored.clone();
         merged.merge(shard);
@@ -128,7 +130,8 @@ mod tests {
 
     #[tokio::test]
     async fn replicas_add_to_the_stored_callers_with_few_writes() {
-        let (store, cache) = (MemoryStore::new(), StoredCallers::default());
+        let store = MemoryStore::new();
+        let cache = StoredCallers::default();
         let port =
             WorkloadPort { mesh: "m".into(), labels: [].into(), section: PortSection::OtherPorts, claimed_by: None };
         let late = 2 * CALLER_RETENTION_S;

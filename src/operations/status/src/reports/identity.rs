@@ -31,7 +31,9 @@ const REASONS: [FaultReason; 9] = [
 impl StatusService {
     /// The credentials and trust domains of a mesh. `list` is from [`Self::collect_faults`].
     pub fn report_identity(&self, mesh: &str, mut list: UnappliedList) -> IdentityReport {
-        let (state, now, is_global) = (self.store.snapshot(), Timestamp::now(), self.zones.is_some());
+        let state = self.store.snapshot();
+        let now = Timestamp::now();
+        let is_global = self.zones.is_some();
         let dataplanes = || state.in_mesh(DATAPLANE, mesh);
         // A zone that is cut off renews certificates without reporting it.
         let is_cut_off = |zone: &str| list.unknown.iter().any(|peer| peer.is_cut_off(zone));

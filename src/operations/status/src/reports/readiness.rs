@@ -254,7 +254,8 @@ mod tests {
     /// A report from words: a proxy that is pending, or one of the cases below.
     fn report(words: &str, policy: &Key) -> PropagationTotal {
         let mut total = PropagationTotal::empty(1, 1);
-        let (zone, mesh) = (String::new, || "m".to_owned());
+        let zone = String::new;
+        let mesh = || "m".to_owned();
         let fault = |reason| UnappliedStatus { dataplane: "a".into(), ..(&Fault::new(policy, reason, "")).into() };
         let rejected = || fault(FaultReason::RejectedByEnvoy);
         let unreachable =
@@ -296,7 +297,9 @@ mod tests {
             ("rejected; unreachable; offline", "False RejectedByEnvoy; False RejectedByEnvoy; Unknown Pending"),
             ("; a unreachable; offline; rejected", "True Applied; True Applied; True Applied; False RejectedByEnvoy"),
         ] {
-            let (mut tracker, mut stored, mut seen) = (ReadinessTracker::default(), None, Vec::new());
+            let mut tracker = ReadinessTracker::default();
+            let mut stored = None;
+            let mut seen = Vec::new();
             for words in rounds.split(';') {
                 let mut faults = Faults::default();
                 let is_awaited = !is_confirmed(&state, &policy.key, stored.as_ref());

@@ -83,7 +83,8 @@ fn judge_raft(replicas: &[ReplicaSummary], site: &Site) -> Verdict {
     }
     let mut machines: Vec<_> = by_host.into_values().collect();
     machines.sort_unstable();
-    let (total, working) = (voters().count(), machines.iter().sum::<usize>());
+    let total = voters().count();
+    let working = machines.iter().sum::<usize>();
     let majority = total / 2 + 1;
     let remaining = |lost: usize| machines.iter().rev().skip(lost).sum::<usize>();
     let spare = (0..machines.len()).rfind(|lost| remaining(*lost) >= majority);

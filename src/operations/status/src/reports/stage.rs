@@ -90,7 +90,8 @@ fn read_stage(
     ReplicaStageQuestion { query, rollout }: &ReplicaStageQuestion,
 ) -> StageReport {
     let traffic = running.traffic().compare_stage(actors::read_traffic_clock(), query);
-    let (mut report, view) = (StageReport { traffic, ..StageReport::default() }, running.view(&query.mesh));
+    let mut report = StageReport { traffic, ..StageReport::default() };
+    let view = running.view(&query.mesh);
     let start = Timestamp::now() - Duration::from_secs(u64::from(query.stage_age_s) + 1);
     let filter = query.proxies.keys().fold(StatusFilter::new(&query.mesh, []), |filter, name| filter.with_proxy(name));
     for proxy in &running.proxies(Some(&filter)) {

@@ -54,7 +54,8 @@ mod tests {
     fn our_plugin_comes_last_and_once() {
         let own = json!({"type": "kuma-cni", "log_level": "info"});
         let former = json!({"type": "kuma-cni", "log_level": "debug"});
-        let (calico, ports) = (json!({"type": "calico"}), json!({"type": "portmap"}));
+        let calico = json!({"type": "calico"});
+        let ports = json!({"type": "portmap"});
         let list = |plugins: Value| json!({"name": "pods", "cniVersion": "0.3.1", "plugins": plugins});
         let expected = list(json!([calico, ports, own]));
         for plugins in [json!([calico, ports]), json!([former, calico, ports]), json!([calico, ports, own])] {

@@ -74,7 +74,8 @@ async fn will_restart(settings: &InstallerSettings) -> bool {
 
 /// Keeps the configuration and the token as they should be. Ends only when it should not stay, or on an error.
 async fn keep(node: &CniNode<'_>, settings: &InstallerSettings) -> Result<()> {
-    let (mut checks, mut renewals) = (interval(settings.check_interval), interval(settings.refresh_interval));
+    let mut checks = interval(settings.check_interval);
+    let mut renewals = interval(settings.refresh_interval);
     // The token has just been written.
     renewals.reset();
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);

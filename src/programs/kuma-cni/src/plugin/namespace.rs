@@ -31,7 +31,8 @@ pub(super) fn redirect(namespace: &Path, settings: &TproxySettings) -> Result<()
 
 /// Whether this thread is in that network namespace. The runtime starts plugins in the one of the node.
 fn is_current(namespace: &File) -> std::io::Result<bool> {
-    let (other, own) = (namespace.metadata()?, std::fs::metadata("/proc/thread-self/ns/net")?);
+    let other = namespace.metadata()?;
+    let own = std::fs::metadata("/proc/thread-self/ns/net")?;
     Ok((other.dev(), other.ino()) == (own.dev(), own.ino()))
 }
 

@@ -108,7 +108,8 @@ fn owner(state: &State, site: &Site, resource: &Resource) -> Option<Key> {
 
 /// The labels of a Dataplane that its token must grant here, but did not have to under Kuma.
 fn grant(state: &State, dataplane: &Resource, now: Timestamp) -> Option<ImportedGrant> {
-    let (own, identities) = (&dataplane.meta.labels, || state.in_mesh(MESH_IDENTITY, &dataplane.key.mesh));
+    let own = &dataplane.meta.labels;
+    let identities = || state.in_mesh(MESH_IDENTITY, &dataplane.key.mesh);
     let is_read = |text: &str| identities().any(|identity| identity.spec.json().contains(text));
     let is_needed = |label: &str| match label {
         labels::LISTENER_ZONE_INGRESS | labels::LISTENER_ZONE_EGRESS | labels::NAMESPACE => true,

@@ -28,8 +28,8 @@ pub(super) fn has_zone_tokens(data: &KumaData) -> bool {
 /// Reports what zones would lose.
 pub(super) fn check(report: &mut ImportReport, data: &KumaData, state: &State, settings: &Settings) {
     let tree = &settings.tree;
-    let (needs_tokens, gets_all_secrets) =
-        (tree.get(keys::GLOBAL_KDS_AUTH_TYPE) != "none", tree.get(keys::GLOBAL_KDS_SEND_ALL_SECRETS));
+    let needs_tokens = tree.get(keys::GLOBAL_KDS_AUTH_TYPE) != "none";
+    let gets_all_secrets = tree.get(keys::GLOBAL_KDS_SEND_ALL_SECRETS);
     let secrets = SecretReferences::from_resources(state.iter().map(Arc::as_ref));
     for zone in state.list_kind(ZONE).map(|zone| &zone.key) {
         if !has_zone_tokens(data) && !tree.is_configured(ZONE_AUTH) {
@@ -51,7 +51,8 @@ fn runs_kuma_on_universal(state: &State, zone: &str) -> bool {
 }
 
 fn check_exchange(report: &mut ImportReport, state: &State, peer: &ZonePeer) {
-    let (zone, as_kuma) = (&*peer.name, ZonePeer { gets_all_secrets: true, ..peer.clone() });
+    let zone = &*peer.name;
+    let as_kuma = ZonePeer { gets_all_secrets: true, ..peer.clone() };
     let is_withheld = |key: &Key| {
         state.get(key).is_some_and(|it| flow::to_zone(it, peer).is_none() && flow::to_zone(it, &as_kuma).is_some())
     };

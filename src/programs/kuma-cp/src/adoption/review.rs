@@ -81,7 +81,8 @@ fn check_proxies(report: &mut ImportReport, state: &State, settings: &Settings) 
 
 /// Returns the state after the first pass of the controllers.
 fn check_controllers(report: &mut ImportReport, state: &State, settings: &Settings, now: Timestamp) -> Result<State> {
-    let (settings, mut work_set) = (settings.controllers()?, WorkSet::default());
+    let settings = settings.controllers()?;
+    let mut work_set = WorkSet::default();
     let index = Index::from_state(state, &settings, &mut work_set);
     let mut pass = Pass::new(Arc::new(state.clone()), index, work_set, now);
     controllers::reconcile_all(&mut pass, false, &settings, &mut ReconcileState::default());
@@ -162,8 +163,9 @@ fn check_views(report: &mut ImportReport, state: &State, settings: &Settings, ba
 
 /// What a view reports, and the configurations of its proxies. Of similar instances of a workload, only one is generated.
 fn unapplied_in(state: &State, view: &MeshView) -> Vec<Fault> {
-    let (mut found, mut seen, mut caches) =
-        (view.unapplied(), BTreeSet::new(), [(); 2].map(|()| ProxyCache::default()));
+    let mut found = view.unapplied();
+    let mut seen = BTreeSet::new();
+    let mut caches = [(); 2].map(|()| ProxyCache::default());
     for entry in view.dataplanes() {
         let names = [model::labels::NAMESPACE, model::labels::WORKLOAD].map(|label| entry.resource.label(label));
         let calls = ["outbound", "transparentProxying", "listeners"].map(|it| values_of(&entry.resource.spec, it));

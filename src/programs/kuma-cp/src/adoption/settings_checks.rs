@@ -49,7 +49,8 @@ const OPEN_OUTBOUND: &str = "Transparent proxies reach only their reachableBacke
 
 /// Reports the settings that differ. Returns whether the mode and the zone are those of Kuma.
 pub(super) fn check(report: &mut ImportReport, data: &KumaData, state: &State, settings: &Settings) -> bool {
-    let (tree, wrong) = (&settings.tree, wrong_site(data, state, settings));
+    let tree = &settings.tree;
+    let wrong = wrong_site(data, state, settings);
     wrong.iter().for_each(|setting| report.error(setting, AS_IN_KUMA));
     match &data.config {
         Some(config) => compare(report, settings, "", config, &tree.masked()),

@@ -155,7 +155,8 @@ impl<'a> Missing<'a> {
 
     /// The default mesh with this spec and its resources, and a signing key for each mesh without one.
     fn meshes(&mut self, default_spec: Option<Spec>) -> Result<()> {
-        let (state, default) = (self.state, Key::global(MESH, DEFAULT_MESH));
+        let state = self.state;
+        let default = Key::global(MESH, DEFAULT_MESH);
         if let Some(spec) = default_spec.filter(|_| state.get(&default).is_none()) {
             self.put(default, || Ok(spec.clone()))?;
             self.mesh_key(DEFAULT_MESH);
@@ -171,14 +172,16 @@ impl<'a> Missing<'a> {
 
     fn mesh_key(&mut self, mesh: &str) {
         if lacks_signing_key(self.state, mesh) {
-            let (mesh, ahead) = (mesh.to_owned(), Arc::clone(&self.ahead));
+            let mesh = mesh.to_owned();
+            let ahead = Arc::clone(&self.ahead);
             self.keys.push(Box::new(move || Ok(vec![build_signing_key(&mesh, &ahead.take()?)?])));
         }
     }
 
     fn zone_key(&mut self) {
         if matches!(self.newest_key(&KeyRing::Zone), Ok(None)) {
-            let (key, ahead) = (KeyRing::Zone.secret("1"), Arc::clone(&self.ahead));
+            let key = KeyRing::Zone.secret("1");
+            let ahead = Arc::clone(&self.ahead);
             self.keys.push(Box::new(move || Ok(vec![new_signing_key(key, &ahead)?.0])));
         }
     }
@@ -191,7 +194,8 @@ impl<'a> Missing<'a> {
             Ok(Some(key)) if lacks_token => self.puts.push(admin_token(token, &key)?),
             Ok(Some(_)) | Err(Unreadable) => {}
             Ok(None) => {
-                let (secret, ahead) = (KeyRing::User.secret("1"), Arc::clone(&self.ahead));
+                let secret = KeyRing::User.secret("1");
+                let ahead = Arc::clone(&self.ahead);
                 self.keys.push(Box::new(move || {
                     let (written, key) = new_signing_key(secret, &ahead)?;
                     let token = lacks_token.then(|| admin_token(token, &key)).transpose()?;

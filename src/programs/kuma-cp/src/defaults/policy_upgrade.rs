@@ -17,7 +17,8 @@ const VERSION: u32 = 2;
 
 /// Upgrades the policies that this control plane owns. Copies are upgraded by the control plane that sends them.
 pub(super) async fn run(store: &dyn Store, settings: &Settings, term: u64) -> Result<()> {
-    let (state, marker) = (store.snapshot(), Key::global(CONFIG, DEFAULT_POLICIES_VERSION));
+    let state = store.snapshot();
+    let marker = Key::global(CONFIG, DEFAULT_POLICIES_VERSION);
     let stored = state.get(&marker).and_then(|marker| marker.spec::<Config>()?.config.parse::<u32>().ok());
     if stored >= Some(VERSION) {
         return Ok(());
@@ -55,14 +56,16 @@ mod tests {
         let limits = json!({"maxConnections": 1024, "maxPendingRequests": 1024, "maxRequests": max_requests, "maxRetries": max_retries});
         let all = json!({"kind": "Mesh"});
         let spec = json!({"targetRef": all, "to": [{"targetRef": all, "default": {"connectionLimits": limits}}]});
-        let (labels, spec) = ([(ORIGIN.to_owned(), origin.to_owned())], (MESH_CIRCUIT_BREAKER.codec.decode)(spec));
+        let labels = [(ORIGIN.to_owned(), origin.to_owned())];
+        let spec = (MESH_CIRCUIT_BREAKER.codec.decode)(spec);
         store.commit(Txn::new().put(key(mesh), labels.into(), spec.unwrap())).await.unwrap();
     }
 
     #[tokio::test]
     async fn only_own_unedited_policies_are_upgraded_and_only_once() {
         let variable = |name: &str| (name == "KUMA_MODE").then(|| "global".to_owned());
-        let (settings, store) = (load(None, &variable).unwrap().settings, MemoryStore::new());
+        let settings = load(None, &variable).unwrap().settings;
+        let store = MemoryStore::new();
         put(&store, "unedited", "global", 1024, None).await;
         put(&store, "edited", "global", 2000, None).await;
         put(&store, "imported", "global", 1024, Some(3)).await;

@@ -20,7 +20,8 @@ pub(super) const GRACE_PERIOD: Duration = Duration::from_secs(15 * 60);
 
 /// Adds the configured ranges to the recorded ones.
 pub(super) fn record(txn: Txn, state: &State, settings: &Settings) -> Result<Txn> {
-    let (recorded, configured) = (recorded(state), configured(settings));
+    let recorded = recorded(state);
+    let configured = configured(settings);
     for range in recorded.difference(&configured) {
         tracing::info!(range, grace_period = ?GRACE_PERIOD, "ipam.*.cidr has changed: the old range stays reserved");
     }

@@ -45,7 +45,8 @@ async fn acknowledge(
 ) -> Result<StatusCode, Refusal> {
     let id = ProxyId::parse(&node).map_err(|error| (StatusCode::BAD_REQUEST, short_reason(&error)))?;
     proxies.authenticate(&headers, &id).map_err(|error| (StatusCode::FORBIDDEN, short_reason(&error)))?;
-    let (ca, unavailable) = (stored(&*store)?, |why: String| (StatusCode::SERVICE_UNAVAILABLE, why));
+    let ca = stored(&*store)?;
+    let unavailable = |why: String| (StatusCode::SERVICE_UNAVAILABLE, why);
     if version > ca.update().version {
         return Err(unavailable("this replica is behind its group".to_owned()));
     }

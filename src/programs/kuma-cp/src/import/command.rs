@@ -31,7 +31,9 @@ pub(crate) async fn run(Loaded { settings, warnings }: Loaded, flags: &ImportFla
         }
         (None, None) => database::read(&settings).await.context("could not read Kuma's database (store.postgres)")?,
     };
-    let (read, now, on_kubernetes) = (data.state(), Timestamp::now(), data.is_on_kubernetes());
+    let read = data.state();
+    let now = Timestamp::now();
+    let on_kubernetes = data.is_on_kubernetes();
     ensure!(flags.dry_run || !on_kubernetes, ON_KUBERNETES);
     ensure!(
         read.count(MESH) > 0 || data.report.error_count() > 0,

@@ -21,7 +21,8 @@ const PAGE_SIZE: usize = 100;
 /// # Errors
 /// If it is no export, or lacks resources.
 pub(super) fn read(file: &Path) -> Result<KumaData> {
-    let (text, mut data) = (std::fs::read_to_string(file)?, KumaData::default());
+    let text = std::fs::read_to_string(file)?;
+    let mut data = KumaData::default();
     let header = text.lines().next().and_then(|line| line.strip_prefix("# ")).unwrap_or_default();
     let field = |name| header.split(", ").find_map(|field| field.strip_prefix(name)).unwrap_or_default();
     super::kuma_api::check_version(field("Version: "))?;

@@ -63,7 +63,8 @@ pub(super) async fn read(url: &str, flags: &ImportFlags) -> Result<KumaData> {
     api.each(&written, |document| before.extend([content(&document)])).await?;
     let mut changed = String::new();
     for _ in 0..ATTEMPTS_MAX {
-        let (mut data, mut after) = (KumaData::default(), BTreeMap::new());
+        let mut data = KumaData::default();
+        let mut after = BTreeMap::new();
         api.each(&volatile, |document| data.add(document)).await?;
         let add = |document| {
             after.extend([content(&document)]);
@@ -147,7 +148,8 @@ impl KumaApi {
 
 /// Visits each item of a sorted list once. It misses none that exists all the time.
 async fn visit_pages(mut page_at: impl AsyncFnMut(usize) -> Result<Page>, mut visit: impl FnMut(Value)) -> Result<()> {
-    let (mut seen, mut offset) = (BTreeSet::new(), 0);
+    let mut seen = BTreeSet::new();
+    let mut offset = 0;
     loop {
         let Page { items, next } = page_at(offset).await?;
         if offset > 0 && !items.iter().any(|item| seen.contains(&item["name"].to_string())) {
@@ -174,7 +176,8 @@ mod tests {
     async fn deletions_between_pages_hide_no_item() {
         for deleted in [0, 1, OVERLAP, PAGE_SIZE] {
             let all: Vec<_> = (0..2500).map(|number| serde_json::json!({"name": number})).collect();
-            let (mut gone, mut visited) = (0, Vec::new());
+            let mut gone = 0;
+            let mut visited = Vec::new();
             let page_at = async |offset| {
                 let rest = all.get(std::mem::replace(&mut gone, deleted) + offset..).unwrap_or_default();
                 let items = rest.iter().take(PAGE_SIZE).cloned().collect();

@@ -138,7 +138,9 @@ impl AdmittedWrites {
         if waiting.is_empty() || !history::is_recorded(change) {
             return None;
         }
-        let (fingerprint, now, mut authors) = (self.fingerprint(change), Instant::now(), BTreeSet::new());
+        let fingerprint = self.fingerprint(change);
+        let now = Instant::now();
+        let mut authors = BTreeSet::new();
         waiting.retain(|_, writes| {
             writes.retain(|write| now.duration_since(write.at) < WAIT_MAX);
             writes.retain(|write| {
@@ -165,7 +167,8 @@ impl AdmittedWrites {
     }
 
     fn remember(&self, sender: IpAddr, change: &Change, author: String) {
-        let (fingerprint, revision) = (self.fingerprint(change), self.store.snapshot().revision());
+        let fingerprint = self.fingerprint(change);
+        let revision = self.store.snapshot().revision();
         let mut waiting = self.waiting();
         if waiting.values().map(VecDeque::len).sum::<usize>() >= WAITING_MAX {
             waiting.values_mut().max_by_key(|writes| writes.len()).and_then(VecDeque::pop_front);

@@ -69,22 +69,27 @@ impl Cluster {
     /// # Errors
     /// If the port is taken, or there is no certificate.
     pub(crate) async fn webhooks(&self, settings: &Settings) -> Result<(ControlPlaneWebhooks, Arc<AdmittedWrites>)> {
-        let (store, tree) = (Arc::new(self.store.clone()), &settings.tree);
-        let (namespace, allowed_users) = (tree.get(keys::SYSTEM_NAMESPACE), tree.get(keys::KUBERNETES_ALLOWED_USERS));
+        let store = Arc::new(self.store.clone());
+        let tree = &settings.tree;
+        let namespace = tree.get(keys::SYSTEM_NAMESPACE);
+        let allowed_users = tree.get(keys::KUBERNETES_ALLOWED_USERS);
         let writes = Arc::new(AdmittedWrites::new(store.clone(), namespace, allowed_users));
         Ok((admission::bind(&self.api, store, settings, writes.clone()).await?, writes))
     }
 
     /// Makes the service report what the controllers cannot generate or write, and that this replica gets no changes.
     pub(crate) fn report_to(&self, status: &mut StatusService) {
-        let (errors, store, replica) = (self.errors.clone(), self.store.clone(), hostname());
+        let errors = self.errors.clone();
+        let store = self.store.clone();
+        let replica = hostname();
         let zone = Key::global(registry::ZONE, status.site.zone().unwrap_or("global"));
         status.unapplied_sources.push(Arc::new(move || errors.unapplied()));
         for (problem, reason) in [
             (&self.status_problem, FaultReason::StatusNotWritten),
             (&self.definition_problem, FaultReason::OutdatedCrd),
         ] {
-            let (problem, key) = (problem.subscribe(), zone.clone());
+            let problem = problem.subscribe();
+            let key = zone.clone();
             status
                 .unapplied_sources
                 .push(Arc::new(move || problem.borrow().iter().map(|why| Fault::new(&key, reason, why)).collect()));

@@ -30,11 +30,13 @@ type Cause = (Key, FaultReason);
 /// Writes events and conditions. Run it on the leader.
 pub(crate) async fn run(cluster: &Cluster, inspector: &Inspector) {
     let mut statuses = PolicyStatusWriter::new(&cluster.store, &cluster.status_problem);
-    let (mut previous, mut reported) = (BTreeMap::new(), BTreeMap::<Cause, Instant>::new());
+    let mut previous = BTreeMap::new();
+    let mut reported = BTreeMap::<Cause, Instant>::new();
     loop {
         tokio::time::sleep(INTERVAL).await;
         let list = inspector.status.collect_replica_faults().await;
-        let (current, is_complete) = (causes(&list), list.is_complete());
+        let current = causes(&list);
+        let is_complete = list.is_complete();
         statuses.update(inspector, list).await;
         for (cause, note) in &current {
             let is_due =

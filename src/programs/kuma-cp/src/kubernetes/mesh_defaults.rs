@@ -78,7 +78,8 @@ pub(crate) async fn run(api: &KubernetesApi, store: &KubernetesStore, settings: 
             let mut backoff = API_BACKOFF;
             while mesh.metadata.deletion_timestamp.is_none() {
                 let Err(error) = complete(api, store, settings, &mesh, now).await else { break };
-                let (name, reason) = (&mesh.metadata.name, format!("{error:#}"));
+                let name = &mesh.metadata.name;
+                let reason = format!("{error:#}");
                 tracing::warn!(mesh = name, reason, "could not create the default resources of a mesh, will retry");
                 tokio::time::sleep(backoff.next_pause()).await;
             }

@@ -142,10 +142,12 @@ impl TokenReviewer for ClusterReviewer {
             return Ok(known.account);
         }
         let turn = Arc::clone(&self.questions).acquire_owned().await;
-        let (reviewer, token) = (self.clone(), token.to_owned());
+        let reviewer = self.clone();
+        let token = token.to_owned();
         // In a task: if the stream times out meanwhile, the answer is there when the proxy connects again.
         let review = self.runtime.spawn(async move {
-            let (_turn, at) = (turn, Timestamp::now());
+            let _turn = turn;
+            let at = Timestamp::now();
             let account = reviewer.ask(&token).await?;
             let mut answers = reviewer.answers();
             if answers.len() >= ANSWERS_MAX {

@@ -22,7 +22,8 @@ use crate::defaults::CLUSTER_ID;
 
 /// Adds the state of this replica. It also works while the store is unavailable.
 pub(crate) fn add(scrape: &mut MetricScrape, Inspector { status, ledger, .. }: &Inspector) {
-    let (state, instance_id) = (status.store.snapshot(), status.instance_id.as_str());
+    let state = status.store.snapshot();
+    let instance_id = status.instance_id.as_str();
     let cluster_id = state.spec::<Config>(&Key::global(CONFIG, CLUSTER_ID)).map_or("", |id| id.config.as_str());
     scrape.sample("cp_info", &["Kuma", VERSION, instance_id, cluster_id], 1.0);
     scrape.sample("leader", &[], status.store.leadership().borrow().leads.into());
@@ -66,7 +67,9 @@ fn add_rollouts(scrape: &mut MetricScrape, state: &State) {
 fn add_proxies(scrape: &mut MetricScrape, state: &State, status: &StatusService) {
     let mut versions = BTreeMap::new();
     for mesh in state.list_kind(MESH).map(|mesh| &*mesh.key.name) {
-        let (mut online, mut expiries, mut last_issued) = (0_usize, Vec::new(), None);
+        let mut online = 0_usize;
+        let mut expiries = Vec::new();
+        let mut last_issued = None;
         let insights = state.in_mesh(DATAPLANE_INSIGHT, mesh);
         for Key { mesh, name, .. } in
             insights.filter(|it| it.spec().is_some_and(DataplaneInsight::is_online)).map(|it| &it.key)

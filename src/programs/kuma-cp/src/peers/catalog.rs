@@ -60,7 +60,8 @@ impl MissedHeartbeats {
     /// The addresses of expired entries, each with the transaction that removes it. Call it only after a successful
     /// heartbeat, so that nothing expires while the store is down.
     pub(super) fn expired(&mut self, state: &State) -> Vec<(String, Txn)> {
-        let (before, mut expired) = (std::mem::take(&mut self.0), Vec::new());
+        let before = std::mem::take(&mut self.0);
+        let mut expired = Vec::new();
         for (Entry { address, heartbeat }, Resource { key, meta, .. }) in entries(state) {
             let missed = before.get(key).filter(|(last, _)| *last == heartbeat).map_or(0, |(_, missed)| missed + 1);
             if missed >= MISSED_HEARTBEATS_MAX {

@@ -87,7 +87,8 @@ impl GlobalInstances for CatalogPeers {
 
 async fn send(request: reqwest::RequestBuilder) -> anyhow::Result<Value> {
     const ANSWER_LEN_MAX: usize = 64 << 20;
-    let (mut response, mut body) = (request.send().await?.error_for_status()?, Vec::new());
+    let mut response = request.send().await?.error_for_status()?;
+    let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await? {
         anyhow::ensure!(body.len() + chunk.len() <= ANSWER_LEN_MAX, "the response of the replica is too large");
         body.extend_from_slice(&chunk);

@@ -43,7 +43,8 @@ pub(crate) fn start(
     context: &mut ServerContext,
 ) -> Arc<StatusService> {
     let membership = watch::Sender::new(Membership::default());
-    let (instance_id, store) = (context.instance_id.clone(), Arc::clone(&status.store));
+    let instance_id = context.instance_id.clone();
+    let store = Arc::clone(&status.store);
     let peers = Arc::new(CatalogPeers { instance_id, store, membership: membership.subscribe() });
     context.instances = peers.clone();
     status.peers = Some(peers);
@@ -122,7 +123,8 @@ impl PeerServer {
     /// Sends heartbeats, and removes replicas that have crashed. Never returns.
     async fn stay_registered(&self, address: &str, client: &reqwest::Client) {
         let interval = self.settings.tree.get(keys::INTER_CP_CATALOG_HEARTBEAT_INTERVAL);
-        let (store, mut missed) = (&*self.status.store, MissedHeartbeats::default());
+        let store = &*self.status.store;
+        let mut missed = MissedHeartbeats::default();
         loop {
             let stored = catalog::heartbeat(store, address).await;
             let membership = Membership { address: address.to_owned(), client: stored.is_ok().then(|| client.clone()) };

@@ -38,7 +38,8 @@ fn adoption(state: &State, site: &Site) -> Result<Vec<Observation>> {
 
 /// Makes the API report that this replica gets no changes, or that the database has lost writes.
 pub(crate) fn report_to(store: Arc<PostgresStore>, status: &mut StatusService) {
-    let (zone, replica) = (Key::global(ZONE, status.site.zone().unwrap_or("global")), hostname());
+    let zone = Key::global(ZONE, status.site.zone().unwrap_or("global"));
+    let replica = hostname();
     status.unapplied_sources.push(Arc::new(move || {
         let outage = store.outage().map(|why| {
             let message = format!("replica {replica} {why}; writes fail, and its proxies keep their configuration");

@@ -94,7 +94,8 @@ impl Group for RaftGroup {
     }
 
     fn set(&self, changes: BTreeMap<String, String>, author: String) -> BoxFuture<'static, Result<(), GroupError>> {
-        let (replica, settings) = (self.replica.clone(), Arc::clone(&self.settings));
+        let replica = self.replica.clone();
+        let settings = Arc::clone(&self.settings);
         Box::pin(async move { group_settings::change(&replica, &settings.tree, &changes, &author).await })
     }
 
@@ -112,7 +113,9 @@ impl Group for RaftGroup {
         with_secrets: bool,
         author: String,
     ) -> BoxFuture<'static, Result<RestoreSummary, GroupError>> {
-        let (replica, path, site) = (self.replica.clone(), self.file("restore"), self.settings.site());
+        let replica = self.replica.clone();
+        let path = self.file("restore");
+        let site = self.settings.site();
         Box::pin(async move {
             let failed = |error: std::io::Error| GroupError::Failed(error.to_string());
             tokio::fs::write(&path, &backup).await.map_err(failed)?;
@@ -134,7 +137,8 @@ impl Group for RaftGroup {
     }
 
     fn backup(&self) -> BoxFuture<'static, Result<tokio::fs::File, GroupError>> {
-        let (replica, path) = (self.replica.clone(), self.file("backup"));
+        let replica = self.replica.clone();
+        let path = self.file("backup");
         Box::pin(async move {
             write_backup(&replica, path).await.map_err(|error| match error {
                 BackupError::Unconfirmed(why) => GroupError::Unavailable(why.to_string()),

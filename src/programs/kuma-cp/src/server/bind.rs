@@ -159,7 +159,8 @@ async fn zones(
     let versions = HttpVersions::Http1And2(ZONES);
     let mut http = context.http_settings("zone server", Server::Zones, versions, global_server::DRAIN_TIMEOUT);
     http.connections = context.zone_connections.clone();
-    let (store, mut joining) = (&api.store, Router::new());
+    let store = &api.store;
+    let mut joining = Router::new();
     if conf.tls_enabled {
         let certificate = context.certificate(conf.tls.as_ref(), settings)?;
         joining = join_server::router(settings, api, &conf.listener, Arc::clone(&certificate), None);
@@ -167,7 +168,9 @@ async fn zones(
     }
     let bound = bind(&conf.listener, http).await?;
     let global = settings.global(&context.instance_id);
-    let (zones, instances, drain) = (context.zones.clone(), Arc::clone(&context.instances), context.drain.clone());
+    let zones = context.zones.clone();
+    let instances = Arc::clone(&context.instances);
+    let drain = context.drain.clone();
     let router = global_server::router(Arc::clone(store), global, zones, instances, drain)?;
     context.add_server(bound, readmit_members(api, count_grpc_calls(router)).merge(joining));
     Ok(())
@@ -180,12 +183,14 @@ async fn dataplanes(
     proxies: &ControlPlane,
     context: &mut ServerContext,
 ) -> Result<()> {
-    let (conf, store) = (&settings.dp_server, &api.store);
+    let conf = &settings.dp_server;
+    let store = &api.store;
     let certificate = context.certificate(conf.tls.as_ref(), settings)?;
     let params = settings.bootstrap_params();
     let names = ServerNames::from_pem(&certificate.pem());
     if !params.xds_host.is_empty() && !names.hold_for(&params.xds_host) {
-        let (host, listed) = (&params.xds_host, names.listed());
+        let host = &params.xds_host;
+        let listed = names.listed();
         bail!(
             "bootstrapServer.params.xdsHost: the certificate of the dataplane server is valid for {listed}, not for {host:?}"
         );
@@ -237,7 +242,8 @@ pub(crate) async fn diagnostics(
         http.tls = Some(context.tls(conf.tls.as_ref(), settings, TlsSection::DIAGNOSTICS)?);
     }
     let bound = bind(&conf.listener, http).await?;
-    let (name, ready) = (bound.name(), context.readiness.register(bound.name()));
+    let name = bound.name();
+    let ready = context.readiness.register(bound.name());
     let readiness = Arc::new(std::mem::take(&mut context.readiness));
     let state = Diagnostics { readiness: Arc::clone(&readiness), log_levels: Arc::new(log_levels) };
     let plaintext = PlaintextGuard::new(&api.store, &settings.tree, keys::DIAGNOSTICS_TLS_ENABLED.path());

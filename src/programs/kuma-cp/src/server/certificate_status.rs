@@ -27,7 +27,8 @@ impl CertificateStatus {
 
     /// Makes the API report on them, also on those that are added later.
     pub(crate) fn report_to(&self, status: &mut StatusService) {
-        let (own, store) = (self.clone(), Arc::clone(&status.store));
+        let own = self.clone();
+        let store = Arc::clone(&status.store);
         status.expiry_sources.push(Arc::new(move || own.expiries()));
         status.unapplied_sources.push(Arc::new(move || {
             let Ok(Some(ca)) = control_plane_ca::read(&store.snapshot()) else { return Vec::new() };

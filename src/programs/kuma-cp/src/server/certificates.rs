@@ -95,7 +95,8 @@ pub(crate) fn general(settings: &Settings) -> Result<TlsFiles> {
     if let Some(files) = &settings.general_tls {
         return Ok(files.clone());
     }
-    let (dir, files) = (&settings.work_dir, in_work_dir(settings));
+    let dir = &settings.work_dir;
+    let files = in_work_dir(settings);
     if has_pair(&files)? {
         return Ok(files);
     }
@@ -131,7 +132,8 @@ pub(super) fn algorithm(settings: &Settings) -> KeyAlgorithm {
 
 /// Writes the files of a generated certificate. Clients may be reading the certificate meanwhile.
 pub(super) fn write_pair(settings: &Settings, pair: &CertificatePair) -> Result<()> {
-    let (dir, files) = (&settings.work_dir, in_work_dir(settings));
+    let dir = &settings.work_dir;
+    let files = in_work_dir(settings);
     let write = || -> std::io::Result<()> {
         private_files::create_dir(dir)?;
         private_files::update(&files.certificate, pair.certificate_pem.as_bytes())?;

@@ -190,7 +190,8 @@ mod tests {
                 (source + 1 + usize::try_from(random % (replicas as u64 - 1)).unwrap()) % replicas
             });
             let slack = (total / replicas / SLACK_PARTS).max(SLACK_MIN);
-            let (fewest, most) = (counts.iter().min().unwrap(), counts.iter().max().unwrap());
+            let fewest = counts.iter().min().unwrap();
+            let most = counts.iter().max().unwrap();
             prop_assert!(most - fewest <= slack, "{:?}", counts);
             prop_assert!(moved.is_some_and(|moved| moved <= total * 2), "{:?} moves of {}", moved, total);
             prop_assert_eq!(counts.iter().sum::<usize>(), total);

@@ -150,7 +150,8 @@ impl ServerContext {
         if settings.general_tls.is_none() {
             self.general = Some(self.load_certificate(webhooks.certificate().clone())?);
         }
-        let (part, stop) = (self.readiness.register("admission webhooks"), self.drain.clone());
+        let part = self.readiness.register("admission webhooks");
+        let stop = self.drain.clone();
         part.set(true);
         self.servers.push(("admission webhooks", Box::pin(webhooks.run(stop))));
         Ok(())
@@ -158,7 +159,8 @@ impl ServerContext {
 
     /// Adds a server whose readiness is a part of that of the control plane.
     pub(crate) fn add_server(&mut self, server: HttpServer, router: Router) {
-        let (name, router) = (server.name(), self.quorum.mark_responses(router));
+        let name = server.name();
+        let router = self.quorum.mark_responses(router);
         let part = self.readiness.register(name);
         self.servers.push((name, Box::pin(serve(server, router, part, self.drain.clone()))));
     }
@@ -169,7 +171,8 @@ impl ServerContext {
 /// # Errors
 /// If the port cannot be bound. The message names the port and its setting.
 pub(crate) async fn bind(at: &Listener, settings: HttpServerSettings) -> Result<HttpServer> {
-    let (name, address) = (settings.name, SocketAddr::new(at.interface, at.port));
+    let name = settings.name;
+    let address = SocketAddr::new(at.interface, at.port);
     let bound = HttpServer::bind(address, settings).await;
     bound.with_context(|| format!("could not listen on {address} for the {name} ({}: {})", at.port_key, at.port))
 }
@@ -212,7 +215,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_server_is_ready_while_it_serves() {
-        let (server, drain) = (bind(&anywhere(), settings()).await.unwrap(), CancellationToken::new());
+        let server = bind(&anywhere(), settings()).await.unwrap();
+        let drain = CancellationToken::new();
         let mut readiness = Readiness::default();
         let serving = serve(server, Router::new(), readiness.register("test server"), drain.clone());
         assert_eq!(readiness.missing(), ["test server"]);

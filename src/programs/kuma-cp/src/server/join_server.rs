@@ -24,7 +24,9 @@ pub(super) fn router(
     certificate: Arc<ServedCertificate>,
     cluster: Option<MachineAccess>,
 ) -> Router {
-    let (settings, interface, port) = (Arc::clone(settings), listener.interface, listener.port);
+    let settings = Arc::clone(settings);
+    let interface = listener.interface;
+    let port = listener.port;
     api.joining.set_server(MemberPort { settings, interface, port, certificate, cluster });
     api::joining::router(api)
         .route_layer(from_fn_with_state(BlockingPool::new("join"), server::http::run_in_pool))

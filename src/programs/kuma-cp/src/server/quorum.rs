@@ -49,7 +49,8 @@ impl QuorumWatch {
 
     /// Watches the quorum forever. Proxies and zones whose connection is closed try their next address.
     pub(crate) async fn run(self, store: Arc<dyn Store>, servers: [OpenConnections; 2]) {
-        let (mut close_at, mut pause) = (Instant::now() + CLOSE_AFTER, REPEAT_AFTER);
+        let mut close_at = Instant::now() + CLOSE_AFTER;
+        let mut pause = REPEAT_AFTER;
         loop {
             let has_quorum = is_available(&*store).await;
             let was_lost = self.0.swap(!has_quorum, Ordering::Relaxed);

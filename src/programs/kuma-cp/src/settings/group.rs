@@ -74,7 +74,8 @@ impl GroupSettings {
 
     /// Fails if the file or the environment of a replica sets another value. Defaults contradict nothing.
     pub(crate) fn check(&self, tree: &SettingsTree) -> Result<()> {
-        let (mut values, mut assignments) = (Vec::new(), Vec::new());
+        let mut values = Vec::new();
+        let mut assignments = Vec::new();
         for (path, stored) in self.differences(tree).into_iter().filter(|(path, _)| tree.is_configured(path)) {
             values.push(format!("{path} is {} here, but {stored} in the group", tree.json(path)));
             assignments.push(match tree.json(path) {
@@ -208,7 +209,8 @@ mod tests {
 
     #[test]
     fn changes_that_would_break_the_group_are_refused() {
-        let (tree, state) = (tree(&[("KUMA_MODE", "global")]), state(&[(ZONE, "east")]));
+        let tree = tree(&[("KUMA_MODE", "global")]);
+        let state = state(&[(ZONE, "east")]);
         for (path, text, expected) in [
             ("mode", "zone", "has Zones"),
             ("mode", "other", "mode must be zone or global"),

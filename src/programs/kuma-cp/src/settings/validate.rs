@@ -81,7 +81,8 @@ fn tls_versions(tree: &SettingsTree, section: TlsSection, errors: &mut Messages)
 
 fn top_level(tree: &SettingsTree) -> Messages {
     let mut errors = Vec::new();
-    let (mode, environment) = (tree.get(keys::MODE), tree.get(keys::ENVIRONMENT));
+    let mode = tree.get(keys::MODE);
+    let environment = tree.get(keys::ENVIRONMENT);
     check(&mut errors, mode != "standalone", "mode standalone was removed in Kuma 3.0: use zone");
     check(&mut errors, ["zone", "global"].contains(&mode), "mode must be zone or global");
     let known = ["universal", "kubernetes"].contains(&environment);
@@ -222,7 +223,8 @@ fn monitoring(tree: &SettingsTree) -> Messages {
 
 fn store(tree: &SettingsTree) -> Messages {
     let mut errors = Vec::new();
-    let (lease, deadline) = (tree.get(keys::KUBERNETES_LEASE_DURATION), tree.get(keys::KUBERNETES_RENEW_DEADLINE));
+    let lease = tree.get(keys::KUBERNETES_LEASE_DURATION);
+    let deadline = tree.get(keys::KUBERNETES_RENEW_DEADLINE);
     let in_order = deadline < lease && deadline.as_secs() > 0;
     check(
         &mut errors,

@@ -53,7 +53,8 @@ pub(crate) struct TaskInputs {
 /// # Errors
 /// If the settings of the controllers or notifications are invalid.
 pub(crate) fn start(open: &OpenStore, mut context: ServerContext, inputs: TaskInputs) -> Result<Tasks> {
-    let (settings, store) = (&open.settings, &open.store);
+    let settings = &open.settings;
+    let store = &open.store;
     let tasks = Tasks::new(store.leadership(), context.drain.clone());
     start_leader_tasks(&tasks, settings, &inputs)?;
     start_monitor(&tasks, settings, &inputs)?;
@@ -179,7 +180,9 @@ fn start_replica_tasks(tasks: &Tasks, open: &OpenStore, context: &ServerContext,
     }
     // Every minute.
     if let Some(proxies) = &inputs.proxies {
-        let (status, table, drain) = (Arc::clone(&inputs.status), proxies.traffic(), context.drain.clone());
+        let status = Arc::clone(&inputs.status);
+        let table = proxies.traffic();
+        let drain = context.drain.clone();
         tasks.graceful("observed callers", async move { status.save_callers(&table, drain.cancelled()).await });
     }
     // Every minute, and every 5 seconds while a provider fails.

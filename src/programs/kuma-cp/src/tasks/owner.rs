@@ -51,7 +51,9 @@ impl Tasks {
     {
         let drain = self.drain.clone();
         let run_term = move |now| {
-            let (input, drain, mut backoff) = (input.clone(), drain.clone(), RESTART_BACKOFF);
+            let input = input.clone();
+            let drain = drain.clone();
+            let mut backoff = RESTART_BACKOFF;
             async move {
                 loop {
                     let attempt = Box::pin(task(input.clone(), now));
@@ -96,7 +98,8 @@ mod tests {
     async fn failures_are_counted_and_tasks_of_the_leader_restart() {
         let registry = MetricRegistry::new(MetricSource::ControlPlane);
         let _recorder = metrics::set_default_local_recorder(&registry);
-        let (leadership, drain) = (watch::Sender::new(Leadership { term: 7, leads: true }), CancellationToken::new());
+        let leadership = watch::Sender::new(Leadership { term: 7, leads: true });
+        let drain = CancellationToken::new();
         let tasks = Tasks::new(leadership.subscribe(), drain.clone());
         let (started, mut terms) = mpsc::unbounded_channel();
         tasks.always("returns", async {});
@@ -117,9 +120,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_shutdown_waits_for_graceful_tasks() {
-        let (leadership, drain) = (watch::Sender::new(Leadership { term: 1, leads: false }), CancellationToken::new());
+        let leadership = watch::Sender::new(Leadership { term: 1, leads: false });
+        let drain = CancellationToken::new();
         let tasks = Tasks::new(leadership.subscribe(), drain.clone());
-        let ((finish, mut finished), stop) = (oneshot::channel(), drain.clone());
+        let (finish, mut finished) = oneshot::channel();
+        let stop = drain.clone();
         tasks.graceful("server", async move {
             stop.cancelled().await;
             sleep(Duration::from_secs(30)).await;

@@ -32,7 +32,8 @@ impl CacheReplay {
 
     /// The responses to a request. Unconfirmed resources follow the accepted ones, so Envoy applies the same of them as before.
     pub(crate) fn answer(&mut self, request: &DiscoveryRequest) -> Vec<DiscoveryResponse> {
-        let (cached, names) = (self.types.entry(request.type_url.clone()).or_default(), &request.subscribe);
+        let cached = self.types.entry(request.type_url.clone()).or_default();
+        let names = &request.subscribe;
         if std::mem::replace(&mut cached.is_open, true) && names.is_empty() {
             return Vec::new();
         }
@@ -53,7 +54,8 @@ impl CacheReplay {
         let mut removed: Vec<_> = names.iter().filter(is_unknown).cloned().collect();
         let respond = |resources| {
             self.last_nonce += 1;
-            let (type_url, nonce) = (request.type_url.clone(), format!("cache-{}", self.last_nonce));
+            let type_url = request.type_url.clone();
+            let nonce = format!("cache-{}", self.last_nonce);
             DiscoveryResponse {
                 resources,
                 type_url,

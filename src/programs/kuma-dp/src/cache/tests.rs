@@ -38,7 +38,8 @@ fn record(recorder: &mut ConfigRecorder, steps: &str) -> String {
     for step in steps.split(", ") {
         let words: Vec<_> = step.split(' ').map(str::to_owned).collect();
         let known = [("L", LISTENERS), ("C", CLUSTERS), ("E", ENDPOINTS)].into_iter().find(|it| it.0 == words[1]);
-        let (type_url, names) = (known.map_or("F", |it| it.1).to_owned(), words[2..].to_vec());
+        let type_url = known.map_or("F", |it| it.1).to_owned();
+        let names = words[2..].to_vec();
         let mut request = DiscoveryRequest { type_url: type_url.clone(), ..Default::default() };
         let mut response = DiscoveryResponse { type_url, nonce: "1".to_owned(), ..Default::default() };
         match &*words[0] {
@@ -104,7 +105,8 @@ fn every_subscription_is_answered_once() {
     for (type_url, names, expected) in
         [("F", "", "a1b1- b2-"), ("F", "a", "a1-"), ("F", "bx", "b1-x b2-"), ("other", "", "-"), ("other", "x", "-x")]
     {
-        let (mut replay, subscribe) = (CacheReplay::new(vec![resources()]), names.chars().map(String::from).collect());
+        let mut replay = CacheReplay::new(vec![resources()]);
+        let subscribe = names.chars().map(String::from).collect();
         let request = DiscoveryRequest { type_url: type_url.to_owned(), subscribe, ..Default::default() };
         let describe = |it: &DiscoveryResponse| format!("{}-{}", ids(&it.resources), it.removed.concat());
         assert_eq!(replay.answer(&request).iter().map(describe).collect::<Vec<_>>().join(" "), expected);
@@ -152,7 +154,8 @@ fn a_foreign_or_expired_cache_is_refused() {
 
 #[test]
 fn no_truncation_or_changed_byte_gives_another_configuration() {
-    let (directory, own) = (tempfile::tempdir().unwrap(), origin("web", "cp", ""));
+    let directory = tempfile::tempdir().unwrap();
+    let own = origin("web", "cp", "");
     let file = CacheFile::new(directory.path());
     file.write(&[Arc::new(Section::new(resources()))], manifest(own.clone())).unwrap();
     let whole = std::fs::read(file.path()).unwrap();
@@ -170,7 +173,8 @@ fn no_truncation_or_changed_byte_gives_another_configuration() {
 
 #[tokio::test(start_paused = true)]
 async fn a_file_does_not_outlive_a_partial_change() {
-    let (directory, settings) = (tempfile::tempdir().unwrap(), Settings::default());
+    let directory = tempfile::tempdir().unwrap();
+    let settings = Settings::default();
     let credentials = CredentialSources::open(&settings, directory.path()).await.unwrap();
     let origin = OriginSource { settings: [].into(), control_plane: settings.control_plane, credentials };
     let path = CacheFile::new(directory.path()).path();

@@ -105,10 +105,13 @@ pub(crate) struct CacheWriter {
 
 impl CacheWriter {
     pub(super) fn new(file: CacheFile, origin: OriginSource, bootstrap: Bootstrap) -> (Self, CacheUpdates) {
-        let ((sender, desired), attempted) = (watch::channel(Desired::default()), watch::Sender::new(0));
+        let (sender, desired) = watch::channel(Desired::default());
+        let attempted = watch::Sender::new(0);
         let updates =
             CacheUpdates { desired: sender, attempted: attempted.subscribe(), logged: RepeatFilter::default() };
-        let (file, next_write, logged) = (Arc::new(file), Instant::now(), RepeatFilter::default());
+        let file = Arc::new(file);
+        let next_write = Instant::now();
+        let logged = RepeatFilter::default();
         (
             Self { file, origin, bootstrap, desired, attempted, written: 0, written_origin: None, next_write, logged },
             updates,
@@ -158,7 +161,8 @@ impl CacheWriter {
 
     async fn write(&mut self, desired: &Desired) -> Result<()> {
         let manifest = CacheManifest { origin: self.origin.read().await?, bootstrap: self.bootstrap.clone() };
-        let (file, sections) = (Arc::clone(&self.file), desired.sections.clone());
+        let file = Arc::clone(&self.file);
+        let sections = desired.sections.clone();
         let encoded = serde_json::to_vec(&manifest)?;
         let len = spawn_blocking(move || file.write(&sections, encoded)).await??;
         let pause = Duration::from_secs_f64(len as f64 / DEFERRED_BYTES_PER_SECOND).min(DEFERRED_PAUSE_MAX);

@@ -59,7 +59,8 @@ impl CaRotation {
         loop {
             let version = *announced.borrow_and_update();
             let follow = async {
-                let (mut attempt, mut logged) = (0_usize, RepeatFilter::default());
+                let mut attempt = 0_usize;
+                let mut logged = RepeatFilter::default();
                 while version > 0
                     && let Err(error) = self.follow(version, attempt).await
                 {

@@ -48,7 +48,8 @@ impl ConnectionMonitor {
 
     async fn explain_outages(&self, mut closed: watch::Receiver<StreamClosed>) {
         while closed.changed().await.is_ok() {
-            let (mut logged, mut stable_polls) = (RepeatFilter::default(), 0);
+            let mut logged = RepeatFilter::default();
+            let mut stable_polls = 0;
             let mut diagnosed: Option<(StreamClosed, Instant)> = None;
             while stable_polls < STABLE_POLLS {
                 sleep(POLL_INTERVAL).await;
@@ -102,7 +103,8 @@ impl ConnectionMonitor {
     /// A stream keeps its first token. Without a report, the control plane would warn about the expiry of that one.
     async fn report_tokens(&self) {
         let read = || self.client.credentials.token();
-        let (mut known, mut pending) = (read().await.ok(), None);
+        let mut known = read().await.ok();
+        let mut pending = None;
         loop {
             sleep(RELOAD_INTERVAL).await;
             let token = read().await.ok();

@@ -45,7 +45,8 @@ impl XdsServer {
         let encoded: String = read(secret, "/validationContext/trustedCa/inlineBytes")?.unwrap_or_default();
         let named = address.as_ref().map(|it| (it.address.as_str(), it.port_value));
         // A bootstrap names only the host that it was requested from, and one port for all replicas.
-        let (current, initial) = (addresses(control_plane)?, control_plane.url.parse::<AddressList>()?);
+        let current = addresses(control_plane)?;
+        let initial = control_plane.url.parse::<AddressList>()?;
         let is_list = current.hosts().len() > 1 || control_plane.learned_url.is_some();
         let is_own = |named: &(&str, u16)| {
             current.hosts().chain(initial.hosts()).any(|(host, port)| host == named.0 && (is_list || port == named.1))

@@ -39,7 +39,8 @@ pub(crate) fn hide_join_token(token: &str) {
 /// error that the parser explains.
 fn without_token(arguments: impl Iterator<Item = OsString>) -> Option<(Vec<OsString>, OsString)> {
     let mut arguments = arguments.peekable();
-    let (mut others, mut tokens) = (Vec::new(), Vec::new());
+    let mut others = Vec::new();
+    let mut tokens = Vec::new();
     while let Some(argument) = arguments.next() {
         if argument == "--" {
             others.push(argument);

@@ -22,10 +22,12 @@ impl CredentialSources {
     /// # Errors
     /// When the token is unusable.
     pub(crate) async fn open(settings: &Settings, work_dir: &Path) -> Result<Self> {
-        let (runtime, name) = (&settings.dataplane_runtime, &settings.dataplane.name);
+        let runtime = &settings.dataplane_runtime;
+        let name = &settings.dataplane.name;
         let token_file =
             token::prepare(&runtime.dataplane_token, &runtime.dataplane_token_path, work_dir, name).await?;
-        let (inline_ca, path) = (settings.control_plane.ca_cert.clone(), &settings.control_plane.ca_cert_file);
+        let inline_ca = settings.control_plane.ca_cert.clone();
+        let path = &settings.control_plane.ca_cert_file;
         let ca_file = (inline_ca.is_empty() && !path.is_empty()).then(|| CredentialFile::authorities(path.into()));
         Ok(Self { token_file, ca_file, inline_ca })
     }

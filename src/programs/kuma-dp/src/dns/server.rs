@@ -93,7 +93,8 @@ impl DnsServer {
         let limits =
             GateLimits { connections, anonymous: connections, authentication_timeout: None, ..GateLimits::default() };
         let gate = Gate::new("dns", limits);
-        let (mut udp, mut tcp) = (Vec::new(), Vec::new());
+        let mut udp = Vec::new();
+        let mut tcp = Vec::new();
         for address in addresses {
             let advice = || format!("could not listen on {address} for DNS (--dns-proxy-port); is the port taken?");
             let listener = open(*address, Type::STREAM).and_then(|socket| TcpListener::from_std(socket.into()));
@@ -191,7 +192,9 @@ async fn serve_udp(socket: Arc<UdpSocket>, resolver: Resolver) -> Result<()> {
         };
         // Names of the mesh are answered however many queries wait for others.
         let waiting = resolver.forwarded.add(query.queries.first().cloned());
-        let (bytes, socket, resolver) = (buffer[..len].to_vec(), Arc::clone(&socket), resolver.clone());
+        let bytes = buffer[..len].to_vec();
+        let socket = Arc::clone(&socket);
+        let resolver = resolver.clone();
         tokio::spawn(async move {
             let forward = async {
                 let chosen = peer_of(client).filter(|server| server.port() == DNS_PORT);

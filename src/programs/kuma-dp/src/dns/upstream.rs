@@ -105,8 +105,10 @@ impl Upstreams {
 
 /// Goes on to the next server after a failure or a delay, and still accepts a late answer.
 async fn ask_in_turn(conf: &ResolvConf, query: &[u8], transport: Transport) -> Result<Vec<u8>> {
-    let (mut unasked, mut asked) = (conf.servers.iter().enumerate(), FuturesUnordered::new());
-    let (mut silent, mut failure) = (BTreeSet::new(), Err(anyhow!("there is no name server")));
+    let mut unasked = conf.servers.iter().enumerate();
+    let mut asked = FuturesUnordered::new();
+    let mut silent = BTreeSet::new();
+    let mut failure = Err(anyhow!("there is no name server"));
     // An earlier server may know a private name that a later one denies, so it gets nearly all of the client's timeout.
     let deadline = Instant::now() + conf.timeout.saturating_sub(NEXT_SERVER_DELAY);
     let mut denial = None;

@@ -111,7 +111,8 @@ fn parse(text: &str) -> Result<Version> {
     let [_, version, _, _, _] = parts.as_slice() else {
         bail!("could not parse the output of `envoy --version`: {build}");
     };
-    let (version, build) = ((*version).to_owned(), build.to_owned());
+    let version = (*version).to_owned();
+    let build = build.to_owned();
     let kuma_dp_compatible = is_compatible(&version);
     Ok(Version { version, build, kuma_dp_compatible })
 }

@@ -24,8 +24,10 @@ const RETRY_WARNINGS: [&str; 4] = [
 
 /// Copies lines until `log` ends. Errors of `out` are ignored, because Envoy would wait if its log were not read.
 pub(super) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrite + Unpin) {
-    let (mut log, mut is_line_start) = (BufReader::new(log), true);
-    let (mut lines, mut repeats) = (Vec::new(), RepeatFilter::default());
+    let mut log = BufReader::new(log);
+    let mut is_line_start = true;
+    let mut lines = Vec::new();
+    let mut repeats = RepeatFilter::default();
     loop {
         let mut line = Vec::new();
         let has_ended = !matches!((&mut log).take(LINE_LEN_MAX).read_until(b'\n', &mut line).await, Ok(1..));

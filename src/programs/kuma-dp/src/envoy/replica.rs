@@ -59,7 +59,8 @@ impl LocalReplica {
         log_level: &str,
     ) -> Result<Self> {
         let program = find_program()?;
-        let (control_plane, directory) = (&settings.control_plane, work_dir.join(DIRECTORY));
+        let control_plane = &settings.control_plane;
+        let directory = work_dir.join(DIRECTORY);
         let unwritable = || format!("--work-dir: could not write to {}", directory.display());
         private_files::create_dir(&directory).with_context(unwritable)?;
         let mut ca_file = PathBuf::from(&control_plane.ca_cert_file);

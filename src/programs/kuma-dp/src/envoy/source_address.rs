@@ -58,7 +58,8 @@ fn is_routed(own: &IpAddr) -> bool {
 }
 
 fn connect(caller: IpAddr, own: IpAddr) -> std::io::Result<()> {
-    let (application, source) = (TcpListener::bind((own, 0))?, SocketAddr::new(caller, 0));
+    let application = TcpListener::bind((own, 0))?;
+    let source = SocketAddr::new(caller, 0);
     let socket = Socket::new(Domain::for_address(source), Type::STREAM, None)?;
     match caller {
         IpAddr::V4(_) => socket.set_ip_transparent_v4(true)?,

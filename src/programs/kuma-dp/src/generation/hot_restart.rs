@@ -85,14 +85,16 @@ impl HotRestartMessage {
     }
 
     pub(crate) fn send(&self, from: &UnixDatagram, to: &Path, socket: Option<&OwnedFd>) -> io::Result<()> {
-        let (len, body) = ((self.encoded_len() as u64).to_be_bytes(), self.encode_to_vec());
+        let len = (self.encoded_len() as u64).to_be_bytes();
+        let body = self.encode_to_vec();
         let attached = socket.map(AsFd::as_fd);
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut control = SendAncillaryBuffer::new(&mut space);
         if attached.is_some() {
             control.push(SendAncillaryMessage::ScmRights(attached.as_slice()));
         }
-        let (to, parts) = (SocketAddrUnix::new(to)?, [IoSlice::new(&len), IoSlice::new(&body)]);
+        let to = SocketAddrUnix::new(to)?;
+        let parts = [IoSlice::new(&len), IoSlice::new(&body)];
         rustix::io::retry_on_intr(|| rustix::net::sendmsg_addr(from, &to, &parts, &mut control, SendFlags::empty()))?;
         Ok(())
     }
@@ -100,8 +102,10 @@ impl HotRestartMessage {
 
 /// Reads the reply to a [`SocketRequest`].
 pub(crate) fn receive_socket(from: &UnixDatagram) -> io::Result<Option<OwnedFd>> {
-    let (mut datagram, mut space) = ([0; DATAGRAM_LEN_MAX], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
-    let (mut parts, mut control) = ([IoSliceMut::new(&mut datagram)], RecvAncillaryBuffer::new(&mut space));
+    let mut datagram = [0; DATAGRAM_LEN_MAX];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut parts = [IoSliceMut::new(&mut datagram)];
+    let mut control = RecvAncillaryBuffer::new(&mut space);
     rustix::io::retry_on_intr(|| rustix::net::recvmsg(from, &mut parts, &mut control, RecvFlags::CMSG_CLOEXEC))?;
     Ok(control.drain().find_map(|message| match message {
         RecvAncillaryMessage::ScmRights(mut sockets) => sockets.next(),

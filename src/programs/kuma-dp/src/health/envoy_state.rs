@@ -34,15 +34,18 @@ pub(super) struct EnvoyState {
 
 impl EnvoyState {
     pub(super) fn new(address: &AdminAddress) -> Result<Self> {
-        let (admin, request) = (AdminClient::new(address, BUSY_MAX)?, Arc::new(Semaphore::new(1)));
+        let admin = AdminClient::new(address, BUSY_MAX)?;
+        let request = Arc::new(Semaphore::new(1));
         Ok(Self { admin, process_id: OnceLock::new(), request, last: watch::Sender::default() })
     }
 
     /// Envoy's answer; `None` if it is dead or hung.
     pub(super) async fn ask(&self) -> Option<ReadyAnswer> {
-        let (mut answers, before) = (self.last.subscribe(), self.main_thread());
+        let mut answers = self.last.subscribe();
+        let before = self.main_thread();
         if let Ok(permit) = Arc::clone(&self.request).try_acquire_owned() {
-            let (admin, last) = (self.admin.clone(), self.last.clone());
+            let admin = self.admin.clone();
+            let last = self.last.clone();
             tokio::spawn(async move {
                 let answer = read(&admin).await.inspect_err(|error| tracing::debug!(%error, "Envoy does not answer"));
                 drop(permit);

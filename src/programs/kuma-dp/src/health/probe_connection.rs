@@ -85,7 +85,8 @@ mod tests {
     #[tokio::test]
     async fn a_flood_of_probes_keeps_few_ports() {
         let workload = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (dialer, address) = (Dialer::new(std::net::Ipv4Addr::LOCALHOST.into()), workload.local_addr().unwrap());
+        let dialer = Dialer::new(std::net::Ipv4Addr::LOCALHOST.into());
+        let address = workload.local_addr().unwrap();
         for probe in 0..KEPT_PORTS_MAX + 2 {
             let mut connection = dialer.connect(address.port()).await.unwrap();
             let (mut accepted, _) = workload.accept().await.unwrap();

@@ -79,7 +79,8 @@ async fn answer(State(proxy): State<Arc<ProbeProxy>>, request: Request) -> Respo
         return (StatusCode::FORBIDDEN, "the Pod has no such probe\n").into_response();
     };
     let seconds = probe_header(&asked.headers, "timeout").and_then(|text| text.parse().ok());
-    let (limit, dialer) = (seconds.map_or(TIMEOUT, Duration::from_secs), &proxy.dialer);
+    let limit = seconds.map_or(TIMEOUT, Duration::from_secs);
+    let dialer = &proxy.dialer;
     let probe = async {
         let path = asked.uri.path().trim_start_matches('/');
         let (first, rest) = path.split_once('/').unwrap_or((path, ""));

@@ -59,7 +59,8 @@ pub(super) fn check_cannot_replace(user: &User, file: &Path) -> Result<()> {
 /// plane even while a transparent proxy is down.
 pub(super) async fn act_as<T>(user: Option<&User>, task: impl Future<Output = Result<T>>) -> Result<T> {
     let Some(user) = user else { return task.await };
-    let (uid, gid) = (geteuid(), getegid());
+    let uid = geteuid();
+    let gid = getegid();
     let switched = setgroups(&[]).and_then(|()| setegid(user.gid)).and_then(|()| seteuid(user.uid));
     switched.with_context(|| needs_root(user))?;
     let result = task.await;

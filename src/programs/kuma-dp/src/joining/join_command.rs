@@ -66,7 +66,8 @@ pub(crate) async fn run(mut flags: JoinFlags, log_level: &str) -> Result<()> {
             waited => waited,
         }
     } else if flags.background {
-        let (mut child, log) = (agent::spawn(&state, log_level)?, state.log_file());
+        let mut child = agent::spawn(&state, log_level)?;
+        let log = state.log_file();
         report::line("Runs as", &format!("a background process that logs to {}", log.display()));
         let ready_or_exit = async {
             tokio::select! {
@@ -112,7 +113,8 @@ async fn set_up(
     }
     let previous = PreviousJoin::read(state).await?;
     let plan = preflight::plan(flags, token, previous.as_ref(), user.as_ref(), as_unit).await?;
-    let (proxy, is_running) = (&plan.proxy, previous.as_ref().is_some_and(|previous| previous.is_running));
+    let proxy = &plan.proxy;
+    let is_running = previous.as_ref().is_some_and(|previous| previous.is_running);
     let drop_in = user
         .as_ref()
         .filter(|_| as_unit)
@@ -302,7 +304,8 @@ async fn obtain_membership(
         );
         if stored.name != proxy.name {
             // On a clone, leaving would revoke the original.
-            let (name, mesh) = (&stored.name, stored.grant.mesh());
+            let name = &stored.name;
+            let mesh = stored.grant.mesh();
             eprintln!(
                 "Warning: the previous name stays valid. Unless this machine is a clone, run `kumactl revoke machine {name} --mesh {mesh} --token-only`."
             );

@@ -121,7 +121,8 @@ impl JoinedProxy {
 
     /// Refuses flags that contradict the token or each other.
     pub(super) fn check_flags(&self) -> Result<()> {
-        let (flags, is_workload) = (&self.flags, matches!(self.grant, JoinGrant::Workload { .. }));
+        let flags = &self.flags;
+        let is_workload = matches!(self.grant, JoinGrant::Workload { .. });
         for (flag, is_given, is_allowed, role) in [
             ("--service-port", !flags.service_port.is_empty(), is_workload, "a workload"),
             ("--dataplane-file", flags.dataplane_file.is_some(), is_workload, "a workload"),

@@ -94,8 +94,8 @@ pub(super) async fn when_ready(state: &StateDir, plan: &JoinPlan, timeout: Durat
     }
     for outbound in &proxy.flags.outbound {
         let location = outbound.location.as_ref().map(|location| format!("@{location}")).unwrap_or_default();
-        let (from, to) =
-            (local(outbound.local_port.get()), format!("{}{location}:{}", outbound.service, outbound.port));
+        let from = local(outbound.local_port.get());
+        let to = format!("{}{location}:{}", outbound.service, outbound.port);
         line("Outbound", &format!("{from} leads to {to}"));
         if !envoy.listeners.contains(&from) {
             limits.push(format!("{from} is closed until the service {to} exists"));
@@ -150,7 +150,8 @@ async fn describe_application(proxy: &JoinedProxy, dataplane: &LocalDataplane, c
             }
         }
     }
-    let (workload, port) = (proxy.workload(), dataplane.spec.inbounds().first().map_or(0, |inbound| inbound.port));
+    let workload = proxy.workload();
+    let port = dataplane.spec.inbounds().first().map_or(0, |inbound| inbound.port);
     let by_name = format!("{workload}.svc.mesh.local:{port}");
     line("Callers use", &format!("--outbound 20001={workload}:{port}, or {by_name} with --transparent-proxy"));
     if proxy.flags.transparent_proxy {
@@ -209,7 +210,8 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy, dataplane: &LocalDatapla
     let client = crate::http::local_client_builder().timeout(REQUEST_TIMEOUT).build()?;
     let answer = client.get(format!("http://{readiness}/ready")).send().await.ok();
     let answer = answer.context("kuma-dp has not started, or is waiting for the control plane")?;
-    let (status, body) = (answer.status(), answer.text().await?);
+    let status = answer.status();
+    let body = answer.text().await?;
     let outage = body.lines().nth(1).map(printable);
     ensure!(status.is_success() && outage.is_none(), outage.unwrap_or(printable(&body)));
 
@@ -218,7 +220,8 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy, dataplane: &LocalDatapla
     let is_connected = statistic(&admin, "control_plane.connected_state").await? == 1;
     ensure!(is_connected, "Envoy is not connected to the control plane");
     if proxy.redirects_mesh_only() {
-        let (announced, installed) = (state.virtual_ranges().read()?, RulesStatus::read(&state.rules_status_file()));
+        let announced = state.virtual_ranges().read()?;
+        let installed = RulesStatus::read(&state.rules_status_file());
         ensure!(
             !announced.is_empty(),
             "the control plane has not sent its virtual IP ranges; upgrade it if it is older"
@@ -258,7 +261,8 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy, dataplane: &LocalDatapla
     if closed.is_empty() && !dataplane.spec.inbounds().is_empty() {
         let answer = client.get(format!("http://{readiness}/in-service")).send().await?;
         let is_lasting = answer.headers().contains_key(LASTING_CAUSE_HEADER);
-        let (status, why) = (answer.status(), printable(&answer.text().await?));
+        let status = answer.status();
+        let why = printable(&answer.text().await?);
         ensure!(status != StatusCode::SERVICE_UNAVAILABLE || is_lasting, why);
         limits
             .extend((!status.is_success()).then(|| if is_lasting { format!("it gets no calls: {why}") } else { why }));

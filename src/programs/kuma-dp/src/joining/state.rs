@@ -215,7 +215,8 @@ impl StateDir {
     pub(super) fn user(&self) -> Result<Option<User>> {
         match self.path.join(CREDENTIALS).metadata() {
             Ok(metadata) if metadata.uid() != geteuid().as_raw() => {
-                let (uid, path) = (metadata.uid(), self.path.display());
+                let uid = metadata.uid();
+                let path = self.path.display();
                 let missing = || format!("the user of the proxy is gone: create one with UID {uid}, or delete {path}");
                 Ok(Some(User::from_uid(uid.into())?.with_context(missing)?))
             }

@@ -117,7 +117,8 @@ impl SystemdUnit {
         // Fails unless the unit has failed.
         systemctl(&["reset-failed", &self.name]).ok();
         let link = Path::new(DIRECTORY).join("multi-user.target.wants").join(&self.name);
-        let (link, copy) = (link.is_symlink().then_some(link), is_our_unit(&self.copy).then(|| self.copy.clone()));
+        let link = link.is_symlink().then_some(link);
+        let copy = is_our_unit(&self.copy).then(|| self.copy.clone());
         for path in [link, copy, Some(self.drop_ins.join(DROP_IN))].into_iter().flatten() {
             std::fs::remove_file(&path).with_context(|| format!("could not delete {}", path.display()))?;
         }
@@ -141,7 +142,8 @@ pub(super) fn drop_in(
     dataplane: &LocalDataplane,
     user: &User,
 ) -> Result<String> {
-    let (program, directory) = (quoted(own_path()?)?, quoted(state.path())?);
+    let program = quoted(own_path()?)?;
+    let directory = quoted(state.path())?;
     let mut optional = String::new();
     let mut dependencies = String::new();
     if proxy.flags.transparent_proxy {
@@ -164,7 +166,8 @@ pub(super) fn drop_in(
     if proxy.flags.preserve_source_address {
         optional.push_str("CapabilityBoundingSet=CAP_NET_RAW\nAmbientCapabilities=CAP_NET_RAW\n");
     }
-    let (name, user) = (&proxy.name, &user.name);
+    let name = &proxy.name;
+    let user = &user.name;
     Ok(format!(
         "# Written by `kuma-dp join`. Make changes with `systemctl edit`.
 [Unit]
@@ -205,7 +208,8 @@ impl WatcherUnit {
 
     /// Writes the unit. That of the proxy starts it, also at boot: after the firewalls, and before the servers.
     pub(super) fn install(state: &StateDir) -> Result<()> {
-        let (program, directory) = (quoted(own_path()?)?, quoted(state.path())?);
+        let program = quoted(own_path()?)?;
+        let directory = quoted(state.path())?;
         let text = format!(
             "# Written by `kuma-dp join`. Make changes with `systemctl edit`.
 [Unit]

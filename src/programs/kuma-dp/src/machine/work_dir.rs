@@ -126,7 +126,8 @@ impl WorkDir {
 fn check(path: &Path, user: u32, group: u32) -> Result<(), WorkDirError> {
     for directory in path.ancestors() {
         let metadata = directory.metadata().map_err(|error| WorkDirError::Io(directory.to_owned(), error))?;
-        let (owner, mode) = (metadata.uid(), metadata.mode());
+        let owner = metadata.uid();
+        let mode = metadata.mode();
         if owner != user && owner != 0 {
             return Err(WorkDirError::Foreign { path: directory.to_owned(), owner, user });
         }
@@ -176,7 +177,8 @@ mod tests {
     fn a_directory_of_somebody_else_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().canonicalize().unwrap();
-        let (owner, group) = (geteuid().as_raw(), getegid().as_raw());
+        let owner = geteuid().as_raw();
+        let group = getegid().as_raw();
         assert!(check(&path, owner, group).is_ok());
         if owner == 0 {
             std::os::unix::fs::chown(&path, Some(65534), None).unwrap();
@@ -188,7 +190,8 @@ mod tests {
     #[test]
     fn a_link_that_changes_later_leads_nowhere_else() {
         let dir = tempfile::tempdir().unwrap();
-        let (link, target) = (dir.path().join("link"), dir.path().join("target"));
+        let link = dir.path().join("link");
+        let target = dir.path().join("target");
         std::fs::create_dir(&target).unwrap();
         std::os::unix::fs::symlink(&target, &link).unwrap();
         assert_eq!(WorkDir::open(link.to_str().unwrap()).unwrap().path(), target.canonicalize().unwrap());

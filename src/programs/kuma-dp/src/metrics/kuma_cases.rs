@@ -21,7 +21,8 @@ fn compare(got: &str, expected: &str) -> Result<(), String> {
         lines.sort();
         lines
     };
-    let (got, expected) = (lines(got), lines(expected));
+    let got = lines(got);
+    let expected = lines(expected);
     if got == expected { Ok(()) } else { Err(format!("got\n{got:#?}\nexpected\n{expected:#?}")) }
 }
 

@@ -70,7 +70,9 @@ fn sample(line: &str, kinds: &HashMap<&str, &str>) -> Option<String> {
 
 /// Where name and labels of a sample end.
 fn series_end(line: &str) -> Option<usize> {
-    let (mut quoted, mut escaped, mut inside) = (false, false, false);
+    let mut quoted = false;
+    let mut escaped = false;
+    let mut inside = false;
     for (at, c) in line.char_indices() {
         match c {
             _ if escaped => escaped = false,

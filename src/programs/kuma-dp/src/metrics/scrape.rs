@@ -59,7 +59,8 @@ impl Scraper {
             builder = builder.local_address(transparent_proxy::proxy_source(is_ipv6(address)));
         }
         let applications = builder.build().context("could not make an HTTP client for metrics")?;
-        let (address, version) = (address.to_owned(), version.to_owned());
+        let address = address.to_owned();
+        let version = version.to_owned();
         Ok(Self { envoy, applications, address, config, version, own: None })
     }
 

@@ -174,10 +174,12 @@ async fn envoy_and_workloads_are_told_together() {
     let scraper = Scraper::new(Some(client), "127.0.0.1", false, config, "3.0.0").unwrap();
     let scraper = Arc::new(scraper.with_own(own));
 
-    let (socket, stop) = (dir.path().join("hijacker.sock"), CancellationToken::new());
+    let socket = dir.path().join("hijacker.sock");
+    let stop = CancellationToken::new();
     std::fs::write(&socket, "left behind").unwrap();
     let serving = tokio::spawn({
-        let (socket, stop) = (socket.clone(), stop.clone());
+        let socket = socket.clone();
+        let stop = stop.clone();
         async move { hijacker::serve(scraper, &socket, stop).await }
     });
     let http = crate::http::client_builder().unix_socket(socket.as_path()).build().unwrap();

@@ -53,7 +53,8 @@ pub(crate) async fn run(plan: SharedPlan, scraper: Arc<Scraper>, stop: Cancellat
         direct.retain(|target, stop| keep_if(exports.contains(target), stop));
         for (socket, interval) in exports {
             direct.entry((socket.clone(), interval)).or_insert_with(|| {
-                let (own, scraper) = (stop.child_token(), Arc::clone(&scraper));
+                let own = stop.child_token();
+                let scraper = Arc::clone(&scraper);
                 let ended = own.clone();
                 tasks.spawn(background::named("otel-export", async move {
                     export(&scraper, &Channel::to_socket(&socket), interval, ended).await
@@ -125,7 +126,8 @@ async fn serve(backend: &Backend, channel: &Arc<Channel>, stop: &CancellationTok
 
 async fn serve_connection(stream: UnixStream, backend: Arc<Backend>, channel: Arc<Channel>, stop: CancellationToken) {
     let service = service_fn(move |request| {
-        let (backend, channel) = (Arc::clone(&backend), Arc::clone(&channel));
+        let backend = Arc::clone(&backend);
+        let channel = Arc::clone(&channel);
         async move { Ok::<_, Infallible>(answer(request, &backend, &channel).await) }
     });
     let connection = http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service);

@@ -70,7 +70,9 @@ impl AdsRelay {
             self.status.report_closed(Code::Unavailable, &why);
             self.replay(&why).await?;
         }
-        let (mut backoff, mut pause, mut wait) = (RECONNECT_BACKOFF, Duration::ZERO, CONNECTION_WAIT);
+        let mut backoff = RECONNECT_BACKOFF;
+        let mut pause = Duration::ZERO;
+        let mut wait = CONNECTION_WAIT;
         loop {
             let phase = Generation::current().phase();
             let Attempt { status, was_served } = self.attempt(pause, wait).await?;
@@ -219,7 +221,8 @@ impl AdsRelay {
         let notice = format!("running from the cached configuration{until}");
         tracing::warn!("{notice}: {}", model::printable(why));
         self.readiness.set_cached(Some(notice));
-        let (mut call, mut replay) = (self.calls.next().await?, fallback.replay.clone());
+        let mut call = self.calls.next().await?;
+        let mut replay = fallback.replay.clone();
         let mut is_complete = false;
         while let Ok(Some(Ok(request))) =
             timeout(if is_complete { REPLAY_IDLE } else { REPLAY_TIMEOUT }, call.requests.next()).await

@@ -35,10 +35,12 @@ fn encode_gate() -> Bytes {
     };
     let text = |tag, text: &str| message(tag, &[text.into()]);
     let grpc_service = message(4, &[message(1, &[text(1, RELAY_CLUSTER)])]);
-    let (api, no_timeout) = (message(2, &[number(1, API_TYPE_GRPC), grpc_service]), message(4, &[]));
+    let api = message(2, &[number(1, API_TYPE_GRPC), grpc_service]);
+    let no_timeout = message(4, &[]);
     let discovery = message(5, &[message(1, &[api, no_timeout]), text(4, FILTER_TYPE)]);
     let chain = message(3, &[message(3, &[text(1, GATE), discovery])]);
-    let (address, unbound) = (message(2, &[message(1, &[text(2, "0.0.0.1"), number(3, 1)])]), message(26, &[]));
+    let address = message(2, &[message(1, &[text(2, "0.0.0.1"), number(3, 1)])]);
+    let unbound = message(26, &[]);
     let listener = message(2, &[text(1, GATE), address, chain, unbound]);
     [text(1, "1"), message(2, &[text(1, LISTENERS), listener]), text(3, GATE)].concat().into()
 }
@@ -68,7 +70,9 @@ impl ListenerEdits {
     /// The response that lets a new Envoy accept connections, once it has answered its whole configuration.
     pub(super) fn remove_gate(&mut self, phase: Phase) -> Option<Bytes> {
         (phase == Phase::Starting && !self.has_rejected && std::mem::take(&mut self.has_gate)).then(|| {
-            let (type_url, nonce, removed) = (LISTENERS.into(), GATE.into(), vec![GATE.into()]);
+            let type_url = LISTENERS.into();
+            let nonce = GATE.into();
+            let removed = vec![GATE.into()];
             DiscoveryResponse { type_url, nonce, removed, ..DiscoveryResponse::default() }.encode_to_vec().into()
         })
     }

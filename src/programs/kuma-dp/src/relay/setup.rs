@@ -91,7 +91,8 @@ impl XdsSource {
         addresses: AddressTableReader,
         logs: LogFiles,
     ) {
-        let (ConfigCache { fallback, writer, updates: mut cache }, stop) = (self.cache, components.stop_token());
+        let ConfigCache { fallback, writer, updates: mut cache } = self.cache;
+        let stop = components.stop_token();
         components.add_serving("cache-writer", |stop| writer.run(stop));
         readiness.set_cached(None);
         match self.server {
@@ -110,7 +111,8 @@ impl XdsSource {
                     components.add_serving("used-services", |stop| loader.save_used(work_dir, stop));
                 }
                 let current = self.connection.subscribe();
-                let (dialer, recorder) = (*dialer, ConfigRecorder::default());
+                let dialer = *dialer;
+                let recorder = ConfigRecorder::default();
                 let relay = AdsRelay {
                     calls,
                     dialer,

@@ -88,7 +88,8 @@ impl RelaySocket {
         }
         let path = choose_path(work_dir);
         let reentry_path = TempPath::try_from_path(choose_path(work_dir))?;
-        let (listener, password) = (private_files::listen(&path)?, uuid::Uuid::new_v4().to_string());
+        let listener = private_files::listen(&path)?;
+        let password = uuid::Uuid::new_v4().to_string();
         Ok(Self { listener, path: TempPath::try_from_path(path)?, password, reentry_path })
     }
 

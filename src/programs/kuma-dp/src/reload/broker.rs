@@ -23,7 +23,8 @@ pub(super) struct Broker {
 impl Broker {
     /// Answers at `path` until the process exits. Our Envoy listens at `envoy`, and expects its successor at `child`.
     pub(super) fn start(path: PathBuf, envoy: PathBuf, child: &Path) -> io::Result<Arc<Self>> {
-        let (requests, replies) = (UnixDatagram::bind(&path)?, UnixDatagram::bind(child)?);
+        let requests = UnixDatagram::bind(&path)?;
+        let replies = UnixDatagram::bind(child)?;
         let broker = Arc::new(Self { path, requests, replies, envoy });
         let serving = Arc::clone(&broker);
         std::thread::Builder::new().name("socket-broker".to_owned()).spawn(move || {

@@ -72,7 +72,8 @@ fn may_reload(user: u32, owner: u32) -> bool {
 /// Asks the supervisor with this process id, and waits for the end of the reload.
 pub(super) async fn request(process: i32, request: &ReloadRequest) -> Result<Outcome> {
     let sockets = std::fs::read("/proc/net/unix").context("could not read /proc/net/unix")?;
-    let (sockets, prefix) = (String::from_utf8_lossy(&sockets), format!("{PREFIX}/{process}/"));
+    let sockets = String::from_utf8_lossy(&sockets);
+    let prefix = format!("{PREFIX}/{process}/");
     for name in sockets.lines().filter_map(|line| Some(line.rsplit_once(" @")?.1)).filter(|it| it.starts_with(&prefix))
     {
         let Ok(mut stream) = UnixStream::connect(format!("\0{name}")).await else { continue };

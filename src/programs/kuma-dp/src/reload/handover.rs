@@ -68,7 +68,8 @@ impl Handover {
         let version = binary::version(envoy).await?;
         ensure!(!version.is_outdated(), "Envoy {} is too old", version.version);
         let inheritance = &Generation::current().inheritance;
-        let (memory, directory) = (SharedMemory::create()?, generation::directory(work_dir, inheritance.number));
+        let memory = SharedMemory::create()?;
+        let directory = generation::directory(work_dir, inheritance.number);
         // A crash leaves it behind.
         std::fs::remove_dir_all(&directory).ok();
         private_files::create_dir(&directory).with_context(|| format!("could not create {}", directory.display()))?;
@@ -202,7 +203,8 @@ impl Handover {
             return Ok(());
         }
         self.broker.drain_envoy().context("could not make Envoy drain")?;
-        let (open, time) = (connections::count(admin).await, go_duration::format(limit));
+        let open = connections::count(admin).await;
+        let time = go_duration::format(limit);
         let description = match open {
             Some(0) => "The previous process has no open connections, and exits.".to_owned(),
             _ => format!(
@@ -226,8 +228,10 @@ impl Handover {
 
 /// Keeps the supervisor informed about the stream to the control plane.
 async fn report_stream(stream: &StreamStatus) {
-    let (generation, mut refused_since) = (Generation::current(), None);
-    let (mut is_open, mut closed) = (stream.is_open.subscribe(), stream.closed.subscribe());
+    let generation = Generation::current();
+    let mut refused_since = None;
+    let mut is_open = stream.is_open.subscribe();
+    let mut closed = stream.closed.subscribe();
     loop {
         generation.report(GenerationReport::Connected(*is_open.borrow_and_update()));
         tokio::select! {

@@ -42,7 +42,8 @@ pub(crate) async fn supervise(
 ) -> Result<()> {
     // A successor ignores them, so a signal to all processes counts once.
     let listen = |kind| signal(kind).context("could not listen to signals");
-    let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
+    let mut terminate = listen(SignalKind::terminate())?;
+    let mut interrupt = listen(SignalKind::interrupt())?;
     let mut drain = listen(SignalKind::user_defined2())?;
     if flags.successor {
         return successor::run(flags, proxy).await;
@@ -53,13 +54,14 @@ pub(crate) async fn supervise(
     let [agent_id, standby_key] = [(); 2].map(|()| uuid::Uuid::new_v4().to_string());
     let token = flags.dataplane_token.clone();
     let mut reports = Generation::install(Inheritance { agent_id, standby_key, token, ..Inheritance::default() });
-    let ((event_sender, mut events), (request_sender, mut requests)) = (mpsc::unbounded_channel(), mpsc::channel(1));
+    let (event_sender, mut events) = mpsc::unbounded_channel();
+    let (request_sender, mut requests) = mpsc::channel(1);
     if !machine::is_pod() {
         tokio::spawn(background::named("reload-requests", control::serve(request_sender)));
     }
     let (order_sender, mut orders) = mpsc::unbounded_channel();
-    let (mut supervisor, mut first) =
-        (Supervisor::new(arguments, order_sender, event_sender), Box::pin(proxy(flags).fuse()));
+    let mut supervisor = Supervisor::new(arguments, order_sender, event_sender);
+    let mut first = Box::pin(proxy(flags).fuse());
     let ended = loop {
         let deadline = supervisor.deadline();
         tokio::select! {

@@ -29,7 +29,8 @@ pub(super) fn spawn(
     inheritance: Inheritance,
     events: mpsc::UnboundedSender<(u32, Event)>,
 ) -> Result<mpsc::UnboundedSender<Order>> {
-    let (program, (ours, theirs)) = (own_path()?, StdUnixStream::pair()?);
+    let program = own_path()?;
+    let (ours, theirs) = StdUnixStream::pair()?;
     let mut command = Command::new(program);
     command.args(arguments).arg("--successor").stdin(OwnedFd::from(theirs)).kill_on_drop(true);
     let mut child = command.spawn().with_context(|| format!("could not start {}", program.display()))?;
@@ -38,7 +39,9 @@ pub(super) fn spawn(
     tokio::spawn(background::named("successor", async move {
         // If a write fails, the process has exited.
         write_line(&mut writer, &inheritance).await.ok();
-        let (mut lines, mut is_open, mut failure) = (BufReader::new(reader).lines(), true, None);
+        let mut lines = BufReader::new(reader).lines();
+        let mut is_open = true;
+        let mut failure = None;
         let status = loop {
             tokio::select! {
                 biased;

@@ -166,7 +166,8 @@ impl Supervisor {
     }
 
     fn handle_standby(&mut self, number: u32, report: GenerationReport) {
-        let (is_newest, is_connected) = (number == self.newest, self.is_connected);
+        let is_newest = number == self.newest;
+        let is_connected = self.is_connected;
         match (self.step(), report) {
             (Some(Step::Switching { draining, .. }), GenerationReport::Draining { description }) => {
                 *draining = Some(description);

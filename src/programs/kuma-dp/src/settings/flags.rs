@@ -227,7 +227,9 @@ impl RunFlags {
                 *field = value;
             }
         }
-        let (cp, dp, runtime) = (&mut settings.control_plane, &mut settings.dataplane, &mut settings.dataplane_runtime);
+        let cp = &mut settings.control_plane;
+        let dp = &mut settings.dataplane;
+        let runtime = &mut settings.dataplane_runtime;
         set(&mut cp.url, self.cp_address);
         set(&mut cp.ca_cert_file, self.ca_cert_file);
         set(&mut cp.tls_skip_verify, self.skip_verify);

@@ -39,7 +39,8 @@ pub(super) const FUNCTIONS: &[(&str, Function)] = &[
     ("toJson", |args| Ok(at(args, 0).to_string().into())),
     ("toYaml", |args| Ok(model::yaml::to_string(at(args, 0)).trim_end().into())),
     ("trimSuffix", |args| {
-        let (suffix, text) = (text(at(args, 0)), text(at(args, 1)));
+        let suffix = text(at(args, 0));
+        let text = text(at(args, 1));
         Ok(text.strip_suffix(&suffix).unwrap_or(&text).into())
     }),
     ("trunc", |args| {

@@ -358,7 +358,8 @@ fn helm_makes_the_same_of_the_chart() {
                 .map(|manifest| (key(&manifest), manifest))
                 .collect::<std::collections::BTreeMap<_, _>>()
         };
-        let (mut ours, theirs) = (by_name(ours), by_name(theirs));
+        let mut ours = by_name(ours);
+        let theirs = by_name(theirs);
         ours.remove("\"Namespace\" \"kuma-system\"");
         for (name, manifest) in &theirs {
             assert_eq!(ours.remove(name).as_ref(), Some(manifest), "{settings}: {name}");

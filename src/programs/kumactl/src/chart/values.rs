@@ -85,8 +85,10 @@ fn scalar(text: &str) -> Value {
 
 /// Splits at a character, but neither after a backslash nor inside of braces. Backslashes are kept.
 fn split(text: &str, at: char) -> Vec<&str> {
-    let (mut parts, mut start) = (Vec::new(), 0);
-    let (mut is_escaped, mut depth) = (false, 0_usize);
+    let mut parts = Vec::new();
+    let mut start = 0;
+    let mut is_escaped = false;
+    let mut depth = 0_usize;
     for (i, c) in text.char_indices() {
         match c {
             _ if is_escaped => is_escaped = false,

@@ -96,7 +96,8 @@ impl Tunnel {
             super::unanswered(&format!("no response from the control plane at {}: {why}", self.address), is_write)
         };
         let timeout = if timeout.is_zero() { Duration::MAX } else { timeout };
-        let (started, mut is_first) = (Instant::now(), true);
+        let started = Instant::now();
+        let mut is_first = true;
         loop {
             let attempt =
                 tokio::time::timeout(timeout.saturating_sub(started.elapsed()), self.attempt(forwarder, &request));

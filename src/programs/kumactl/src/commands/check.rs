@@ -74,7 +74,8 @@ pub(crate) async fn run(server: &ApiServer, client: &Client, flags: &CheckFlags)
 
 /// The report, and what is known to work.
 async fn ask(server: &ApiServer, client: &Client, flags: &CheckFlags) -> Result<(Report, Vec<String>)> {
-    let (index, user) = (client.index().await?.clone(), client.fetch("/who-am-i").await?);
+    let index = client.index().await?.clone();
+    let user = client.fetch("/who-am-i").await?;
     // The other checks work without this permission.
     let facts =
         Facts { server: server.clone(), index, user, config: client.fetch("/config").await.unwrap_or_default() };

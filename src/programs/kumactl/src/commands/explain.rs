@@ -29,7 +29,8 @@ pub(crate) async fn run(command: &ExplainCommand, client: &Client) -> Result<()>
             format_body(flags.output, &client.get_json(&path).await?, format_dataplane)?
         }
         ExplainCommand::Request { url, from, to, method, path, header, flags } => {
-            let (from, to) = (from.as_deref().unwrap_or(ANY_GATEWAY), &optional(url.as_ref().or(to.as_ref())));
+            let from = from.as_deref().unwrap_or(ANY_GATEWAY);
+            let to = &optional(url.as_ref().or(to.as_ref()));
             let query = [("to", to), ("method", method), ("path", path)]
                 .into_iter()
                 .chain(header.iter().map(|it| ("header", it)));

@@ -156,7 +156,8 @@ fn resource_name(document: &Value) -> &str {
 
 /// The kinds of a profile: meshes and their secrets first, gateways before their routes, global secrets last.
 fn chosen(profile: Profile, include_admin: bool, types: &[ServedResourceType]) -> Vec<Kind> {
-    let (mut kinds, mut unknown) = (Vec::new(), Vec::new());
+    let mut kinds = Vec::new();
+    let mut unknown = Vec::new();
     for ty in types.iter().filter(|ty| profile.takes(ty)) {
         match by_name(&ty.name) {
             // Insights describe what this control plane sees. Another one would refuse them.

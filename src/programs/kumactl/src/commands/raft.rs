@@ -24,8 +24,8 @@ use crate::output::table::{Fit, table};
 pub(crate) async fn run(command: &RaftCommand, client: &Client) -> Result<()> {
     match command {
         RaftCommand::Status { output } => {
-            let (raft, vitals): (_, ReplicaVitalsList) =
-                (client.fetch("/raft").await?, client.fetch("/raft/vitals").await?);
+            let raft = client.fetch("/raft").await?;
+            let vitals: ReplicaVitalsList = client.fetch("/raft/vitals").await?;
             print!("{}", replica_table(&raft, &vitals.items, *output));
         }
         RaftCommand::Settings => print!("{}", settings_table(&client.fetch::<RaftStatus>("/raft").await?.group)),
@@ -102,7 +102,8 @@ async fn add(client: &Client, address: &str, token_file: &Path, non_voting: bool
     let token = join_token(client).await?;
     let failed = || format!("could not write {}", token_file.display());
     private_files::write(token_file, token.as_bytes()).with_context(failed)?;
-    let (raft, settings) = (client.fetch::<RaftStatus>("/raft").await?, ServerSettings::fetch(client).await?);
+    let raft = client.fetch::<RaftStatus>("/raft").await?;
+    let settings = ServerSettings::fetch(client).await?;
     println!("{}", join_instructions(&raft.group, address, token_file, non_voting, &settings.zone().kds)?);
     Ok(())
 }
@@ -126,7 +127,8 @@ fn join_instructions(
     if joins.is_empty() {
         bail!("the control plane does not listen for other replicas (store.raft.listen)");
     }
-    let (mut notes, mut variables) = (String::new(), String::new());
+    let mut notes = String::new();
+    let mut variables = String::new();
     let non_empty = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
     let zone_token =
         non_empty(&kds.auth.token_path).or(non_empty(&kds.auth.token_inline).and(Some("zone.token".to_owned())));

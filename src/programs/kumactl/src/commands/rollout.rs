@@ -187,7 +187,9 @@ async fn read_spec(key: &Key, query: &str, client: &Client) -> Result<Option<Spe
 /// # Errors
 /// [`NotEverywhere`], unless it has completed.
 pub(super) async fn follow(key: &Key, timeout: Option<Duration>, format: Format, client: &Client) -> Result<()> {
-    let (started, mut answered, mut shown) = (Instant::now(), Instant::now(), String::new());
+    let started = Instant::now();
+    let mut answered = Instant::now();
+    let mut shown = String::new();
     loop {
         let is_late = timeout.is_some_and(|timeout| started.elapsed() >= timeout);
         match client.get_json(&path(key)).await {

@@ -181,7 +181,8 @@ impl Tables {
             return "No failed call was reported.\n".to_owned();
         }
         let rows = calls.iter().take(self.rows_max).map(|it| {
-            let (age, cause) = (output::ago(Some(it.time.min(now)), now), format!("{}: {}", it.label, it.detail));
+            let age = output::ago(Some(it.time.min(now)), now);
+            let cause = format!("{}: {}", it.label, it.detail);
             let time = it.time.to_zoned(jiff::tz::TimeZone::system()).strftime("%H:%M:%S");
             row![
                 time,
@@ -219,7 +220,8 @@ fn to_cells(traffic: &TrafficRates) -> Vec<String> {
     let [open, sent, received] = tcp
         .map(|it| [format!("{:.0}", it.open), format_bytes(it.client_bytes), format_bytes(it.server_bytes)])
         .unwrap_or_default();
-    let (client_errors, retries) = (rate(traffic.client_errors), rate(traffic.retries));
+    let client_errors = rate(traffic.client_errors);
+    let retries = rate(traffic.retries);
     vec![
         requests,
         connections,

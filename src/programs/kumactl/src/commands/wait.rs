@@ -96,7 +96,8 @@ enum Awaited<'a> {
 
 async fn for_all(writes: &[Awaited<'_>], timeout: Duration, client: &Client) -> Result<()> {
     let deadline = Instant::now() + timeout;
-    let (mut denies_calls, mut shown) = (false, BTreeSet::new());
+    let mut denies_calls = false;
+    let mut shown = BTreeSet::new();
     for write in writes {
         let (text, denies) = until_everywhere(*write, Excused::Nobody, deadline, timeout, client).await?;
         denies_calls |= denies;
@@ -125,7 +126,9 @@ async fn until_everywhere(
             query_string(&[("type", Some(key.kind.name)), ("mesh", Some(&key.mesh)), ("name", Some(&key.name))])
         }
     };
-    let (started, mut unapplied_since, mut denies_calls) = (Instant::now(), None, false);
+    let started = Instant::now();
+    let mut unapplied_since = None;
+    let mut denies_calls = false;
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
         // The first requests are short: an error can be the reason why proxies do not answer.
@@ -198,7 +201,8 @@ enum Verdict {
 }
 
 fn judge(report: &PropagationTotal) -> Verdict {
-    let (revision, Impact { online, offline, outages, unapplied, warnings, .. }) = (report.revision, &report.impact);
+    let revision = report.revision;
+    let Impact { online, offline, outages, unapplied, warnings, .. } = &report.impact;
     let offline_lines =
         || first_lines(offline.iter().map(|ProxyName { zone, mesh, name }| proxy_line(mesh, name, zone)));
     match judge_delivery(report) {
@@ -248,7 +252,8 @@ fn judge_delivery(
     let PropagationStatus { folded, concerned, pending, rejected, .. } = propagation;
     if !refused_by_zones.is_empty() {
         let lines = refused_by_zones.iter().map(|it| {
-            let (resource, reason) = (&it.refusal.resource, &it.refusal.reason);
+            let resource = &it.refusal.resource;
+            let reason = &it.refusal.reason;
             format!("\n  zone {}: {} {}: {reason}", it.zone, resource.kind, resource.name)
         });
         return Verdict::Refused(format!(

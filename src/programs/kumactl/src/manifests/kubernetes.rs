@@ -21,7 +21,8 @@ pub(super) fn to_rest(object: &Value) -> Result<Value> {
             .map(Option::unwrap_or_default)
             .with_context(|| format!("metadata.{name}"))
     };
-    let (mut own, annotations) = (map("labels")?, map("annotations")?);
+    let mut own = map("labels")?;
+    let annotations = map("annotations")?;
     let mesh = object["mesh"].as_str().or(own.get(labels::MESH).map(String::as_str)).unwrap_or("default").to_owned();
     if annotations.get(labels::MESH).is_some_and(|annotated| *annotated != mesh) {
         bail!("metadata.annotations: {} has no effect as an annotation: set it as a label", labels::MESH);
@@ -43,7 +44,8 @@ pub(super) fn to_rest(object: &Value) -> Result<Value> {
 }
 
 fn custom_resource(object: &Value) -> Result<(Kind, Value)> {
-    let (version, name) = (&object["apiVersion"], object["kind"].as_str().unwrap_or_default());
+    let version = &object["apiVersion"];
+    let name = object["kind"].as_str().unwrap_or_default();
     ensure!(*version == API_VERSION, "apiVersion: expected {API_VERSION}, got {version}");
     ensure!(name != crd::CONTAINER_PATCH, "kind: a {name} exists only on Kubernetes: use kubectl");
     let kind = registry::by_name(name).with_context(|| format!("kind: unknown kind {name:?}{}", kind_hint(name)))?;

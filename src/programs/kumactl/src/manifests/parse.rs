@@ -25,7 +25,8 @@ pub(crate) struct Manifest {
 
 /// Parses all documents, and prints all errors to standard error.
 pub(crate) fn parse_all(files: &[SourceFile], variables: &BTreeMap<String, String>) -> Result<Vec<Manifest>> {
-    let (mut manifests, mut failed) = (Vec::new(), false);
+    let mut manifests = Vec::new();
+    let mut failed = false;
     for LocatedDocument { place, document } in locate_documents(files, variables) {
         match document.and_then(parse) {
             Ok(manifest) => manifests.push(manifest),

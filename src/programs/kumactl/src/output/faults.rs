@@ -19,7 +19,9 @@ pub(crate) fn format_problems<'a>(problems: impl Iterator<Item = (&'a str, Check
     let mut groups = BTreeMap::<_, (String, BTreeSet<String>)>::new();
     for (code, item) in problems {
         let origins: Vec<_> = item.origins.iter().map(format_resource).collect();
-        let (code, zone, message) = (clean(code), in_zone(&item.zone), clean(&item.message));
+        let code = clean(code);
+        let zone = in_zone(&item.zone);
+        let message = clean(&item.message);
         let proxy = (!item.dataplane.is_empty()).then(|| qualify(&item.mesh, &item.dataplane));
         // Only their messages tell the problems of control planes apart.
         let cause = match (origins.is_empty(), &proxy) {

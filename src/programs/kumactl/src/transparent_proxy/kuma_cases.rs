@@ -83,7 +83,9 @@ fn saved(text: &str) -> Vec<String> {
             chains.entry((table.clone(), chain.to_owned())).or_default().push(spelled(rule));
         } else if let Some(rule) = line.strip_prefix("-I ") {
             let mut parts = rule.splitn(3, ' ');
-            let (chain, place, rule) = (parts.next().unwrap(), parts.next().unwrap(), parts.next().unwrap());
+            let chain = parts.next().unwrap();
+            let place = parts.next().unwrap();
+            let rule = parts.next().unwrap();
             let rules = chains.entry((table.clone(), chain.to_owned())).or_default();
             rules.insert(place.parse::<usize>().unwrap() - 1, spelled(rule));
         }
@@ -163,7 +165,8 @@ fn rules_are_those_of_kuma() {
         }
         let family = if name.contains(".ip6tables") { Family::V6 } else { Family::V4 };
         let params = ["with-multiple-config-flags", "with-multiple-flags"].into_iter().find(|p| name.contains(p));
-        let (made, expected) = (made(params.unwrap_or_default(), family), saved(&golden));
+        let made = made(params.unwrap_or_default(), family);
+        let expected = saved(&golden);
         let first = made.iter().zip(&expected).find(|(a, b)| a != b);
         let outcome = if made == expected {
             Ok(())

@@ -28,7 +28,8 @@ pub(super) fn uid(given: &str) -> Result<String> {
 pub(super) fn find_user(users: &str, wanted: &str) -> Option<String> {
     users.lines().find_map(|line| {
         let mut fields = line.split(':');
-        let (name, uid) = (fields.next()?, fields.nth(1)?);
+        let name = fields.next()?;
+        let uid = fields.nth(1)?;
         (name == wanted || uid == wanted).then(|| uid.to_owned())
     })
 }

@@ -78,7 +78,8 @@ fn manifests() -> Vec<Value> {
 }
 
 async fn apply(cluster: &TestCluster, manifest: &Value) {
-    let (version, kind) = (manifest["apiVersion"].as_str().unwrap(), manifest["kind"].as_str().unwrap());
+    let version = manifest["apiVersion"].as_str().unwrap();
+    let kind = manifest["kind"].as_str().unwrap();
     let api = if version.contains('/') { format!("/apis/{version}") } else { format!("/api/{version}") };
     let namespace = manifest["metadata"]["namespace"].as_str().map(|name| format!("/namespaces/{name}"));
     let path = format!("{api}{}/{}s", namespace.unwrap_or_default(), kind.to_lowercase());

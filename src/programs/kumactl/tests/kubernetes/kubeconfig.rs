@@ -9,7 +9,8 @@ use test_cluster::TestCluster;
 #[tokio::test]
 async fn kumactl_acts_as_the_user_of_the_kubeconfig() {
     let Some(cluster) = TestCluster::start_or_skip().await else { return };
-    let (home, file) = (tempfile::tempdir().unwrap(), |name| cluster.directory().join(name));
+    let home = tempfile::tempdir().unwrap();
+    let file = |name| cluster.directory().join(name);
     let admin = model::yaml::read(&std::fs::read_to_string(cluster.kubeconfig().unwrap()).unwrap()).unwrap();
     let mut other = admin.clone();
     other["users"][0]["user"] = json!({"client-certificate": file("user.crt"), "client-key": file("user.key")});

@@ -45,7 +45,8 @@ async fn resources_and_pods_pass_the_webhooks_of_an_installed_control_plane() {
 
     // Defaults and owners, also in a namespace without the label.
     let policy = post(&namespace_path("bank", "meshtimeouts"), timeout("1h")).await.unwrap();
-    let (labels, owner) = (&policy["metadata"]["labels"], &policy["metadata"]["ownerReferences"][0]);
+    let labels = &policy["metadata"]["labels"];
+    let owner = &policy["metadata"]["ownerReferences"][0];
     assert_eq!((&labels["kuma.io/origin"], &labels["k8s.kuma.io/namespace"]), (&json!("zone"), &json!("bank")));
     assert_eq!((&owner["kind"], &owner["uid"]), (&json!("Mesh"), &mesh["metadata"]["uid"]));
 

@@ -50,7 +50,8 @@ async fn claims_give_a_prefixed_user_or_a_reason() {
 
 #[tokio::test]
 async fn only_a_signature_of_the_provider_is_accepted() {
-    let (signer, forger) = (Signer::new("1"), Signer::new("1"));
+    let signer = Signer::new("1");
+    let forger = Signer::new("1");
     let provider = FakeProvider::start(&signer).await;
     for (signer, header, expected) in [
         (&signer, json!({"kid": null}), ACCEPTED),
@@ -66,7 +67,8 @@ async fn only_a_signature_of_the_provider_is_accepted() {
     }
     let token = signer.sign(&provider.claims());
     for index in 0..token.len() {
-        let (before, after) = (&token[..index], &token[index + 1..]);
+        let before = &token[..index];
+        let after = &token[index + 1..];
         for changed in
             ["", ".", "A", "é"].map(|text| format!("{before}{text}{after}")).into_iter().chain([before.to_owned()])
         {
@@ -81,11 +83,13 @@ async fn only_a_signature_of_the_provider_is_accepted() {
 
 #[tokio::test]
 async fn many_tokens_with_a_new_key_cause_one_fetch() {
-    let (previous, next) = (Signer::new("1"), Signer::new("2"));
+    let previous = Signer::new("1");
+    let next = Signer::new("2");
     let provider = FakeProvider::start(&previous).await;
     assert_eq!(provider.authenticator.check(None).await, []);
     provider.answers.lock().unwrap().keys = next.key_set();
-    let (before, token) = (provider.answers.lock().unwrap().key_requests, next.sign(&provider.claims()));
+    let before = provider.answers.lock().unwrap().key_requests;
+    let token = next.sign(&provider.claims());
     assert_eq!(join_all((0..50).map(|_| provider.identify(&token))).await, [ACCEPTED; 50]);
     assert_eq!(provider.answers.lock().unwrap().key_requests, before + 1);
     assert!(provider.identify(&previous.sign(&provider.claims())).await.contains("does not publish the key"));
@@ -95,7 +99,8 @@ async fn many_tokens_with_a_new_key_cause_one_fetch() {
 async fn known_keys_outlast_an_outage() {
     let signer = Signer::new("1");
     let provider = FakeProvider::start(&signer).await;
-    let (known, unknown) = (signer.sign(&provider.claims()), Signer::new("2").sign(&provider.claims()));
+    let known = signer.sign(&provider.claims());
+    let unknown = Signer::new("2").sign(&provider.claims());
     for (is_down, token, expected) in [
         (true, &known, "unreachable"),
         (false, &known, ACCEPTED),

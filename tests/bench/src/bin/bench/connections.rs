@@ -117,7 +117,8 @@ impl Mesh {
 
     async fn measure(&self, outbound: usize, concurrency: u32, totals: &mut Totals) -> Result<()> {
         let port = self.client.outbound_port(outbound).context("no outbound")?;
-        let (before, cpu_before) = (self.client.handshakes().await?, self.envoy_cpu().await?);
+        let before = self.client.handshakes().await?;
+        let cpu_before = self.envoy_cpu().await?;
         let start = Instant::now();
         let caller = async || {
             let mut connections = 0;

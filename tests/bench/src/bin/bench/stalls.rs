@@ -36,9 +36,12 @@ pub(crate) async fn run(flags: &Flags) -> Result<Value> {
         leader.commit(Txn { ops, ..Txn::new() }).await?;
     }
     until(&leader, |status| status.snapshot_index + SNAPSHOT_AFTER >= status.last_log_index).await?;
-    let (stop, phase) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let phase = Arc::new(AtomicU64::new(0));
     let writer = {
-        let (store, stop, phase) = (leader.clone(), Arc::clone(&stop), Arc::clone(&phase));
+        let store = leader.clone();
+        let stop = Arc::clone(&stop);
+        let phase = Arc::clone(&phase);
         tokio::spawn(async move {
             let mut samples = [Vec::new(), Vec::new(), Vec::new()];
             while !stop.load(Ordering::Relaxed) {

@@ -49,7 +49,8 @@ async fn measure(store: &RaftStore, writers: u64, seconds: u64) -> Result<Value>
     let start = Instant::now();
     let tasks: Vec<_> = (0..writers)
         .map(|writer| {
-            let (store, stop) = (store.clone(), Arc::clone(&stop));
+            let store = store.clone();
+            let stop = Arc::clone(&stop);
             tokio::spawn(async move {
                 let mut samples = Vec::new();
                 while !stop.load(Ordering::Relaxed) {

@@ -83,7 +83,9 @@ impl Fleet {
 
     /// Waits for as long as the proxies make progress.
     pub(crate) async fn until(&self, is_done: impl Fn(Progress) -> bool) -> Result<()> {
-        let (mut previous, mut changed_at, mut logged_at) = (Progress::default(), Instant::now(), Instant::now());
+        let mut previous = Progress::default();
+        let mut changed_at = Instant::now();
+        let mut logged_at = Instant::now();
         loop {
             let progress = self.progress().await?;
             if is_done(progress) {
@@ -136,7 +138,8 @@ impl WorkerProcess {
         input.write_all((serde_json::to_string(&setup)? + "\n").as_bytes()).await?;
         let (calls, mut queue) = mpsc::unbounded_channel::<Call>();
         tokio::spawn(async move {
-            let (mut lines, mut waiting) = (BufReader::new(output).lines(), BTreeMap::new());
+            let mut lines = BufReader::new(output).lines();
+            let mut waiting = BTreeMap::new();
             for id in 0_u64.. {
                 tokio::select! {
                     Some((order, reply)) = queue.recv() => {

@@ -22,11 +22,14 @@ pub(crate) async fn until_idle(
     fleet: &Fleet,
     patience: Duration,
 ) -> Result<GroupUsage> {
-    let (start, mut before, mut responses) = (Instant::now(), read()?, fleet.progress().await?.responses);
+    let start = Instant::now();
+    let mut before = read()?;
+    let mut responses = fleet.progress().await?.responses;
     let mut last_response = (start, before.clone());
     loop {
         tokio::time::sleep(IDLE_WINDOW).await;
-        let (count, after) = (fleet.progress().await?.responses, read()?);
+        let count = fleet.progress().await?.responses;
+        let after = read()?;
         if count != responses {
             last_response = (Instant::now(), after.clone());
         } else if after.busiest_since(&before).1 < IDLE_WINDOW / 10 {

@@ -119,7 +119,8 @@ async fn look_up(service: usize, dns_port: u16) -> Result<()> {
 
 /// Starts another instance of the first service, and waits until it is ready.
 async fn start_agent(target: &Target, workers: usize, dns_port: u16) -> Result<Process> {
-    let (control_plane, sandbox) = (target.api()?, &target.sandbox);
+    let control_plane = target.api()?;
+    let sandbox = &target.sandbox;
     let [inbound, outbound, admin, readiness] = free_ports()?;
     let mut dataplane = target.mesh.dataplane(0);
     dataplane["name"] = json!(NAME);

@@ -93,7 +93,8 @@ pub(crate) async fn run(flags: Flags) -> Result<()> {
     }
     let all = flags.zones * flags.dataplanes;
     global.until(&format!("/meshes/{MESH}/dataplanes?size=1"), LIMIT, |answer| answer["total"] == json!(all)).await?;
-    let (sync, after) = (began.elapsed(), Usage::read(pid)?);
+    let sync = began.elapsed();
+    let after = Usage::read(pid)?;
     eprintln!("{} zones with {all} Dataplanes are synchronised after {sync:.1?}", flags.zones);
     let mut waits = Vec::new();
     for round in 0..flags.rounds {

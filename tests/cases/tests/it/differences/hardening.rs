@@ -202,7 +202,8 @@ fn permitted_certificates(_: &str, chain: &mut Value) {
     if chain["filters"][0]["name"] != "envoy.filters.network.rbac" {
         return;
     }
-    let (mut allowed, mut denied) = (BTreeMap::new(), BTreeMap::new());
+    let mut allowed = BTreeMap::new();
+    let mut denied = BTreeMap::new();
     for rule in items(chain, "/filters/0/typedConfig/matcher/matcherList/matchers") {
         collect_ids(&rule["predicate"], if is_denial(rule) { &mut denied } else { &mut allowed });
     }

@@ -173,7 +173,8 @@ impl World {
         };
         let mut reconcile_state = ReconcileState::default();
         for _ in 0..10 {
-            let (state, mut work_set) = (self.store.snapshot(), WorkSet::default());
+            let state = self.store.snapshot();
+            let mut work_set = WorkSet::default();
             let index = Index::from_state(&state, &settings, &mut work_set);
             let mut pass = Pass::new(state, index, work_set, Timestamp::now());
             reconcile_all(&mut pass, false, &settings, &mut reconcile_state);

@@ -16,8 +16,8 @@ use crate::world::{SOON, allow};
 
 /// Starts Pebble and its DNS server, which leads all names to `127.0.0.5`. `curl` then trusts only its CA. Returns `conf.acme`.
 async fn start_pebble(sandbox: &Sandbox, http_port: u16) -> Result<(Value, [Process; 2])> {
-    let ([api, management, dns, dns_management], ca) =
-        (free_ports()?.map(|port| format!("127.0.0.1:{port}")), TestCa::new(sandbox)?);
+    let [api, management, dns, dns_management] = free_ports()?.map(|port| format!("127.0.0.1:{port}"));
+    let ca = TestCa::new(sandbox)?;
     ca.issue("pebble", "127.0.0.1")?;
     let file = |name: &str| sandbox.dir().join(name);
     let config = json!({"pebble": {"listenAddress": api, "managementListenAddress": management, "httpPort": http_port,
@@ -47,7 +47,8 @@ async fn two_zones_serve_and_renew_a_certificate() -> Result<()> {
         skip("pebble is not installed");
         return Ok(());
     }
-    let (sandbox, [plain, secure]) = (Sandbox::new().await?, free_ports()?);
+    let sandbox = Sandbox::new().await?;
+    let [plain, secure] = free_ports()?;
     let (acme, _pebble) = start_pebble(&sandbox, plain).await?;
     let global = ControlPlaneProcess::start(&sandbox, "global", global_settings()).await?;
     let mut listener = https(secure, "shop.test", &["shop"]);

@@ -47,14 +47,14 @@ async fn run_until(kumactl: &Kumactl, command: &str, texts: &[&str]) -> Result<S
 #[tokio::test]
 async fn kumactl_explains_previews_and_checks_a_gateway() -> Result<()> {
     let application = Application::start("app", None).await?;
-    let (mut mesh, [port, private]) = (Services::start(&[("app", &application)]).await?, free_ports()?);
-    let (kumactl, ca) =
-        (&Kumactl::for_control_plane(&mesh.sandbox, &mesh.control_plane).await?, TestCa::new(&mesh.sandbox)?);
-    let (listeners, url) = (
-        json!([https(port, "*", &["tls"]), {"port": private, "protocol": "HTTP"}]),
-        format!("https://shop.test:{port}/cart"),
-    );
-    let (pem, explain) = (ca.issue("tls", "shop.test")?, format!("explain request {url}"));
+    let mut mesh = Services::start(&[("app", &application)]).await?;
+    let [port, private] = free_ports()?;
+    let kumactl = &Kumactl::for_control_plane(&mesh.sandbox, &mesh.control_plane).await?;
+    let ca = TestCa::new(&mesh.sandbox)?;
+    let listeners = json!([https(port, "*", &["tls"]), {"port": private, "protocol": "HTTP"}]);
+    let url = format!("https://shop.test:{port}/cart");
+    let pem = ca.issue("tls", "shop.test")?;
+    let explain = format!("explain request {url}");
     let all = [secret("tls", &pem), gateway(&listeners), shop("/cart"), allow_only("edge")];
     let created = run(kumactl, "apply --wait -f -", &all, &["exit 0"]).await?;
     ensure!(!created.contains("matches no") && !created.contains("there is no"), created);
@@ -111,9 +111,11 @@ async fn kumactl_explains_previews_and_checks_a_gateway() -> Result<()> {
 #[tokio::test]
 async fn skipped_authorization_and_an_unreachable_ca_are_reported() -> Result<()> {
     let application = Application::start("app", None).await?;
-    let (mut mesh, [plain, secure, closed]) = (Services::start(&[("app", &application)]).await?, free_ports()?);
+    let mut mesh = Services::start(&[("app", &application)]).await?;
+    let [plain, secure, closed] = free_ports()?;
     let kumactl = &Kumactl::for_control_plane(&mesh.sandbox, &mesh.control_plane).await?;
-    let (http, mut guarded) = (json!({"port": plain, "protocol": "HTTP"}), forward("app"));
+    let http = json!({"port": plain, "protocol": "HTTP"});
+    let mut guarded = forward("app");
     start_gateway(&mut mesh, &json!([http])).await?;
     guarded["externalAuth"] = json!({"protocol": "GRPC", "localPort": closed, "failOpen": true});
     mesh.apply("MeshHTTPRoute", "edge", route(&[], &[rule("/", guarded)])).await?;

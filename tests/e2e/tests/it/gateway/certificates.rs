@@ -17,7 +17,8 @@ use crate::world::SOON;
 /// Starts the service `vault`, which serves HTTPS itself.
 async fn add_https_service(mesh: &mut Services, ca: &TestCa) -> Result<Application> {
     let pem = ca.issue("application", "vault.tls.test")?.into_bytes();
-    let (chain, key) = (vec![CertificateDer::from_pem_slice(&pem)?], PrivateKeyDer::from_pem_slice(&pem)?);
+    let chain = vec![CertificateDer::from_pem_slice(&pem)?];
+    let key = PrivateKeyDer::from_pem_slice(&pem)?;
     let config = rustls::ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key)?;
     let application = Application::start("vault", Some(Arc::new(config).into())).await?;
     let settings =
@@ -29,7 +30,8 @@ async fn add_https_service(mesh: &mut Services, ca: &TestCa) -> Result<Applicati
 #[tokio::test]
 async fn each_server_name_gets_its_own_certificate_and_listener() -> Result<()> {
     let application = Application::start("app", None).await?;
-    let (mut mesh, [port]) = (Services::start(&[("app", &application)]).await?, free_ports()?);
+    let mut mesh = Services::start(&[("app", &application)]).await?;
+    let [port] = free_ports()?;
     let ca = TestCa::new(&mesh.sandbox)?;
     let _vault = add_https_service(&mut mesh, &ca).await?;
     for (name, hostname) in [("shop", "*.shop.test"), ("blog", "blog.test")] {

@@ -28,8 +28,8 @@ fn build_client(ca: &TestCa, keeps_connections: bool) -> Result<reqwest::Client>
 /// Runs `change` while two clients send POSTs.
 async fn under_load(ca: &TestCa, port: u16, change: impl Future<Output = Result<()>>) -> Result<()> {
     let post = async |keeps_connections| -> Result<Infallible> {
-        let (client, mut pace) =
-            (build_client(ca, keeps_connections)?, tokio::time::interval(Duration::from_millis(20)));
+        let client = build_client(ca, keeps_connections)?;
+        let mut pace = tokio::time::interval(Duration::from_millis(20));
         loop {
             pace.tick().await;
             client
@@ -51,9 +51,11 @@ async fn under_load(ca: &TestCa, port: u16, change: impl Future<Output = Result<
 
 /// Adds routes one after the other, and prints the times from each write to its first answer.
 async fn add_routes(mesh: &Services, port: u16) -> Result<()> {
-    let (client, mut times) = (http_client().build()?, Vec::new());
+    let client = http_client().build()?;
+    let mut times = Vec::new();
     for number in 0..short_or_long(20, 1000) {
-        let (host, start) = (format!("{number}.plain.test"), Instant::now());
+        let host = format!("{number}.plain.test");
+        let start = Instant::now();
         let mut spec = route(&[&host], &[rule("/", forward("new"))]);
         spec["targetRef"]["sectionName"] = json!(port.to_string());
         mesh.control_plane.write(&resource("MeshHTTPRoute", &format!("route-{number}"), spec)).await?;
@@ -78,7 +80,8 @@ async fn add_routes(mesh: &Services, port: u16) -> Result<()> {
 
 #[tokio::test]
 async fn routes_certificates_and_a_reload_lose_nothing() -> Result<()> {
-    let (application, [plain, secure, tcp]) = (Application::start("app", None).await?, free_ports()?);
+    let application = Application::start("app", None).await?;
+    let [plain, secure, tcp] = free_ports()?;
     let orders = start_router(axum::Router::new().fallback(async |body: String| body)).await?;
     let mut mesh =
         Services::with_protocol("http", &[("app", application.port()), ("orders", orders), ("new", orders)]).await?;

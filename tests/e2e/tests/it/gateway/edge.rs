@@ -87,7 +87,8 @@ impl TestCa {
 
     /// A certificate with its key. It is also written to the file `SUBJECT.pem`.
     pub(crate) fn issue(&self, subject: &str, hostname: &str) -> Result<String> {
-        let (mut params, key) = (CertificateParams::new([hostname.to_owned()])?, KeyPair::generate()?);
+        let mut params = CertificateParams::new([hostname.to_owned()])?;
+        let key = KeyPair::generate()?;
         params.distinguished_name.push(DnType::CommonName, subject);
         let pem = params.signed_by(&key, &self.issuer)?.pem() + &key.serialize_pem();
         std::fs::write(self.directory.join(format!("{subject}.pem")), &pem).context("could not write a certificate")?;

@@ -19,8 +19,11 @@ fn for_listener(name: &str, conf: &Value) -> Value {
 
 #[tokio::test]
 async fn a_policy_applies_only_to_its_listener() -> Result<()> {
-    let (application, collector) = (Application::start("app", None).await?, Collector::start().await?);
-    let (mut mesh, [port], issuer) = (Services::start(&[("app", &application)]).await?, free_ports()?, Issuer::new()?);
+    let application = Application::start("app", None).await?;
+    let collector = Collector::start().await?;
+    let mut mesh = Services::start(&[("app", &application)]).await?;
+    let [port] = free_ports()?;
+    let issuer = Issuer::new()?;
     let authorizer = json!({"protocol": "GRPC", "localPort": start_authorizer().await?});
     let log = json!({"address": collector.log_address, "format": {"type": "Plain", "plain": "saw %REQ(:PATH)%"}});
     let policies = [

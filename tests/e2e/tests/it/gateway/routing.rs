@@ -17,8 +17,10 @@ const ROUTE: &str = "MeshHTTPRoute";
 
 #[tokio::test]
 async fn hosts_paths_and_filters_decide() -> Result<()> {
-    let (shop, blog) = (Application::start("shop", None).await?, Application::start("blog", None).await?);
-    let (mut mesh, [port]) = (Services::start(&[("shop", &shop), ("blog", &blog)]).await?, free_ports()?);
+    let shop = Application::start("shop", None).await?;
+    let blog = Application::start("blog", None).await?;
+    let mut mesh = Services::start(&[("shop", &shop), ("blog", &blog)]).await?;
+    let [port] = free_ports()?;
     let listeners = json!([{"port": port, "protocol": "HTTP"}, {"port": port, "protocol": "HTTP", "hostname": "own.test", "name": "own"}]);
     start_gateway(&mut mesh, &listeners).await?;
     let mut all = route(&[], &[rule("/blog", forward("blog"))]);

@@ -34,7 +34,8 @@ async fn secrets_are_not_kept_and_anonymous_clients_learn_no_author() -> Result<
     let sandbox = Sandbox::for_control_planes()?;
     let variables = vec![("KUMA_ACCESS_ANONYMOUS", "read".to_owned())];
     let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;
-    let (kumactl, api) = (&Kumactl::for_control_plane(&sandbox, &control_plane).await?, control_plane.api());
+    let kumactl = &Kumactl::for_control_plane(&sandbox, &control_plane).await?;
+    let api = control_plane.api();
     let secret =
         control_plane.write(&json!({"type": "Secret", "mesh": "default", "name": "key", "data": SECRET})).await?;
     let pair = rcgen::generate_simple_self_signed(["bank".to_owned()])?;
@@ -55,7 +56,8 @@ async fn secrets_are_not_kept_and_anonymous_clients_learn_no_author() -> Result<
     let reader = control_plane.token("user", &json!({"name": "bob", "groups": ["team"], "validFor": "1h"})).await?;
     for (token, is_known) in [("", false), (&*reader, true)] {
         let get = async |path: &str| remote(&api, token, Method::GET, path, &Value::Null).await;
-        let (page, change) = (get("/history").await?.1, get(&format!("/history/{bank}")).await?.1);
+        let page = get("/history").await?.1;
+        let change = get(&format!("/history/{bank}")).await?.1;
         ensure!(page["total"] == 1 && change["undo"]["refused"].is_null() == is_known, "{page} {change}");
         let told = [&page["items"][0]["author"], &change["entry"]["address"], &change["after"]];
         assert_eq!(told.map(|value| !value.is_null()), [is_known; 3]);
@@ -72,7 +74,8 @@ async fn the_audit_log_has_writes_refusals_and_tokens_but_no_secret() -> Result<
     let user = |name: &str, group: &str| json!({"name": name, "groups": [group], "validFor": "1h"});
     let alice = &control_plane.token("user", &user("alice", "mesh-system:admin")).await?;
     let bob = &control_plane.token("user", &user("bob", "team")).await?;
-    let (permission, secret) = ("/meshes/default/meshtrafficpermissions/allow", "/meshes/default/secrets/key");
+    let permission = "/meshes/default/meshtrafficpermissions/allow";
+    let secret = "/meshes/default/secrets/key";
     let invalid = json!({"type": "Secret", "mesh": "default", "name": "key", "data": [SECRET]});
     let revoked = format!("token {}", identity::token::token_id(bob));
     for (token, method, path, body, line) in [

@@ -18,7 +18,8 @@ const ROLLBACK: &str = "rollback meshtimeout fast.kuma-system";
 
 /// Starts a replica, and sends it the reviews of the users of this test.
 async fn with_webhooks(sandbox: &Sandbox, cluster: &TestCluster) -> Result<ControlPlaneProcess> {
-    let (pair, port) = (rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?, free_port()?);
+    let pair = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
+    let port = free_port()?;
     std::fs::write(sandbox.dir().join("tls.crt"), pair.cert.pem())?;
     std::fs::write(sandbox.dir().join("tls.key"), pair.signing_key.serialize_pem())?;
     let variables = [
@@ -105,7 +106,8 @@ async fn only_stored_writes_are_recorded_and_kubectl_applies_the_rollback() -> R
     first.process().kill().await?;
     first.start_again().await?;
     assert_eq!(first.get("/history").await?, history);
-    let (log, resource) = (second.process().log(), "MeshTimeout/default/fast.kuma-system");
+    let log = second.process().log();
+    let resource = "MeshTimeout/default/fast.kuma-system";
     audited(&log, &json!({"author": "bob", "action": "delete", "resource": resource, "result": "success"}))?;
     audited(&log, &json!({"claimed_author": "bob", "action": "create", "resource": resource, "result": "refused"}))
 }

@@ -143,7 +143,8 @@ async fn replicas_on_postgres_share_a_history_that_survives_other_programs() -> 
     if !test_support::has_program("postgres") {
         return Ok(());
     }
-    let (sandbox, database) = (Sandbox::for_control_planes()?, Postgres::start().await?);
+    let sandbox = Sandbox::for_control_planes()?;
+    let database = Postgres::start().await?;
     let (one, other) = crate::postgres::two_replicas(&sandbox, &database, "zone").await?;
     let created = one.write(&allow_all()).await?;
     one.apply(&typo()).await?;

@@ -51,7 +51,8 @@ struct Checker {
 impl Checker {
     /// Checks the request and its response, which may be an error.
     async fn call(&mut self, method: &str, template: &str, url: &str, body: Option<&Value>) -> Result<()> {
-        let (document, name) = (&self.document, format!("{method} {template}"));
+        let document = &self.document;
+        let name = format!("{method} {template}");
         let operation = &document["paths"][template][method];
         let mut request = self.http.request(method.to_uppercase().parse()?, url);
         if let Some(body) = body {
@@ -60,7 +61,8 @@ impl Checker {
             request = request.json(body);
         }
         let response = request.send().await?;
-        let (status, media_type) = (response.status(), response.headers()["content-type"].to_str()?.to_owned());
+        let status = response.status();
+        let media_type = response.headers()["content-type"].to_str()?.to_owned();
         let described = if status.is_success() {
             self.succeeded.insert(name.clone());
             &operation["responses"][status.as_str()]
@@ -138,11 +140,12 @@ fn examples() -> Result<Vec<Value>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_and_responses_conform_to_the_document() -> Result<()> {
     let world = World::start("24h").await?;
-    let (zone, global) =
-        (&world.control_plane, &ControlPlaneProcess::start(&world.sandbox, "global", global_settings()).await?);
+    let zone = &world.control_plane;
+    let global = &ControlPlaneProcess::start(&world.sandbox, "global", global_settings()).await?;
     let east = ControlPlaneProcess::join(&world.sandbox, "east", global, global.zone_port()).await?;
     global.until("/zone-insights/east", SOON, |_| true).await?;
-    let (http, document) = (sandbox::http_client().build()?, zone.get("/openapi.json").await?);
+    let http = sandbox::http_client().build()?;
+    let document = zone.get("/openapi.json").await?;
     let mut checker = Checker { http, document, problems: BTreeSet::new(), succeeded: BTreeSet::new() };
 
     checker.write_examples(zone).await?;

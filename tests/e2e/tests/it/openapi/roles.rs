@@ -78,7 +78,8 @@ impl Probe {
         } else if !self.body.is_null() {
             request = request.json(&self.body);
         }
-        let (mut response, mut body) = (request.send().await?, Vec::new());
+        let mut response = request.send().await?;
+        let mut body = Vec::new();
         let is_stream = response.headers()["content-type"] == "text/event-stream";
         let mut pause = SOON;
         while let Ok(Ok(Some(chunk))) = tokio::time::timeout(pause, response.chunk()).await {
@@ -94,8 +95,9 @@ impl Probe {
 
 /// Every operation, for both meshes. In the user's own mesh, no stored resource is replaced or deleted.
 async fn list_probes(control_plane: &ControlPlaneProcess, revisions: &[String]) -> Result<Vec<Probe>> {
-    let (document, bodies, mut probes) =
-        (control_plane.get("/openapi.json").await?, model::yaml::read(BODIES)?, Vec::new());
+    let document = control_plane.get("/openapi.json").await?;
+    let bodies = model::yaml::read(BODIES)?;
+    let mut probes = Vec::new();
     for (template, operations) in document["paths"].as_object().context("no paths")? {
         let queries = QUERIES.iter().filter(|(of, _)| of == template).map(|(_, query)| format!("{template}?{query}"));
         let mut paths = BTreeSet::from_iter(queries.chain([template.clone()]));
@@ -142,9 +144,11 @@ async fn list_probes(control_plane: &ControlPlaneProcess, revisions: &[String]) 
 }
 
 async fn search_responses(control_plane: &ControlPlaneProcess, revisions: &[String]) -> Result<()> {
-    let (http, api, probes) =
-        (sandbox::http_client().build()?, control_plane.api(), list_probes(control_plane, revisions).await?);
-    let (mut problems, mut unproven) = (Vec::new(), BTreeSet::from_iter(REVEALING.split(' ')));
+    let http = sandbox::http_client().build()?;
+    let api = control_plane.api();
+    let probes = list_probes(control_plane, revisions).await?;
+    let mut problems = Vec::new();
+    let mut unproven = BTreeSet::from_iter(REVEALING.split(' '));
     for probe in probes.iter().filter(|probe| REVEALING.split(' ').any(|template| template == probe.template)) {
         if probe.send(&http, &api, &("accept", "*/*".to_owned())).await?.1.contains(HIDDEN) {
             unproven.remove(&*probe.template);

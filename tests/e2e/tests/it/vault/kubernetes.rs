@@ -49,7 +49,8 @@ async fn a_service_account_logs_in_and_the_next_leader_keeps_the_ca() -> Result<
 
 /// Returns its token. As in the chart, it may review tokens.
 async fn create_service_account(cluster: &TestCluster) -> Result<String> {
-    let (accounts, name) = ("/api/v1/namespaces/kuma-system/serviceaccounts", "kuma-control-plane");
+    let accounts = "/api/v1/namespaces/kuma-system/serviceaccounts";
+    let name = "kuma-control-plane";
     cluster.request(Method::POST, accounts, &json!({"metadata": {"name": name}})).await?;
     let binding = json!({
         "metadata": {"name": name},

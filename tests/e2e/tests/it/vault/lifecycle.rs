@@ -25,8 +25,8 @@ async fn no_call_fails_during_a_move_a_renewal_and_an_outage_of_vault() -> Resul
     vault.run("vault write auth/approle/role/kuma token_period=6s").await?;
     vault.follow_manual(&kumactl, "type: MeshIdentity").await?;
     assert!(has_ca_from_vault(&world).await?);
-    let (first, certificate) =
-        (until_new_ca(&world.control_plane, TRUST, "").await?, world.client.certificate().await?);
+    let first = until_new_ca(&world.control_plane, TRUST, "").await?;
+    let certificate = world.client.certificate().await?;
     vault.create_root("second").await?;
     let second = until_new_ca(&world.control_plane, TRUST, &first).await?;
     assert_ne!(world.client.certificate().await?, certificate);
@@ -60,7 +60,8 @@ async fn no_call_fails_during_a_move_a_renewal_and_an_outage_of_vault() -> Resul
 
 /// Both in the current identity, and in a new one that would win over it.
 async fn a_wrong_address_changes_nothing(world: &World, kumactl: &Kumactl) -> Result<()> {
-    let (control_plane, certificate) = (&world.control_plane, world.client.certificate().await?);
+    let control_plane = &world.control_plane;
+    let certificate = world.client.certificate().await?;
     let connection = json!({"server": {"address": "http://127.0.0.1:1", "auth": {"token": inline("x")}}});
     let pki = json!({"certificateParameters": {"expiry": "24h"}});
     control_plane.apply(&vault_identity("better", &connection, pki.clone())).await?;

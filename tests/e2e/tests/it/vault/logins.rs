@@ -72,7 +72,8 @@ async fn until_warning(control_plane: &ControlPlaneProcess, text: &str) -> Resul
 
 /// Returns the connection with a client certificate, which is in one file with its key.
 async fn allow_certificate(vault: &Vault) -> Result<Value> {
-    let (own, both) = (rcgen::generate_simple_self_signed(["kuma".to_owned()])?, vault.directory.join("both.pem"));
+    let own = rcgen::generate_simple_self_signed(["kuma".to_owned()])?;
+    let both = vault.directory.join("both.pem");
     std::fs::write(vault.directory.join("own.pem"), own.cert.pem())?;
     std::fs::write(&both, own.cert.pem() + &own.signing_key.serialize_pem())?;
     vault
@@ -86,7 +87,8 @@ async fn allow_certificate(vault: &Vault) -> Result<Value> {
 
 /// Returns a Vault Proxy, and the connection through it.
 fn start_agent(vault: &Vault) -> Result<(Process, Value)> {
-    let (address, path) = (format!("127.0.0.1:{}", free_port()?), vault.directory.join("proxy.json"));
+    let address = format!("127.0.0.1:{}", free_port()?);
+    let path = vault.directory.join("proxy.json");
     let method = json!({"type": "token_file", "config": {"token_file_path": vault.directory.join("vault-token")}});
     let config = json!({
         "auto_auth": {"method": [method]},

@@ -33,7 +33,8 @@ impl Vault {
     /// Starts a server with an issuer and a policy. `None` if the test is skipped.
     pub(super) async fn start(sandbox: &Sandbox) -> Result<Option<Self>> {
         let Ok(programs) = test_cluster::programs().await.map_err(test_support::skip) else { return Ok(None) };
-        let (directory, program) = (sandbox.dir().join("vault"), programs.join("vault"));
+        let directory = sandbox.dir().join("vault");
+        let program = programs.join("vault");
         std::fs::create_dir_all(&directory)?;
         let listen = format!("127.0.0.1:{}", free_port()?);
         let address = format!("https://{listen}");

@@ -40,7 +40,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 fn compare_paths() {
     let Some(fleet) = Fleet::new() else { std::process::exit(1) };
     fleet.zones(&["east"]);
-    let (server, client) = (fleet.server("east", SERVER), fleet.client("east", "client", &[orders_in("east")]));
+    let server = fleet.server("east", SERVER);
+    let client = fleet.client("east", "client", &[orders_in("east")]);
     server.serve("0.0.0.0:80");
     start_minimal_envoy(&server, SocketAddr::from(([127, 0, 0, 1], 8081)));
     start_minimal_envoy(&client, SocketAddr::from((server.ip(), 81)));

@@ -16,10 +16,13 @@ pub(crate) const SERVER: &str = "server";
 /// Sends the requests of one round on one connection, and returns their latencies.
 pub(crate) fn send_requests(address: SocketAddr) -> Vec<Duration> {
     let mut connection = TcpStream::connect(address).expect("the port is open");
-    let (started, mut latencies, mut buffer) = (Instant::now(), Vec::new(), [0; 4096]);
+    let started = Instant::now();
+    let mut latencies = Vec::new();
+    let mut buffer = [0; 4096];
     for due in (0..).map(|index| Duration::from_secs(index) / REQUESTS_PER_SECOND).take_while(|due| *due < ROUND) {
         std::thread::sleep(due.saturating_sub(started.elapsed()));
-        let (sent, mut response) = (Instant::now(), Vec::new());
+        let sent = Instant::now();
+        let mut response = Vec::new();
         connection.write_all(REQUEST).expect("the connection stays open");
         while !response.ends_with(format!("\r\n\r\n{SERVER}").as_bytes()) {
             let length = connection.read(&mut buffer).expect("the connection stays open");

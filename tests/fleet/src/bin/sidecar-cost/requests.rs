@@ -37,8 +37,9 @@ pub(crate) fn compare(before: &Path) {
         let read = |program| {
             meshes.each_ref().map(|it| read_cpu_time(&it.client, program) + read_cpu_time(&it.server, program))
         };
-        let (start, started, mut count) =
-            (["envoy", "kuma-dp"].map(|program| (program, read(program))), Instant::now(), 0);
+        let start = ["envoy", "kuma-dp"].map(|program| (program, read(program)));
+        let started = Instant::now();
+        let mut count = 0;
         while started.elapsed() < TIME_PER_CASE {
             assert!(clients.iter().all(|send| send()), "a request got another status than {status:?}");
             count += if status.is_some() { REQUESTS_PER_TURN } else { 1 };

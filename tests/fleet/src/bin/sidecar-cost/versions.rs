@@ -28,7 +28,8 @@ pub(crate) fn compare(before: &Path, services: usize) {
         let [(before, before_text), (now, now_text)] = [0, 1].map(|version| {
             let mut samples = rounds.map(|round| round[version][figure]);
             samples.sort_by(f64::total_cmp);
-            let ([min, .., max], median) = (samples, samples[ROUNDS / 2]);
+            let [min, .., max] = samples;
+            let median = samples[ROUNDS / 2];
             (median, format!("{median:.1} ({min:.0} to {max:.0})"))
         });
         println!("| {name} | {before_text} | {now_text} | {:.2} |", now / before);
@@ -61,7 +62,8 @@ impl MeasuredMesh {
         let mut backends = vec![backend("orders", 8080), backend("orders", 8082)];
         let mut resources = vec![identity("identity"), allow_all()];
         for number in 1..services {
-            let (name, address) = (format!("service-{number}"), format!("10.78.{}.{}", number / 256, number % 256));
+            let name = format!("service-{number}");
+            let address = format!("10.78.{}.{}", number / 256, number % 256);
             backends.push(backend(&name, 8080));
             resources.push(json!({
                 "type": "Dataplane", "mesh": "default", "name": name, "labels": {"kuma.io/workload": name},

@@ -38,7 +38,8 @@ fn open_streams_survive_30_seconds_without_packets() {
 #[test]
 fn an_upload_over_a_slow_link_is_only_slow_and_a_dead_caller_loses_its_session() {
     let Some(applications) = Applications::start() else { return };
-    let (fleet, db) = (&applications.fleet, applications.fleet.machine("db"));
+    let fleet = &applications.fleet;
+    let db = applications.fleet.machine("db");
     let link = format!("v{}", fleet.machine("web").ip().octets()[2]);
     fleet.router().sh(&format!("tc qdisc add dev {link} root tbf rate 1mbit burst 32k latency 200ms"));
     let sessions = || {

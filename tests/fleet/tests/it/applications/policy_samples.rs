@@ -32,7 +32,8 @@ fn for_http_ports(conf: Value) -> Value {
 
 /// The specs of a kind in version 1 or 2. The client also calls port 7001 of `outside`, which is no service.
 pub(super) fn specs(kind: &str, version: usize, outside: Ipv4Addr) -> Vec<Value> {
-    let (many, long) = (5000 + version, format!("{version}h"));
+    let many = 5000 + version;
+    let long = format!("{version}h");
     let either = |first, second| if version == 1 { first } else { second };
     let both = |conf: Value| vec![inbound(conf.clone()), outbound(conf)];
     let orders = |port: u16| json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "orders"}, "port": port});

@@ -49,7 +49,8 @@ impl Applications {
             let flags = format!("--service-port 7001 --port 8080 --protocol {protocol} --allow-direct-access");
             join(&fleet.machine(name), &token(&cp, &format!("--workload {name}")), &flags);
         }
-        let (direct, meshed) = (fleet.machine("direct"), fleet.machine("meshed"));
+        let direct = fleet.machine("direct");
+        let meshed = fleet.machine("meshed");
         share_programs(&meshed);
         join(&meshed, &token(&cp, "--workload client"), "--transparent-proxy --binary-path /run/envoy");
         for (client, address) in [(&direct, "example:7001"), (&meshed, "svc.mesh.local:8080")] {

@@ -68,7 +68,8 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
     // Up to "Move the mesh to Vault".
     operate(&code_blocks(VAULT_PAGE, "sh")[..4].join("\n"));
 
-    let (started, mut first_sizes) = (Instant::now(), None);
+    let started = Instant::now();
+    let mut first_sizes = None;
     for round in (0..).take_while(|round| *round == 0 || started.elapsed() < seconds(60 * minutes)) {
         let timeout = to_mesh("MeshTimeout", "a-staged", json!({"connectionTimeout": format!("{}ms", 5001 + round)}));
         global.write("staged.json", &timeout.to_string());
@@ -98,7 +99,8 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
 
 /// Starts Vault with a root CA, and an ACME server whose certificates expire after ten minutes.
 fn start_authorities(fleet: &Fleet) {
-    let (ca, global) = (fleet.machine("ca"), fleet.machine("global"));
+    let ca = fleet.machine("ca");
+    let global = fleet.machine("global");
     ca.start(
         "vault",
         "vault server -dev-tls -dev-root-token-id=root -dev-listen-address=0.0.0.0:8200 -dev-tls-san=ca.example -dev-tls-cert-dir=.",
@@ -122,7 +124,8 @@ fn start_authorities(fleet: &Fleet) {
 fn start_mesh(fleet: &Fleet) {
     let global = fleet.control_plane("global", 3, "KUMA_MODE=global");
     global.sh("kumactl install mtls");
-    let (east, west) = (fleet.zone("east", 1, ""), fleet.zone("west", 3, ""));
+    let east = fleet.zone("east", 1, "");
+    let west = fleet.zone("west", 3, "");
     global.sh("kumactl install mtls --allow-all");
     global.apply(&[build_gateway(&fleet.machine("ca").read("vault-ca.pem"))]);
     global.apply(&build_policies());

@@ -71,7 +71,8 @@ impl<'a> UpgradedMesh<'a> {
         let listeners = json!([{"name": "http", "port": 8080, "protocol": "HTTP"}]);
         let gateway = resource("MeshGateway", "edge", json!({"conf": {"listeners": listeners}}));
         fleet.global(3, "").apply(&[gateway, route_to_orders()]);
-        let (east, west) = (fleet.machine("east"), fleet.zone("west", 3, ""));
+        let east = fleet.machine("east");
+        let west = fleet.zone("west", 3, "");
         east.start("cp", &fleet.machine("global").sh("kumactl generate join-token --zone east"));
         east.wait_for_control_plane();
         for name in ["server", "server2"] {

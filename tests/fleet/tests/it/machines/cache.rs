@@ -15,7 +15,9 @@ fn is_cached(machine: &FleetMachine) -> bool {
 #[test]
 fn joined_machines_reboot_while_the_control_plane_is_silent() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, orders, web) = (standalone(&fleet), fleet.machine("orders"), fleet.machine("web"));
+    let cp = standalone(&fleet);
+    let orders = fleet.machine("orders");
+    let web = fleet.machine("web");
     orders.serve("127.0.0.1:8081");
     join(&orders, &token(&cp, "--workload orders"), SERVER);
     share_programs(&web);
@@ -50,7 +52,8 @@ fn joined_machines_reboot_while_the_control_plane_is_silent() {
 fn default_directories_survive_a_restart_and_a_new_pod_address_does_not() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
-    let (pod, vm) = (fleet.server("cp", "pod"), fleet.client("cp", "vm", &[orders_in("default")]));
+    let pod = fleet.server("cp", "pod");
+    let vm = fleet.client("cp", "vm", &[orders_in("default")]);
     let run = "kuma-dp run --cp-address https://cp.example:5678 --ca-cert-file ca.crt --dataplane-token-file token \
                --dataplane-file dp.yaml";
     let in_pod = |address: &str| format!("POD_NAME=pod INSTANCE_IP={address} TMPDIR=/run/volume {run}");
@@ -63,7 +66,8 @@ fn default_directories_survive_a_restart_and_a_new_pod_address_does_not() {
     cp.kill("cp");
     pod.kill("dp");
     [&pod, &vm].iter().for_each(|machine| machine.start_again("dp"));
-    let (traffic, start) = (vm.traffic(CallKind::Post, 20001), Instant::now());
+    let traffic = vm.traffic(CallKind::Post, 20001);
+    let start = Instant::now();
     assert_eq!(pod.sh("find /run/volume -mindepth 1 -maxdepth 1 -printf %m"), "700");
 
     cp.start_again("cp");
@@ -78,7 +82,8 @@ fn default_directories_survive_a_restart_and_a_new_pod_address_does_not() {
 #[test]
 fn a_full_disk_stops_no_change_and_keeps_no_removed_permission() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, orders) = (standalone(&fleet), fleet.machine("orders"));
+    let cp = standalone(&fleet);
+    let orders = fleet.machine("orders");
     orders.serve("127.0.0.1:8081");
     orders.sh("mkdir work; mount -t tmpfs -o size=1m,mode=700 work work");
     fleet.token("cp", "orders", "--workload orders --valid-for 1h");

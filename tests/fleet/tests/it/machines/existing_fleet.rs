@@ -153,11 +153,14 @@ fn restart(fleet: &Fleet, host: &Host) {
 #[test]
 fn a_running_fleet_joins_one_machine_at_a_time_and_ends_with_strict_mtls() {
     let Some(fleet) = create_fleet("etcd nginx postgres") else { return };
-    let (cp, app, stranger) = (standalone(&fleet), fleet.machine("app"), fleet.machine("stranger"));
+    let cp = standalone(&fleet);
+    let app = fleet.machine("app");
+    let stranger = fleet.machine("stranger");
     cp.apply(&[build_mesh_tls("Permissive")]);
     start_fleet(&fleet);
     for (name, flags) in HOSTS.iter().map(|host| (host.name, host.flags)).chain([("app", "")]) {
-        let (machine, workload) = (fleet.machine(name), name.trim_end_matches(char::is_numeric));
+        let machine = fleet.machine(name);
+        let workload = name.trim_end_matches(char::is_numeric);
         if name == "app" {
             assert_prints(&cp, "kumactl check", &["PlaintextCallers", &app.ip().to_string()]);
         }

@@ -88,7 +88,8 @@ fn a_firewall_keeps_its_effect_and_its_reload_is_repaired() {
         }
         firewall.enable(&vm, "8081,9100");
         share_programs(&vm);
-        let (before, web) = (vm.sh(HOST_STATE), token(&cp, "--workload web"));
+        let before = vm.sh(HOST_STATE);
+        let web = token(&cp, "--workload web");
         let flags = format!("{TRANSPARENT} --service-port 8081/http");
         let plan = vm.sh(&format!("kuma-dp join {web} {flags} --dry-run; test ! -e lib/kuma-dp"));
         assert!(
@@ -209,12 +210,14 @@ fn a_syn_cookie_of_envoy_does_not_reach_the_application() {
 #[test]
 fn a_failed_join_restores_the_machine() {
     let Some(fleet) = create_fleet("") else { return };
-    let (cp, vm) = (standalone(&fleet), fleet.machine("vm"));
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
     vm.serve("0.0.0.0:8081");
     Firewall::Iptables.enable(&vm, "8081");
     share_programs(&vm);
     vm.sh(r#"printf '#!/bin/sh\n[ "$1" != --version ] || exec /run/envoy --version\nexec sleep 99' >/run/hangs; chmod +x /run/hangs"#);
-    let (before, web) = (vm.sh(HOST_STATE), token(&cp, "--workload web"));
+    let before = vm.sh(HOST_STATE);
+    let web = token(&cp, "--workload web");
     let command = format!("kuma-dp join {web} --transparent-proxy --user nobody --service-port 8081");
     for mode in ["--foreground", "--background"] {
         assert_refused(&vm, &format!("{command} {mode} --binary-path /run/hangs --timeout 2s"), "rules are removed");
@@ -243,7 +246,8 @@ fn containers_keep_their_network_and_a_published_port_is_protected() {
     join(&client, &token(&cp, "--workload client"), &format!("{TRANSPARENT} --service-port 7000/http"));
     vm.sh(CONTAINER);
     share_programs(&vm);
-    let (web, flags) = (token(&cp, "--workload web"), format!("{TRANSPARENT} --service-port 8081/http"));
+    let web = token(&cp, "--workload web");
+    let flags = format!("{TRANSPARENT} --service-port 8081/http");
     assert_refused(&vm, &format!("kuma-dp join {web} {flags}"), "publish the port of a container on 127.0.0.1");
     assert_refused(&vm, &format!("kuma-dp join {web} {flags} --redirect-all"), "network of Docker");
 

@@ -19,7 +19,8 @@ fn the_manual_publishes_a_service_on_ports_80_and_443_without_root() {
     operator.export("CURL_CA_BUNDLE", "shop.crt");
     let _application = orders.serve("127.0.0.1:8081");
     join(&orders, &token(&operator, "--workload orders"), "--service-port 8081 --protocol http");
-    let (scripts, transcripts) = (code_blocks(PAGE, "sh"), code_blocks(PAGE, "console"));
+    let scripts = code_blocks(PAGE, "sh");
+    let transcripts = code_blocks(PAGE, "console");
     let expect = |transcript: &str| {
         let (command, output) = transcript.trim_start_matches("$ ").split_once('\n').unwrap();
         until(transcript, || operator.run(command).text.replace('\n', "") == output.replace('\n', ""));

@@ -7,7 +7,8 @@ use super::{SERVER, TRANSPARENT, join, share_programs, standalone, token};
 #[test]
 fn a_ready_proxy_is_in_service_unless_its_application_is_missing() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, vm) = (standalone(&fleet), fleet.machine("vm"));
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
     let join_token = token(&cp, "--workload orders");
     let is_in_service =
         || cp.api("/meshes/default/dataplanes/vm.example")["networking"]["inbound"][0]["health"]["ready"] == true;

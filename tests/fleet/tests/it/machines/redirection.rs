@@ -38,7 +38,9 @@ print(reply[3] & 15 or socket.inet_ntoa(reply[-4:]))
 
 /// Joins a server of `orders` and the transparent client `vm`, and returns the control plane and the client.
 fn client_of_orders(fleet: &Fleet) -> (Rc<FleetMachine>, Rc<FleetMachine>) {
-    let (cp, vm, server) = (standalone(fleet), fleet.machine("vm"), fleet.machine("server"));
+    let cp = standalone(fleet);
+    let vm = fleet.machine("vm");
+    let server = fleet.machine("server");
     server.serve("127.0.0.1:8081");
     join(&server, &token(&cp, "--workload orders"), SERVER);
     share_programs(&vm);
@@ -50,7 +52,8 @@ fn client_of_orders(fleet: &Fleet) -> (Rc<FleetMachine>, Rc<FleetMachine>) {
 #[test]
 fn names_resolve_as_without_a_proxy_while_the_name_servers_change() {
     let Some(fleet) = Fleet::new() else { return };
-    let ((_, vm), router) = (client_of_orders(&fleet), fleet.router());
+    let (_, vm) = client_of_orders(&fleet);
+    let router = fleet.router();
     router.write("dns.py", DNS);
     for ip in ["10.77.0.11", "10.77.0.12", "10.77.0.13"] {
         router.sh(&format!("ip address add {ip}/32 dev lo"));

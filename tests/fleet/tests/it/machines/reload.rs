@@ -34,7 +34,8 @@ fn install_envoy(machine: &FleetMachine, script: &str) {
 #[test]
 fn no_call_fails_whether_the_new_version_works_or_not() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, [server, client]) = (standalone(&fleet), start_proxies(&fleet));
+    let cp = standalone(&fleet);
+    let [server, client] = start_proxies(&fleet);
     start_load(&client, CALLS);
     until("the proxies are ready", || server.is_ready() && client.is_ready());
     let rejecting =
@@ -94,7 +95,8 @@ fn a_draining_envoy_gets_changes_from_any_replica_and_ends_with_the_proxy() {
 #[test]
 fn connections_are_closed_and_counted_after_the_drain_time() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, vm) = (standalone(&fleet), fleet.machine("vm"));
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
     fleet.server_with("cp", "server", &[inbound(8080, "tcp")]);
     let join = format!("kuma-dp join {} --outbound 20001=orders:8080", token(&cp, "--workload web"));
     vm.sh(&format!("KUMA_DATAPLANE_RELOAD_DRAIN_TIME=2s {join} --background"));
@@ -109,7 +111,9 @@ fn connections_are_closed_and_counted_after_the_drain_time() {
 #[test]
 fn a_transparent_proxy_keeps_dns_metrics_and_access_logs_also_without_a_control_plane() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, vm, other) = (standalone(&fleet), fleet.machine("vm"), fleet.machine("other"));
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
+    let other = fleet.machine("other");
     let log = json!({"address": "127.0.0.1:5000", "format": {"type": "Plain", "plain": "%REQ(:PATH)%"}});
     let prometheus = json!({"type": "Prometheus", "prometheus": {"port": 5670, "path": "/metrics"}});
     cp.apply(&[

@@ -11,7 +11,9 @@ use crate::lockouts::check_says;
 #[test]
 fn a_new_machine_takes_the_name_of_a_dead_one_and_check_names_a_twin_and_a_clone() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, vm, clone) = (standalone(&fleet), fleet.machine("vm"), fleet.machine("clone"));
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
+    let clone = fleet.machine("clone");
     join(&vm, &token(&cp, "--workload payments"), SERVER);
     fleet.power_off(&["vm"]);
     vm.sh("rm -r lib/kuma-dp");
@@ -35,7 +37,9 @@ fn a_new_machine_takes_the_name_of_a_dead_one_and_check_names_a_twin_and_a_clone
 #[test]
 fn proxies_restart_while_one_replica_of_three_is_left() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, vm, caller) = (fleet.control_plane("cp", 3, ""), fleet.machine("vm"), fleet.machine("caller"));
+    let cp = fleet.control_plane("cp", 3, "");
+    let vm = fleet.machine("vm");
+    let caller = fleet.machine("caller");
     cp.apply(&[identity("identity"), allow_all()]);
     vm.serve("127.0.0.1:8081");
     join(&vm, &token(&cp, "--workload orders"), SERVER);
@@ -48,7 +52,8 @@ fn proxies_restart_while_one_replica_of_three_is_left() {
         machine.start("dp", "kuma-dp run --state-dir /var/lib/kuma-dp");
         until("the proxy is ready without a quorum", || machine.is_ready());
     }
-    let (traffic, started) = (caller.traffic(CallKind::Post, 20001), Instant::now());
+    let traffic = caller.traffic(CallKind::Post, 20001);
+    let started = Instant::now();
     fleet.heal();
     fleet.machine("cp2").start_again("cp");
     until("the group has a leader", || !cp.api("/meshes?consistent=true").is_null());
@@ -60,7 +65,8 @@ fn proxies_restart_while_one_replica_of_three_is_left() {
 #[test]
 fn a_proxy_restarts_on_a_full_disk() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, vm) = (standalone(&fleet), fleet.machine("vm"));
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
     vm.sh("mount -t tmpfs -o size=1m,mode=755 small /var/lib");
     join(&vm, &token(&cp, "--workload client"), "");
     vm.stop("dp");

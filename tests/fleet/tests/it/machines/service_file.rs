@@ -38,7 +38,8 @@ fn a_reload_applies_a_valid_file_and_keeps_the_previous_one_otherwise() {
     assert!(is_second_port_open());
     assert!(!cp.sh("kumactl get dataplane vm.example -o yaml").contains("/run/sick"), "commands stay on the machine");
 
-    let (traffic, start) = (client.traffic(CallKind::Post, 20001), Instant::now());
+    let traffic = client.traffic(CallKind::Post, 20001);
+    let start = Instant::now();
     for (invalid, error) in [
         (DATAPLANE.replace("protocol", "protocl"), ":6: networking.inbound[0].protocl"),
         (DATAPLANE.replace("8081", "80810"), ":5: networking.inbound[0].port"),

@@ -59,11 +59,13 @@ fn check_source_addresses(server: &str) {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
     let [vm, one, two, plain] = ["vm", "one", "two", "plain"].map(|name| fleet.machine(name));
-    let (vm_ipv6, plain_ipv6) = (add_ipv6(&fleet, &vm), add_ipv6(&fleet, &plain));
+    let vm_ipv6 = add_ipv6(&fleet, &vm);
+    let plain_ipv6 = add_ipv6(&fleet, &plain);
     vm.write("application.py", APPLICATION);
     vm.start("application", "python3 application.py");
     share_programs(&vm);
-    let (web, flags) = (token(&cp, "--workload web"), format!("{server} --preserve-source-address"));
+    let web = token(&cp, "--workload web");
+    let flags = format!("{server} --preserve-source-address");
     join(&vm, &web, &flags);
     for caller in [&one, &two] {
         join(caller, &token(&cp, "--workload client"), "--outbound 20001=web:8081");
@@ -109,7 +111,8 @@ fn check_source_addresses(server: &str) {
 #[test]
 fn a_proxy_that_could_not_preserve_source_addresses_does_not_start() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, vm) = (standalone(&fleet), fleet.machine("vm"));
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
     share_programs(&vm);
     vm.serve("127.0.0.1:8081");
     let join = format!("kuma-dp join {} {SERVER} --preserve-source-address", token(&cp, "--workload web"));

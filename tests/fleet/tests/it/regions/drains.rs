@@ -31,7 +31,8 @@ fn a_distant_zone_is_drained_switched_off_and_undrained_without_a_failed_call() 
     fleet.separate_regions(Duration::from_millis(80));
     let start_calls =
         |client: &FleetMachine| [CallKind::Post, CallKind::Stream].map(|kind| client.traffic(kind, ORDERS));
-    let (from_east, from_west) = (start_calls(&east), start_calls(&west));
+    let from_east = start_calls(&east);
+    let from_west = start_calls(&west);
     [&from_east, &from_west]
         .iter()
         .for_each(|calls| await_instances(&calls[0], SOON, &["east-1", "north-1", "west-1"]));
@@ -115,7 +116,8 @@ fn a_drain_to_a_broken_standby_is_refused_or_taken_back() {
 #[test]
 fn a_zone_drains_another_and_suspends_a_policy_without_the_global_control_plane() {
     let Some(fleet) = Fleet::new() else { return };
-    let (global, east) = (start_zones(&fleet, &["east", "west", "north"]), fleet.machine("east"));
+    let global = start_zones(&fleet, &["east", "west", "north"]);
+    let east = fleet.machine("east");
     drop(["west", "north"].map(|zone| fleet.server(zone, &format!("{zone}-1"))));
     let traffic = start_client(&fleet, "east", 2).traffic(CallKind::Post, ORDERS);
     await_instances(&traffic, SOON, &["north-1", "west-1"]);

@@ -65,7 +65,8 @@ impl SickInstance {
     pub(super) fn start(fleet: &Fleet, zone: &str) -> Self {
         let name = format!("{zone}-1");
         let behavior = Arc::new(Mutex::new((StatusCode::OK, Duration::ZERO)));
-        let (shared, body) = (Arc::clone(&behavior), name.clone());
+        let shared = Arc::clone(&behavior);
+        let body = name.clone();
         let respond = async move || {
             let (status, delay) = *shared.lock().expect("no thread has panicked");
             tokio::time::sleep(delay).await;

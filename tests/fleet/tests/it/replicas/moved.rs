@@ -46,7 +46,8 @@ fn assert_connects(control_plane: &FleetMachine) {
 #[test]
 fn a_machine_joins_again_after_a_move_and_then_follows_the_names() {
     let Some(fleet) = Fleet::new() else { return };
-    let (scripts, vm) = (manual::code_blocks(PAGE, "sh"), fleet.machine("vm"));
+    let scripts = manual::code_blocks(PAGE, "sh");
+    let vm = fleet.machine("vm");
     join(&vm, &token(&start_group(&fleet, ""), "--workload orders"), "--outbound 20001=db:80");
     let moved = move_replicas(&fleet, "old", "new", &scripts[1]);
     until("the machine has joined again", || {
@@ -59,7 +60,8 @@ fn a_machine_joins_again_after_a_move_and_then_follows_the_names() {
 #[test]
 fn a_zone_gets_the_addresses_after_a_move_and_then_follows_the_names() {
     let Some(fleet) = Fleet::new() else { return };
-    let (scripts, east) = (manual::code_blocks(PAGE, "sh"), fleet.machine("east"));
+    let scripts = manual::code_blocks(PAGE, "sh");
+    let east = fleet.machine("east");
     east.start("cp", &start_group(&fleet, "KUMA_MODE=global").sh("kumactl generate join-token --zone east"));
     east.wait_for_control_plane();
     let has = |timeout| east.api("/meshes/default/meshtimeouts").to_string().contains(timeout);
@@ -73,7 +75,8 @@ fn a_zone_gets_the_addresses_after_a_move_and_then_follows_the_names() {
 #[test]
 fn a_machine_learns_the_names_before_a_move() {
     let Some(fleet) = Fleet::new() else { return };
-    let (scripts, vm) = (manual::code_blocks(PAGE, "sh"), fleet.machine("vm"));
+    let scripts = manual::code_blocks(PAGE, "sh");
+    let vm = fleet.machine("vm");
     join(&vm, &token(&start_group(&fleet, ""), "--workload orders"), "--outbound 20001=db:80");
     for (machine, name) in [("old", "cp1"), ("old2", "cp2"), ("old3", "cp3")] {
         fleet.dns(name, &[machine]);

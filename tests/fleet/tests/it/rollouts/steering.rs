@@ -34,7 +34,8 @@ fn an_operator_steers_a_rollout_and_sees_which_version_a_proxy_runs() {
     roll_out(cp, &lua_patch("no Lua"), "", 2, "stage 1 failed + rejected the change");
     cp.expect_kumactl("wait -f policy.json", 2, "has not written its policies");
 
-    let (busy, _load) = (&clients[1], [(); 3].map(|()| clients[1].traffic(CallKind::Post, 20001)));
+    let busy = &clients[1];
+    let _load = [(); 3].map(|()| clients[1].traffic(CallKind::Post, 20001));
     await_reports(cp);
     let changes = cp.api("/meshes/default/_traffic/orders?history=true")["changes"].to_string();
     assert!(changes.contains("MeshTimeout a-timeout reached stage 1 of the now reverted rollout"), "{changes}");

@@ -86,7 +86,9 @@ fn stop_bad_changes(kills_leader: bool) {
         (lua_patch(FAIL_ALL), "fail (refused by a proxy)", 1..=1),
         (abort_requests(), "the calls to orders:8080 at the staged proxies fail", 2..=3),
     ] {
-        let (started, mut operator, mut killed) = (Instant::now(), fleet.machine("global"), None);
+        let started = Instant::now();
+        let mut operator = fleet.machine("global");
+        let mut killed = None;
         roll_out(&operator, &policy, "--detach", 0, "has started");
         if kills_leader {
             let mut replicas = GLOBALS.map(|name| fleet.machine(name));
@@ -161,7 +163,9 @@ fn a_zone_takes_a_stage_back_without_its_global_control_plane() {
 #[test]
 fn twenty_harmless_changes_finish_despite_errors_rare_callers_and_a_deployment() {
     let Some(fleet) = Fleet::new() else { return };
-    let (load, started, global) = (start(&fleet, 1), Instant::now(), fleet.machine("global"));
+    let load = start(&fleet, 1);
+    let started = Instant::now();
+    let global = fleet.machine("global");
     for (name, pause_s) in [("reports", 45), ("nightly", 3600)] {
         let caller = start_caller(&fleet, "west", name, &orders_in("west"));
         caller.start("job", &format!("bash -c 'while sleep {pause_s}; do curl -s 127.0.0.1:20001; done'"));

@@ -87,13 +87,12 @@ fn break_policies() -> Vec<Value> {
 #[test]
 fn check_names_each_cause_within_thirty_seconds() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, switch) = (fleet.control_plane("cp", 1, ""), Switch::default());
+    let cp = fleet.control_plane("cp", 1, "");
+    let switch = Switch::default();
     cp.serve("0.0.0.0:80");
     let bank = |has_tls: bool| {
-        let (matched, endpoint) = (
-            json!({"type": "HostnameGenerator", "port": 80, "protocol": "http"}),
-            json!({"address": cp.ip(), "port": 80}),
-        );
+        let matched = json!({"type": "HostnameGenerator", "port": 80, "protocol": "http"});
+        let endpoint = json!({"address": cp.ip(), "port": 80});
         resource(
             "MeshExternalService",
             "bank",
@@ -108,7 +107,8 @@ fn check_names_each_cause_within_thirty_seconds() {
     );
     for machine in ["orders-1", "orders-2"] {
         let inbounds = OUTAGES.map(|(name, fault, _)| {
-            let (port, protocol) = (find_port(name), if name.starts_with("tcp") { "tcp" } else { "http" });
+            let port = find_port(name);
+            let protocol = if name.starts_with("tcp") { "tcp" } else { "http" };
             switch.serve(&fleet.machine(machine), port + 1000, if (machine, name) == ("orders-1", "errors") { Fault::None } else { fault });
             json!({"name": name, "port": port, "serviceAddress": "127.0.0.1", "servicePort": port + 1000, "protocol": protocol})
         });
@@ -159,7 +159,8 @@ fn check_names_each_cause_within_thirty_seconds() {
 #[test]
 fn background_errors_and_a_rolling_deployment_are_no_problem_but_a_crash_is() {
     let Some(fleet) = Fleet::new() else { return };
-    let (cp, switch) = (fleet.control_plane("cp", 1, ""), Switch::default());
+    let cp = fleet.control_plane("cp", 1, "");
+    let switch = Switch::default();
     cp.apply(&[identity("identity"), allow_all()]);
     switch.set(true);
     let start = |number: usize| {

@@ -9,7 +9,8 @@ use super::observe::{Fault, Switch, await_findings, await_green};
 #[test]
 fn the_instance_or_the_ingress_of_another_zone_is_named_and_gaps_are_admitted() {
     let Some(fleet) = Fleet::new() else { return };
-    let (global, switch) = (fleet.zones(&["east"]), Switch::default());
+    let global = fleet.zones(&["east"]);
+    let switch = Switch::default();
     fleet.zone("west", 3, "");
     fleet.ingress("west", "ingress");
     switch.serve(&fleet.machine("orders-1"), 9000, Fault::Errors(1));

@@ -23,7 +23,8 @@ pub(crate) enum Throttle {
 
 /// Serves plain HTTP on a port. Each change of the result closes all watches.
 pub(crate) async fn start(cluster: &TestCluster, port: u16, first: Throttle) -> watch::Sender<Throttle> {
-    let (client, count) = (cluster.client().await.unwrap(), Arc::new(AtomicUsize::new(0)));
+    let client = cluster.client().await.unwrap();
+    let count = Arc::new(AtomicUsize::new(0));
     let (sender, modes) = watch::channel(first);
     let forward = move |request: Request| async move {
         let mut modes = modes;

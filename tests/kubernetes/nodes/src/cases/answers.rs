@@ -86,8 +86,8 @@ impl Operator<'_> {
         let name = create(policy("MeshCircuitBreaker", &limits), "1:manual,all --pause 5s").await?;
         self.user.fails(&format!("rollout status {name}"), "waiting for approval").await?;
         self.user.gets("explain dataplane client", "777").await?;
-        let (patch, command) =
-            (r#"{"spec":{"promoted":1}}"#, format!("-n kuma-system patch meshrollout {name} --type merge -p"));
+        let patch = r#"{"spec":{"promoted":1}}"#;
+        let command = format!("-n kuma-system patch meshrollout {name} --type merge -p");
         self.user.fails("rollout promote", &format!("kubectl {command} '{patch}'")).await?;
         self.ns.cluster.kubectl(&Vec::from_iter(command.split(' ').chain([patch])), "").await?;
         self.until_json("history meshcircuitbreaker test", |page| page["items"][0]["author"] == "alice").await?;
@@ -200,7 +200,8 @@ impl Operator<'_> {
         self.agree("http://web", "200", "Allowed").await?;
         let name = format!("meshtrafficpermission test.{}", self.ns.name);
         let page = self.until_json(&format!("history {name}"), |page| page["total"] == 2).await?;
-        let (updated, created) = (&page["items"][0], &page["items"][1]);
+        let updated = &page["items"][0];
+        let created = &page["items"][1];
         ensure!(updated["author"] == "alice" && created["action"] == "created", "{page}");
         let manifest = self.user.kumactl(&format!("rollback {name} --to {}", created["revision"])).await?;
         self.ns.cluster.kubectl(&["apply", "-f", "-"], &manifest).await?;

@@ -104,7 +104,8 @@ async fn plugin_outlasts_a_restart(cluster: &Cluster) -> Result<()> {
     let installer = format!("{INSTALLERS}&fieldSelector=spec.nodeName%3D{}", NODES[0].name);
     let status = |pods: &Value| pods["items"][0]["status"]["containerStatuses"][0].clone();
     let pods = cluster.get(&installer).await?;
-    let (running, name) = (status(&pods), pods["items"][0]["metadata"]["name"].as_str().unwrap_or_default());
+    let running = status(&pods);
+    let name = pods["items"][0]["metadata"]["name"].as_str().unwrap_or_default();
     let id =
         running["containerID"].as_str().and_then(|id| id.strip_prefix("containerd://")).context("no installer runs")?;
     run(&format!("ctr --namespace k8s.io tasks kill {id}")).await?;

@@ -124,7 +124,8 @@ pub(super) async fn pod_identities(ns: &Namespace) -> Result<()> {
     let bare = without_sidecar(pod("bare"));
     ns.apply(&[metrics, account, web_service(), server("web", SERVERS), pod("client"), bare]).await?;
     ns.ready(&["web", "client", "bare"]).await?;
-    let (web, bare) = (ns.address("web").await?, ns.address("bare").await?);
+    let web = ns.address("web").await?;
+    let bare = ns.address("bare").await?;
     let [listed, unlisted] = [8080, 8081].map(|port| format!("http://{web}:{port}/identity"));
     ns.curl_until("client", &listed, "200 web saw spiffe://").await?;
     ns.expect("plain text to an unlisted port", ns.curl("bare", &unlisted).await?, "000");

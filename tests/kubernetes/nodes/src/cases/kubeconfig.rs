@@ -20,7 +20,8 @@ impl ClusterUser {
     /// A new service account without rights, whose token comes from a credential plugin.
     pub(super) async fn account(ns: &Namespace, name: &str) -> Result<Self> {
         ns.kubectl(&["create", "serviceaccount", name]).await?;
-        let (version, token) = ("client.authentication.k8s.io/v1", ns.kubectl(&["create", "token", name]).await?);
+        let version = "client.authentication.k8s.io/v1";
+        let token = ns.kubectl(&["create", "token", name]).await?;
         let output = json!({"apiVersion": version, "kind": "ExecCredential", "status": {"token": token.trim()}});
         let exec =
             json!({"apiVersion": version, "command": "echo", "args": [output.to_string()], "interactiveMode": "Never"});
@@ -29,7 +30,8 @@ impl ClusterUser {
 
     /// An account with the Role of docs/install/kubernetes.md, and the token of a viewer.
     pub(super) async fn reader(ns: &Namespace) -> Result<Self> {
-        let (user, name) = (Self::account(ns, "reader").await?, &ns.name);
+        let user = Self::account(ns, "reader").await?;
+        let name = &ns.name;
         let create = "kubectl -n kuma-system create";
         run(&format!("{create} role {name} --verb=get,create --resource=pods/portforward")).await?;
         run(&format!("{create} rolebinding {name} --role={name} --serviceaccount={name}:reader")).await?;
@@ -58,7 +60,8 @@ impl ClusterUser {
 
     /// The arguments of `env` that run `kumactl` as this user.
     pub(super) fn command_line(&self, arguments: &str) -> Result<Vec<String>> {
-        let (home, kumactl) = (self.0.path().display(), program("kumactl")?);
+        let home = self.0.path().display();
+        let kumactl = program("kumactl")?;
         let start = [format!("HOME={home}"), format!("KUBECONFIG={home}/kubeconfig"), kumactl.display().to_string()];
         let token = self.0.path().join("token").exists().then(|| format!("KUMACTL_TOKEN_FILE={home}/token"));
         Ok(token.into_iter().chain(start).chain(arguments.split(' ').map(str::to_owned)).collect())
@@ -106,7 +109,8 @@ const SECRET_COMMANDS: [&str; 5] = [
 
 /// Administrators can do everything, readers get no secrets, and all others cannot connect.
 pub(super) async fn rights(ns: &Namespace) -> Result<()> {
-    let (admin, name) = (ClusterUser::admin().await?, &ns.name);
+    let admin = ClusterUser::admin().await?;
+    let name = &ns.name;
     let policy = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshTimeout", "metadata": {"name": "idle", "namespace": name},
         "spec": {"rules": [{"default": {"idleTimeout": "77s"}}]}});
     let file = admin.0.path().join("policy.yaml");
@@ -119,7 +123,8 @@ pub(super) async fn rights(ns: &Namespace) -> Result<()> {
     }
     ensure!(!admin.kumactl("config view").await?.contains("token"), "kumactl saved a token");
 
-    let (owner, viewer) = (ClusterUser::account(ns, "owner").await?, ClusterUser::account(ns, "viewer").await?);
+    let owner = ClusterUser::account(ns, "owner").await?;
+    let viewer = ClusterUser::account(ns, "viewer").await?;
     run(&format!("kubectl -n {name} create rolebinding owner --clusterrole=admin --serviceaccount={name}:owner"))
         .await?;
     run(&format!("kubectl create clusterrolebinding {name} --clusterrole=view --serviceaccount={name}:viewer")).await?;

@@ -11,7 +11,8 @@ const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/start/kub
 
 /// From an empty cluster to mTLS and a canary route, and back.
 pub(super) async fn get_started(cluster: &Cluster) -> Result<()> {
-    let (page, home) = (std::fs::read_to_string(PAGE)?, tempfile::tempdir()?);
+    let page = std::fs::read_to_string(PAGE)?;
+    let home = tempfile::tempdir()?;
     std::os::unix::fs::symlink(program("kumactl")?, home.path().join("kumactl"))?;
     let terminal = format!("export HOME='{}'; cd; PATH=$HOME:$PATH REGISTRY=docker.io/library", home.path().display());
     let output = run_with(Path::new("bash"), &["-c", &format!("{terminal}\n{}", manual::script(&page))], "").await?;

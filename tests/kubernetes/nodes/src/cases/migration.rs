@@ -132,8 +132,10 @@ async fn clean_up(ns: &Namespace, shop: &Namespace, web: &str) -> Result<()> {
 
 /// One Pod opts in. Then the operator forbids plaintext to the other, and the owner tries to allow it again.
 pub(super) async fn opt_in_and_forbid(ns: &Namespace) -> Result<()> {
-    let (shop, admin) = (ns.sibling("shop", false).await?, ClusterUser::admin().await?);
-    let (web, key) = (format!("web.{}", shop.name), "k8s.kuma.io/namespace");
+    let shop = ns.sibling("shop", false).await?;
+    let admin = ClusterUser::admin().await?;
+    let web = format!("web.{}", shop.name);
+    let key = "k8s.kuma.io/namespace";
     let reports = async |reason: &str| {
         let check = async || Ok(admin.kumactl("check").await.unwrap_or_else(|error| error.to_string()));
         let is_wanted = |line: &&str| line.contains(reason) && line.contains(&format!("/{web}"));

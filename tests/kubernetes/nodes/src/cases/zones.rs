@@ -23,7 +23,8 @@ const WEB: u16 = 20001;
 
 /// Pods and machines call each other with mTLS and permissions, also during a rolling update.
 pub(super) async fn cluster_and_machines(cluster: &Cluster) -> Result<()> {
-    let (cluster, runtime) = (cluster.clone(), Handle::current());
+    let cluster = cluster.clone();
+    let runtime = Handle::current();
     // The functions of a fleet block, and panic when they fail.
     tokio::task::spawn_blocking(move || {
         let fleet = Fleet::new().context("machines need root and iptables")?;
@@ -39,7 +40,8 @@ pub(super) async fn cluster_and_machines(cluster: &Cluster) -> Result<()> {
 }
 
 fn join_machines(fleet: &Fleet, namespace: &str) {
-    let (global, zone) = (fleet.machine("global"), fleet.machine("vms"));
+    let global = fleet.machine("global");
+    let zone = fleet.machine("vms");
     zone.start("cp", &global.sh("kumactl generate join-token --zone vms"));
     zone.wait_for_control_plane();
     fleet.machine("ledger").serve("127.0.0.1:8081");
@@ -69,7 +71,8 @@ async fn join_cluster(cluster: &Cluster, token: &str) -> Result<Namespace> {
 }
 
 fn call_both_ways(fleet: &Fleet, shop: &Namespace, runtime: &Handle) -> Result<()> {
-    let (global, teller) = (fleet.machine("global"), fleet.machine("teller"));
+    let global = fleet.machine("global");
+    let teller = fleet.machine("teller");
     let identity = || teller.run(&format!("curl -s --max-time 5 http://127.0.0.1:{WEB}/identity")).stdout;
     runtime.block_on(shop.curl_until("client", LEDGER, "403"))?;
     until("the machine is denied", || identity().contains("access denied"));
@@ -95,7 +98,8 @@ fn call_both_ways(fleet: &Fleet, shop: &Namespace, runtime: &Handle) -> Result<(
     global.sh("kumactl delete meshtrafficpermission gateway");
     shop.cluster.say("HTTPRoutes and MeshHTTPRoutes of the cluster lead to the machine, at a gateway and at a sidecar");
 
-    let (traffic, started) = (teller.traffic(CallKind::Post, WEB), std::time::Instant::now());
+    let traffic = teller.traffic(CallKind::Post, WEB);
+    let started = std::time::Instant::now();
     runtime.block_on(shop.kubectl(&["rollout", "restart", "deployment/web"]))?;
     runtime.block_on(shop.rolled_out("deployment/web"))?;
     let tally = traffic.assert_lossless("a rolling update", started, started.elapsed() + seconds(10));

@@ -83,7 +83,8 @@ async fn set_up_node(node: &Node, cluster: &Path, pid: u32, routes: &[String]) -
 fn write_entrance(directory: &Path) -> Result<()> {
     let me = fs::read_link("/proc/self").context("could not find my own process")?;
     let path = directory.join("enter");
-    let (me, directory) = (me.display(), directory.display());
+    let me = me.display();
+    let directory = directory.display();
     let script = format!(
         "export {CLUSTER_VARIABLE}={directory} KUBECONFIG={directory}/kubeconfig PATH={directory}/bin:$PATH\n\
          exec nsenter --target {me} --mount --net --pid --wdns=\"$PWD\" -- \"$@\""

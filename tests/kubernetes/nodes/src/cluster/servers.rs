@@ -49,7 +49,8 @@ fn start_controllers(directory: &Path, keys: &Path) -> Result<[Process; 3]> {
     let start = |name: &str, arguments: &[&str]| {
         Process::start(name, &directory.join("bin").join(name), arguments, &[], directory.join(format!("{name}.log")))
     };
-    let (kubeconfig, keys) = (directory.join("kubeconfig"), keys.display());
+    let kubeconfig = directory.join("kubeconfig");
+    let keys = keys.display();
     let config = format!("--kubeconfig={}", kubeconfig.display());
     let of_manager = [
         config.as_str(),

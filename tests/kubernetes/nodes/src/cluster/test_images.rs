@@ -55,7 +55,8 @@ pub(crate) fn write_gitea(archive: &Path) -> Result<()> {
 }
 
 fn busybox() -> Result<Files> {
-    let (mut files, busybox) = (Files::default(), find_program("busybox", "busybox-static")?);
+    let mut files = Files::default();
+    let busybox = find_program("busybox", "busybox-static")?;
     let applets = Command::new(&busybox).arg("--list").output().context("could not run busybox")?;
     for applet in String::from_utf8_lossy(&applets.stdout).lines() {
         files.add_link(&format!("/bin/{applet}"), "busybox");

@@ -31,7 +31,8 @@ pub(crate) async fn run_with<A: AsRef<OsStr>>(program: &Path, arguments: &[A], i
     let output = output.context("could not wait for a program")?;
     if !output.status.success() {
         let arguments: Vec<_> = arguments.iter().map(|argument| argument.as_ref().to_string_lossy()).collect();
-        let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        let out = String::from_utf8_lossy(&output.stdout);
+        let err = String::from_utf8_lossy(&output.stderr);
         bail!("{} {}: {}{}", program.display(), arguments.join(" "), out, err.trim_end());
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())

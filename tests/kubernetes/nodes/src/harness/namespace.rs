@@ -145,7 +145,8 @@ impl Namespace {
 
     /// Like [`Self::observe`], and fails the case at its end unless the result is `wanted`. So two failures are not equal.
     pub(crate) fn expect(&self, what: &str, seen: impl Display, wanted: impl Display) {
-        let (seen, wanted) = (seen.to_string(), wanted.to_string());
+        let seen = seen.to_string();
+        let wanted = wanted.to_string();
         if seen != wanted {
             self.unexpected.borrow_mut().push(format!("{what}: {seen:?} instead of {wanted:?}"));
         }

@@ -30,7 +30,8 @@ async fn terminate_tls(address: IpAddr, port: u16, protocol: &str) -> Result<()>
     let mut tls =
         rustls::ServerConfig::builder().with_no_client_auth().with_single_cert(vec![pair.cert.der().clone()], key)?;
     tls.alpn_protocols = vec![protocol.into()];
-    let (tls, listener) = (tokio_rustls::TlsAcceptor::from(Arc::new(tls)), TcpListener::bind((address, port)).await?);
+    let tls = tokio_rustls::TlsAcceptor::from(Arc::new(tls));
+    let listener = TcpListener::bind((address, port)).await?;
     loop {
         let handshake = tls.accept(listener.accept().await?.0);
         tokio::spawn(async move {

@@ -38,7 +38,8 @@ impl<'a> Listed<'a> {
             let own = pods.values().filter(|pod| !pod.spec.host_network);
             own.flat_map(|pod| pod.status.addresses().map(move |address| (address, *pod))).collect::<Pods<'a>>()
         });
-        let (namespace, mut listed) = (&service.metadata.namespace, Self::default());
+        let namespace = &service.metadata.namespace;
+        let mut listed = Self::default();
         let mut excluded = ExcludedPortsCache::default();
         for slice in slices.iter().filter(|slice| slice.is_of(&service.metadata.name)) {
             let tcp = service.spec.ports.iter().filter(|port| port.is_tcp()).take(PORTS_MAX);

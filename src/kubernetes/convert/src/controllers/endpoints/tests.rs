@@ -57,7 +57,8 @@ fn slices_give_the_state_and_the_port_of_each_pod() {
         (vec![naming("shop", "3"), naming("shop", "late")], "", 0),
         (vec![naming("bank", "3"), at("192.0.2.1")], "", 2),
     ] {
-        let (views, pods): (Vec<EndpointSliceView>, _) = (read(&json!(slices)).unwrap(), pods());
+        let views: Vec<EndpointSliceView> = read(&json!(slices)).unwrap();
+        let pods = pods();
         let listed = Listed::read(&read(&service).unwrap(), &Vec::from_iter(&views), &by_name(&pods));
         let found: Vec<_> = listed.by_pod.into_values().flatten().collect();
         assert_eq!((found, listed.foreign.len()), (endpoints(expected), foreign), "{slices:?}");

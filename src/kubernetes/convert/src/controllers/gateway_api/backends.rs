@@ -116,8 +116,8 @@ impl<'a> RouteFacts<'a> {
     ) -> (Value, Option<ReferenceError>) {
         let route_namespace = route.metadata.namespace.as_str();
         let namespace = backend.namespace.as_deref().unwrap_or(route_namespace);
-        let (group, kind) =
-            (backend.group.as_deref().unwrap_or_default(), backend.kind.as_deref().unwrap_or("Service"));
+        let group = backend.group.as_deref().unwrap_or_default();
+        let kind = backend.kind.as_deref().unwrap_or("Service");
         let nothing = |error| (no_backend(route), Some(error));
         let Some(stored_kind) = backend.find_stored_kind() else {
             let message = "backend reference must be Service, MeshService, MeshMultiZoneService or MeshExternalService";

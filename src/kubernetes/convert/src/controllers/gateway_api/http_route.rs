@@ -83,7 +83,8 @@ pub fn http_route(
     system_namespace: &str,
     facts: &RouteFacts<'_>,
 ) -> HttpRouteOutcome {
-    let (namespace, mesh) = (&route.metadata.namespace, mesh_of(&route.metadata.labels, namespace_labels));
+    let namespace = &route.metadata.namespace;
+    let mesh = mesh_of(&route.metadata.labels, namespace_labels);
     let mut builder = Builder {
         route,
         mesh,
@@ -93,7 +94,8 @@ pub fn http_route(
         objects: BTreeMap::new(),
         len_left: STORED_LEN_MAX,
     };
-    let (mut translations, mut statuses) = (BTreeMap::new(), Vec::new());
+    let mut translations = BTreeMap::new();
+    let mut statuses = Vec::new();
     for parent in &route.spec.parent_refs {
         let gateway = facts.gateways.iter().find(|gateway| gateway.is_named(parent, namespace));
         let (target, role) = match (gateway, attach(parent, namespace, facts)) {
@@ -183,7 +185,8 @@ impl Builder<'_> {
                 "a TLSRoute cannot use a BackendTLSPolicy: use a listener with the mode Passthrough",
             ));
         }
-        let (sections, len_left) = (Vec::from_iter(listeners.iter().map(|it| &*it.section)), self.len_left);
+        let sections = Vec::from_iter(listeners.iter().map(|it| &*it.section));
+        let len_left = self.len_left;
         let added = self.add_for_listeners(parent, &sections, &translation.rules);
         // Otherwise another route could serve its requests without authorization.
         if added.is_err() && translation.has_guarding_filter {
@@ -204,7 +207,8 @@ impl Builder<'_> {
         rules: &[Value],
     ) -> Result<Vec<String>, ReferenceError> {
         let HttpRouteView { kind, metadata, spec, .. } = self.route;
-        let (gateway, mut policies) = (parent.name_mesh_gateway(), BTreeMap::new());
+        let gateway = parent.name_mesh_gateway();
+        let mut policies = BTreeMap::new();
         for section in sections {
             let name = name_uniquely(
                 &format!("{}-{}-{section}", metadata.name, metadata.namespace),
@@ -270,10 +274,12 @@ impl Builder<'_> {
     }
 
     fn build_policy(&self, name: String, namespace: &str, spec: Value) -> Result<DerivedObject, ReferenceError> {
-        let (kind, labels) = (self.route.kind.policy_kind(), labels_of(self.route, self.mesh));
+        let kind = self.route.kind.policy_kind();
+        let labels = labels_of(self.route, self.mesh);
         // Valid rules can be too large together.
         validate_spec(kind, &spec).into_result().map_err(|why| ReferenceError::unsupported(why.to_string()))?;
-        let (namespace, mesh) = (namespace.to_owned(), self.mesh.to_owned());
+        let namespace = namespace.to_owned();
+        let mesh = self.mesh.to_owned();
         Ok(DerivedObject { kind, name, namespace, mesh, labels, owner: None, spec, status: None })
     }
 }

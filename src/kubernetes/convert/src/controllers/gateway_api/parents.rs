@@ -38,7 +38,8 @@ impl Attachment<'_> {
                 format!("\"{}/{}\" is not in the mesh, so only Gateways route to it", self.namespace, self.name);
             return Err(ReferenceError::new("NoMatchingParent", message));
         }
-        let (mut found, mut error) = (Vec::new(), ReferenceError::not_http(self.namespace, self.name));
+        let mut found = Vec::new();
+        let mut error = ReferenceError::not_http(self.namespace, self.name);
         for (number, _) in &self.ports {
             match facts.protocol(MESH_SERVICE, (self.namespace, self.name), Some(*number)) {
                 Ok(protocol) => found.extend(protocol.is_http().then_some((*number, protocol))),

@@ -121,8 +121,8 @@ pub struct ParentObject {
 impl ParentObject {
     /// Kind, namespace and name, if it is an object of the Gateway API.
     pub fn resolve<'a>(&'a self, own_namespace: &'a str) -> Option<(&'a str, &'a str, &'a str)> {
-        let (kind, namespace) =
-            (self.kind.as_deref().unwrap_or("Gateway"), self.namespace.as_deref().unwrap_or(own_namespace));
+        let kind = self.kind.as_deref().unwrap_or("Gateway");
+        let namespace = self.namespace.as_deref().unwrap_or(own_namespace);
         self.group.as_deref().is_none_or(|group| group == GATEWAY_GROUP).then_some((kind, namespace, &self.name))
     }
 }

@@ -227,7 +227,8 @@ impl Translator<'_> {
                 exists.then(|| ("requestMirror", filters::mirror(own, backend)))
             }
             "ExternalAuth" if self.role == RouteRole::Gateway => {
-                let (own, path) = (&filter["externalAuth"], format!("{path}.externalAuth"));
+                let own = &filter["externalAuth"];
+                let path = format!("{path}.externalAuth");
                 self.result.has_guarding_filter = true;
                 let auth: filters::ExternalAuth =
                     read(own).map_err(|why| self.violations.add(&path, why.to_string())).ok()?;

@@ -164,7 +164,8 @@ fn scrape_key(object: &ObjectMeta) -> Option<&'static str> {
 
 /// The objects whose calls go to a `refused` port, as text, and the ports of the Pods that these lead to.
 fn refused_calls(calls: &[OutsideCall<'_>], refused: &[(&ServicePortView, u16)]) -> (String, BTreeSet<u16>) {
-    let (mut objects, mut targets) = (BTreeSet::new(), BTreeSet::new());
+    let mut objects = BTreeSet::new();
+    let mut targets = BTreeSet::new();
     for call in calls {
         let found = refused.iter().find(|(port, _)| match call.port {
             PortRef::Number(number) => port.port == *number,

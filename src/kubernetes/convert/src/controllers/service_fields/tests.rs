@@ -23,7 +23,8 @@ fn service(fields: &Value) -> ServiceView {
 #[test]
 fn only_fields_that_sidecars_change_get_a_warning() {
     let pod: PodView = from_value(json!({"metadata": {"labels": {"app": "web"}}})).unwrap();
-    let (permissive, excluded) = (json!([{"port": 81}]), json!([{"port": 82}]));
+    let permissive = json!([{"port": 81}]);
+    let excluded = json!([{"port": 82}]);
     let facts = ServiceWarningFacts {
         pod: Some(&pod),
         inbound_ports: [8080, 81].into(),
@@ -72,9 +73,11 @@ fn strict(pod: &PodView) -> RefusalFacts<'_> {
 #[test]
 fn only_calls_to_strict_ports_of_a_service_are_refused() {
     use CallerKind::{ApiService, Ingress, MutatingWebhook};
-    let (number, name) = (PortRef::Number(80), PortRef::Name("http".to_owned()));
+    let number = PortRef::Number(80);
+    let name = PortRef::Name("http".to_owned());
     let inbound = |settings: &str| json!({"traffic.kuma.io/transparent-proxy-config": format!("redirect: {{inbound: {settings}}}")});
-    let (none, permissive) = (json!({}), json!({"ports": [{"port": 80, "targetPort": 81}]}));
+    let none = json!({});
+    let permissive = json!({"ports": [{"port": 80, "targetPort": 81}]});
     for (fields, of_pod, call, expected) in [
         (&none, &none, None, ""),
         (&json!({"type": "NodePort"}), &none, None, "ExternalTrafficRefused"),
@@ -106,7 +109,8 @@ fn only_calls_to_strict_ports_of_a_service_are_refused() {
 
 #[test]
 fn a_note_names_the_objects_and_the_port_of_the_pods() {
-    let (port, pod) = (PortRef::Number(80), annotated_pod(&json!({})));
+    let port = PortRef::Number(80);
+    let pod = annotated_pod(&json!({}));
     let calls = ["a", "a", "b", "c", "d"].map(|name| OutsideCall { kind: CallerKind::ApiService, name, port: &port });
     assert_eq!(
         service_refusals(&service(&json!({})), &calls, &strict(&pod))[0].note,
@@ -118,7 +122,8 @@ fn a_note_names_the_objects_and_the_port_of_the_pods() {
 
 #[test]
 fn a_scrape_of_a_pod_is_refused_unless_prometheus_can_reach_a_port() {
-    let (scrape, port) = ("prometheus.io/scrape", "prometheus.io/port");
+    let scrape = "prometheus.io/scrape";
+    let port = "prometheus.io/port";
     for (annotations, has_meshed_prometheus, expected) in [
         (json!({scrape: "true", port: "7070"}), false, Some("add 7070 to")),
         (json!({"prometheus.io/scrape-slow": "true"}), false, Some("add 8080,9090 to")),

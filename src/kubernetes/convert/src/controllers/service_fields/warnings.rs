@@ -136,7 +136,8 @@ fn conflicting_protocols(service: &ServiceView, facts: &ServiceWarningFacts<'_>)
         ports.map(|(port, target)| (target, protocol_of(service, port).to_service_protocol())).collect()
     };
     let on_the_wire = |protocol| if protocol == Protocol::Grpc { Protocol::Http2 } else { protocol };
-    let (own, pod) = (BTreeMap::from_iter(protocols(service)), facts.pod?);
+    let own = BTreeMap::from_iter(protocols(service));
+    let pod = facts.pod?;
     let others = facts.services.iter().filter(|other| other.selects(&pod.metadata.labels, &[]) && !other.is_ignored());
     let all = others.flat_map(|other| protocols(other).into_iter().map(|found| (&other.metadata.name, found)));
     let conflicts = all.filter_map(|(name, (target, theirs))| {

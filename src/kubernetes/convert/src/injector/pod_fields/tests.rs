@@ -232,7 +232,9 @@ fn a_copy_of_an_injected_pod_is_injected_like_the_original() {
         "lifecycle": {"preStop": {"httpGet": {"port": 80}}},
     });
     let original = injected(&json!({"initContainers": [{"name": "migrate"}]}), &container);
-    let (mut by_debug, mut outdated, mut on_node) = (original.clone(), original.clone(), original.clone());
+    let mut by_debug = original.clone();
+    let mut outdated = original.clone();
+    let mut on_node = original.clone();
     by_debug["metadata"] = json!({});
     outdated["spec"]["initContainers"][1]["image"] = "kuma-dp:previous".into();
     outdated["metadata"]["annotations"][FIELD_WARNINGS] = "fixed since".into();

@@ -22,7 +22,9 @@ enum CertificateSource {
 }
 
 pub(crate) fn convert(job: &mut ResourceJob<'_>) -> Result<()> {
-    let (old, inventory, mut spec) = (job.old, job.inventory, job.old.spec.clone());
+    let old = job.old;
+    let inventory = job.inventory;
+    let mut spec = job.old.spec.clone();
     let Some(gateway) = inventory.gateways.iter().find(|it| it.old == old) else {
         job.add_successor(registry::MESH_GATEWAY, spec);
         return Ok(());

@@ -16,8 +16,10 @@ const CLIENT_KINDS: [Kind; 2] = [MESH_RATE_LIMIT, MESH_FAULT_INJECTION];
 
 /// Whether a policy names a MeshGateway, or is for all built-in gateways and no other proxies.
 pub(crate) fn is_only_for_gateways(job: &ResourceJob<'_>, kind: Kind) -> bool {
-    let (spec, inventory) = (&job.old.spec, job.inventory);
-    let (top, has_only_to) = (&spec["targetRef"], spec.get("from").or(spec.get("rules")).is_none());
+    let spec = &job.old.spec;
+    let inventory = job.inventory;
+    let top = &spec["targetRef"];
+    let has_only_to = spec.get("from").or(spec.get("rules")).is_none();
     let is_for_all = match top.get("proxyTypes") {
         Some(types) => *types == json!(["Gateway"]) && !inventory.proxies.iter().any(|it| it.is_gateway),
         None => CLIENT_KINDS.contains(&kind) && has_only_to,
@@ -27,7 +29,8 @@ pub(crate) fn is_only_for_gateways(job: &ResourceJob<'_>, kind: Kind) -> bool {
 }
 
 pub(crate) fn convert_policy(job: &mut ResourceJob<'_>, kind: Kind) -> Result<()> {
-    let (old, mut spec) = (job.old, job.old.spec.clone());
+    let old = job.old;
+    let mut spec = job.old.spec.clone();
     let mut top = OldRef::read(old, "spec.targetRef", &spec["targetRef"])?;
     if !top.labels.is_empty() {
         job.add_successor(kind, spec).old_rank = OldRank::from_reference(old, &top);

@@ -38,7 +38,8 @@ struct OldBackend {
 }
 
 pub(crate) fn convert_route(job: &mut ResourceJob<'_>) -> Result<()> {
-    let (inventory, mut spec) = (job.inventory, job.old.spec.clone());
+    let inventory = job.inventory;
+    let mut spec = job.old.spec.clone();
     let selectors: Vec<TagSelector> = take_as("", &mut spec, "selectors")?;
     let selectors = Vec::from_iter(selectors.into_iter().map(|it| it.tags));
     let (kind, field) =
@@ -78,7 +79,8 @@ fn convert_rule(job: &mut ResourceJob<'_>, field: &str, mut old: Value) -> Resul
     for (i, filter) in items_mut(&mut rule, "default.filters") {
         *filter = convert_filter(job, &format!("{field}.filters[{i}]"), filter.take())?;
     }
-    let (has_weights, mut references) = (backends.iter().any(|it| it.weight > 0), Vec::new());
+    let has_weights = backends.iter().any(|it| it.weight > 0);
+    let mut references = Vec::new();
     if !has_weights && backends.len() > 1 {
         return refuse(&format!("{field}.backends"), "several backends need weights");
     }

@@ -36,9 +36,12 @@ impl GatewayConf {
         if self.shutdown_delay.is_some_and(|delay| delay.is_negative() || delay.to_std() > SHUTDOWN_DELAY_MAX) {
             violations.add("shutdownDelay", "must be between 0s and 10m");
         }
-        let (mut names, mut hostnames, mut ports) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
+        let mut names = BTreeSet::new();
+        let mut hostnames = BTreeSet::new();
+        let mut ports = BTreeMap::new();
         for (index, listener) in self.listeners.iter().enumerate() {
-            let (mut own, port) = (listener.violations(), listener.port);
+            let mut own = listener.violations();
+            let port = listener.port;
             if listener.name.as_ref().is_some_and(|name| !names.insert(name)) {
                 own.add("name", "must differ from the names of the other listeners");
             }

@@ -16,7 +16,8 @@ fn find_invalid_field(kind: Kind, spec: &Value) -> String {
 
 #[test]
 fn contradictory_listeners_are_refused() {
-    let (terminate, pass) = (json!({"certificates": [{"secret": "a"}]}), json!({"mode": "PASSTHROUGH"}));
+    let terminate = json!({"certificates": [{"secret": "a"}]});
+    let pass = json!({"mode": "PASSTHROUGH"});
     let first =
         [json!({"port": 80, "protocol": "HTTP", "name": "a"}), json!({"port": 443, "protocol": "TLS", "tls": pass})];
     for (listener, field) in [
@@ -49,7 +50,8 @@ fn contradictory_listeners_are_refused() {
 fn policies_that_would_have_no_effect_on_a_gateway_are_refused() {
     let service = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "a"}});
     let route = |to: &Value, conf| json!([{"targetRef": to, "hostnames": ["a.b"], "rules": [{"matches": [{}], "default": conf}]}]);
-    let (mesh, forward) = (json!({"kind": "Mesh"}), json!({"backendRefs": [service]}));
+    let mesh = json!({"kind": "Mesh"});
+    let forward = json!({"backendRefs": [service]});
     for (kind, part, value, field) in [
         (MESH_HTTP_ROUTE, "to", route(&mesh, forward.clone()), ""),
         (MESH_HTTP_ROUTE, "to", route(&service, forward), "spec.to[0].targetRef.kind"),

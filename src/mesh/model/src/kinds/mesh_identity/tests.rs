@@ -12,7 +12,8 @@ fn labels(pairs: &[(&str, &str)]) -> Labels {
 #[test]
 fn the_most_specific_identity_wins_and_then_the_first_by_name() {
     let identity = |(name, selector): (&str, Value)| {
-        let (key, meta) = (Key::new(registry::MESH_IDENTITY, "m", name), Meta::new(Timestamp::UNIX_EPOCH));
+        let key = Key::new(registry::MESH_IDENTITY, "m", name);
+        let meta = Meta::new(Timestamp::UNIX_EPOCH);
         let spec = registry::MESH_IDENTITY.codec.admit(json!({"selector": selector})).unwrap();
         Arc::new(Resource { key, meta, spec, status: None })
     };

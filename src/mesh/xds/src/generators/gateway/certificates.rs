@@ -52,7 +52,8 @@ impl ServerTls<'_> {
             set.add_secret(Origin::Gateway, secret);
             reference
         };
-        let (mut context, mut common) = (DownstreamTlsContext::default(), CommonTlsContext::default());
+        let mut context = DownstreamTlsContext::default();
+        let mut common = CommonTlsContext::default();
         for (index, it) in select_certificates(&self.certificates, server_name).into_iter().enumerate() {
             let secret = certificate_secret(
                 &name(&format!("certificate{index}")),

@@ -135,7 +135,8 @@ pub(crate) fn build_challenge_route(token: &str, response: &str) -> Route {
 /// a new host, and otherwise keeps that of the request.
 fn choose_redirect_port(redirect: &RedirectAction, listener: &GatewayListener) -> u32 {
     let default_port = |is_https| if is_https { 443 } else { 80 };
-    let (own, own_default) = (u32::from(listener.port), default_port(listener.uses_tls()));
+    let own = u32::from(listener.port);
+    let own_default = default_port(listener.uses_tls());
     let of_scheme = match &redirect.scheme_rewrite_specifier {
         Some(SchemeRewriteSpecifier::SchemeRedirect(scheme)) => Some(default_port(scheme == "https")),
         Some(SchemeRewriteSpecifier::HttpsRedirect(_)) | None => None,

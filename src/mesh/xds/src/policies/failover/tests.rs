@@ -57,8 +57,11 @@ fn only_proxies_get_pings_and_only_http2_gets_a_user_timeout() {
 #[test]
 fn policies_override_the_defaults() {
     let age = &*format!("{OPTIONS}/commonHttpProtocolOptions/maxConnectionDuration");
-    let (timeout, breaker, check) = ("MeshTimeout", "MeshCircuitBreaker", "MeshHealthCheck");
-    let (retries, ejected) = ("/circuitBreakers/thresholds/0/maxRetries", "/outlierDetection/maxEjectionPercent");
+    let timeout = "MeshTimeout";
+    let breaker = "MeshCircuitBreaker";
+    let check = "MeshHealthCheck";
+    let retries = "/circuitBreakers/thresholds/0/maxRetries";
+    let ejected = "/outlierDetection/maxEjectionPercent";
     let own_detection = json!({"outlierDetection": {"detectors": {"totalFailures": {"consecutive": 9}}}});
     let defaults = get(&mut world(&[remote("http")]), ResourceType::Cluster, REMOTE);
     for (kind, conf, field, default, expected) in [

@@ -109,8 +109,8 @@ fn add_refusing_chains(services: &RangesByPort, chains: &mut Vec<Chain>) {
         let refused: BTreeSet<_> = on_port.flat_map(|(_, ranges)| ranges).filter(is_let_through).copied().collect();
         let prefix_ranges: Vec<_> = refused.difference(&open.ranges).map(cidr_range).collect();
         if !prefix_ranges.is_empty() {
-            let (mut refusing, destination_port) =
-                (Chain::from_filters(Vec::new()), port.map(|value| UInt32Value { value }));
+            let mut refusing = Chain::from_filters(Vec::new());
+            let destination_port = port.map(|value| UInt32Value { value });
             refusing.chain.filter_chain_match =
                 Some(FilterChainMatch { destination_port, prefix_ranges, ..Default::default() });
             chains.push(refusing);

@@ -72,7 +72,8 @@ fn alternatives(matched: &FilterChainMatch) -> Vec<(Specificity, Predicate)> {
         Some(suffix) => ((false, name.len()), server_name(MatchPattern::Suffix(suffix.to_owned()))),
         None => ((true, name.len()), server_name(MatchPattern::Exact(name.clone()))),
     }));
-    let (has_port, mut all) = (matched.destination_port.is_some(), Vec::new());
+    let has_port = matched.destination_port.is_some();
+    let mut all = Vec::new();
     for (prefix_len, address) in &addresses {
         for (name_rank, name) in &names {
             let conditions = [&port].into_iter().chain([address, name, &transport, &application].into_iter().flatten());

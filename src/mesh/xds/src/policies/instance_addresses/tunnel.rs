@@ -87,7 +87,8 @@ fn require_identity() -> NetworkFilter {
 
 /// The filter chain that accepts these connections from every trusted workload, and passes them on to their port.
 pub(crate) fn server_chain(ip_version: u8, identity: &TlsIdentity, params: Option<&TlsParameters>) -> Chain {
-    let (name, server_names) = (passthrough_inbound(ip_version), vec![SERVER_NAME.to_owned()]);
+    let name = passthrough_inbound(ip_version);
+    let server_names = vec![SERVER_NAME.to_owned()];
     let chain = FilterChain {
         filter_chain_match: Some(FilterChainMatch { server_names, ..Default::default() }),
         transport_socket: Some(transport_socket(&identity.downstream([], params.cloned()))),

@@ -255,7 +255,8 @@ fn percent_of(percent: f64) -> FractionalPercent {
 
 /// The share `part / whole` (`whole` > 0), rounded to millionths.
 pub(super) fn share(part: u32, whole: u32) -> FractionalPercent {
-    let (part, whole) = (u64::from(part), u64::from(whole.max(1)));
+    let part = u64::from(part);
+    let whole = u64::from(whole.max(1));
     let millionths = (part * 1_000_000 + whole / 2) / whole;
     fractional(u32::try_from(millionths).unwrap_or(1_000_000))
 }

@@ -41,7 +41,9 @@ pub(crate) fn generate_rule(
     (rule, source): (&HttpRouteRule, &RuleSource),
     set: &mut ResourceSet,
 ) -> (ListenerResource, Vec<GatewayBackendError>) {
-    let (mut first, mut variants, mut errors) = (None, BTreeMap::new(), Vec::new());
+    let mut first = None;
+    let mut variants = BTreeMap::new();
+    let mut errors = Vec::new();
     let mut resolve = |reference: &BackendRef, tls: Option<&BackendTls>| {
         let backend = Backend::resolve(inputs.destinations, &source.namespace, mesh, reference)?;
         let backend = adapt(backend, tls, source.written_as, client).map_err(|why| errors.push(why)).ok()?;

@@ -88,7 +88,8 @@ pub(super) fn list_entries<'a>(
     resolve: &mut impl FnMut(&BackendRef, Option<&BackendTls>) -> Option<Backend>,
     clusters: &mut Clusters<'_>,
 ) -> Vec<Entry<'a>> {
-    let (conf, mut unresolved) = (&rule.default, 0_u32);
+    let conf = &rule.default;
+    let mut unresolved = 0_u32;
     let refs = conf.backend_refs.as_deref().unwrap_or_default();
     let mut backends =
         Vec::from_iter(called.filter(|_| refs.is_empty()).map(|(own, _)| (own.clone(), ClusterWeight::default())));

@@ -134,7 +134,8 @@ impl<'a> Change<'a> {
                 merge_fields(descriptor(&name).ok().as_ref(), config, change.clone())
             }
             None => {
-                let (target, patch) = (config["@type"].to_string(), change["@type"].to_string());
+                let target = config["@type"].to_string();
+                let patch = change["@type"].to_string();
                 return Err(PatchError::DifferentType { target, patch });
             }
         }

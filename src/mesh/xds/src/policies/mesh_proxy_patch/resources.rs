@@ -37,7 +37,9 @@ pub(super) fn modify_clusters(
             let names: Vec<_> = set.clusters.values().filter(|c| matches(c)).map(|c| c.name().to_owned()).collect();
             for name in names {
                 let Some(cluster) = set.clusters.get(&name).cloned() else { continue };
-                let (origin, destination, protocol) = (cluster.origin, cluster.destination.clone(), cluster.protocol);
+                let origin = cluster.origin;
+                let destination = cluster.destination.clone();
+                let protocol = cluster.protocol;
                 let patched = change.apply(&cluster.pack())?;
                 set.clusters.remove(&name);
                 set.add_cluster(ClusterResource::unpack(origin, destination, protocol, patched));
@@ -78,8 +80,9 @@ pub(super) fn modify_listeners(
             let names: Vec<_> = set.listeners.values().filter(|l| matches(l)).map(|l| l.name().to_owned()).collect();
             for name in names {
                 let Some(listener) = set.listeners.get(&name).cloned() else { continue };
-                let (origin, destination, protocol) =
-                    (listener.origin, listener.destination.clone(), listener.protocol);
+                let origin = listener.origin;
+                let destination = listener.destination.clone();
+                let protocol = listener.protocol;
                 let patched = change.apply(&listener.pack())?;
                 set.listeners.remove(&name);
                 set.add_listener(ListenerResource::unpack(origin, destination, protocol, patched));

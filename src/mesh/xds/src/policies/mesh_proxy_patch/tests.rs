@@ -192,7 +192,8 @@ fn many_modifications_take_no_long_time() {
 
 #[test]
 fn large_messages_of_others_switch_off_neither_the_first_patches_nor_additions() {
-    let (budget, large) = (super::Budget::for_resources(0), json!("a".repeat(100 << 20)));
+    let budget = super::Budget::for_resources(0);
+    let large = json!("a".repeat(100 << 20));
     let applied = (0..20).take_while(|_| budget.begin_patch() && budget.convert(&large).is_ok());
     assert_eq!((applied.count(), budget.begin_patch(), budget.is_spent()), (16, false, false));
 }

@@ -98,7 +98,8 @@ impl ProxyContext<'_> {
 
     /// Usually a placeholder, because kuma-dp chooses a random directory.
     fn documents_work_dir(&self) -> &str {
-        let (own, placeholder) = (&self.inputs.metadata.work_dir, self.traits().value(ProxyVariable::WorkDir));
+        let own = &self.inputs.metadata.work_dir;
+        let placeholder = self.traits().value(ProxyVariable::WorkDir);
         if otel::can_substitute_work_dir(own, placeholder, &self.otel_backends) { placeholder } else { own }
     }
 

@@ -56,7 +56,8 @@ impl EndpointSource for UsableAddresses<'_> {
     const ORIGIN: Origin = Origin::Ingress;
 
     fn select(&self, port: &Kri) -> Option<Selection<'_>> {
-        let (all, service) = (&self.view.port(port)?.local, self.view.destination(port)?);
+        let all = &self.view.port(port)?.local;
+        let service = self.view.destination(port)?;
         let checked = all.endpoints.iter().enumerate();
         let unusable: Vec<_> = checked.filter_map(|(at, endpoint)| Some((at, self.check(endpoint).err()?))).collect();
         let problem = unusable.first().map(|(at, why)| {

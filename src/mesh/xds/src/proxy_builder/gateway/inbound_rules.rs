@@ -65,7 +65,8 @@ impl ProxyContext<'_> {
 
     /// The loggers for the HTTP calls to all destinations.
     pub(super) fn list_outbound_loggers(&self, unapplied: &mut UnappliedPolicies) -> Vec<AccessLog> {
-        let (mut set, to_mesh) = (ResourceSet::new(), OutboundListener::new("", 0, Kri::mesh(self.view.mesh())));
+        let mut set = ResourceSet::new();
+        let to_mesh = OutboundListener::new("", 0, Kri::mesh(self.view.mesh()));
         set.add_listener(http_listener(&to_mesh, Protocol::Http, &self.outbound_traits, Vec::new()));
         policies::apply(Part::Outbound, &self.rules, &self.traits(), &mut set, unapplied);
         set.listeners

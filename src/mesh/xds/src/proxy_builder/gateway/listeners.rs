@@ -49,7 +49,8 @@ struct Section<'a> {
 impl<'a> GatewayListeners<'a> {
     /// The listeners and secrets, and the rules that could not be applied.
     pub(super) fn build(&self) -> (ResourceSet, Vec<Fault>) {
-        let (conf, mut unapplied) = (&self.gateway.spec.conf, UnappliedPolicies::default());
+        let conf = &self.gateway.spec.conf;
+        let mut unapplied = UnappliedPolicies::default();
         let outbound_loggers = self.proxy.list_outbound_loggers(&mut unapplied);
         let find = |it: &RuleOrigin| self.routes.get(&it.policy.resource.key)?.items.get(it.rule_index);
         let attachable = GatewayRouteIndex::new(self.policies);
@@ -101,7 +102,8 @@ impl<'a> GatewayListeners<'a> {
                 by_name.extend(hosts.iter().map(|(name, items)| (*name, (*listener, section.build_tcp_chain(items)))));
             }
         }
-        let (names, mut chains) = (Vec::from_iter(by_name.keys().copied()), Vec::new());
+        let names = Vec::from_iter(by_name.keys().copied());
+        let mut chains = Vec::new();
         for (name, (listener, chain)) in by_name {
             match listener.terminated_tls().map(|tls| self.read_secrets(listener, tls)) {
                 None => chains.push(match_server_name(chain, name)),

@@ -32,7 +32,8 @@ impl ProxyContext<'_> {
         used: &mut Vec<Arc<GatewayRoute>>,
     ) -> Vec<Arc<OutboundResources>> {
         let Some(gateway) = &self.entry.gateway else { return Vec::new() };
-        let (client, inputs) = (self.describe_client(gateway), self.outbound_inputs());
+        let client = self.describe_client(gateway);
+        let inputs = self.outbound_inputs();
         let policies = Vec::from_iter(self.list_gateway_routes().cloned());
         used.extend(policies.iter().map(|policy| self.share_gateway_route(policy, &client, inputs)));
         let key = digest((self.hash_listener_inputs(gateway), Vec::from_iter(used.iter().map(|route| route.key))));

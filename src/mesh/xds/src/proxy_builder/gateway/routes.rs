@@ -117,9 +117,11 @@ impl ProxyContext<'_> {
     }
 
     fn generate_rules<'p>(&self, policy: &'p Policy, client: &BackendClient<'_>) -> RuleOutbounds<'p> {
-        let (traits, identity) = (&self.outbound_traits, self.identity.as_ref());
+        let traits = &self.outbound_traits;
+        let identity = self.identity.as_ref();
         let inputs = OutboundInputs { outbounds: &[], traits, identity, destinations: self.view };
-        let (mut all, mesh) = (RuleOutbounds::default(), Kri::mesh(self.view.mesh()));
+        let mut all = RuleOutbounds::default();
+        let mesh = Kri::mesh(self.view.mesh());
         for (item, to) in policy.resource.spec::<MeshHttpRoute>().into_iter().flat_map(|spec| &spec.to).enumerate() {
             let source = RuleSource::new(policy, item);
             let host_filters = to.default.as_ref().map(|settings| self.build_filters(policy, settings, &mut all));

@@ -101,7 +101,9 @@ fn a_pod_of_another_namespace_is_no_instance() {
 
 #[test]
 fn mistakes_in_routes_are_reported() {
-    let (mut world, mut secure, mut redirect) = (start(), gateway("*"), route("b", "b.test"));
+    let mut world = start();
+    let mut secure = gateway("*");
+    let mut redirect = route("b", "b.test");
     secure["spec"]["conf"]["listeners"] =
         json!([{"port": 443, "protocol": "HTTPS", "hostname": "*.test", "tls": {"certificates": [{"secret": "a"}]}}]);
     redirect["spec"]["to"][0]["rules"][0]["default"] =

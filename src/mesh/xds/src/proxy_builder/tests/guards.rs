@@ -100,7 +100,8 @@ fn an_older_envoy_removes_the_usual_spellings_of_a_forged_identity() {
 
 #[test]
 fn a_machine_without_ipv6_gets_no_such_endpoints() {
-    let (api, service) = (dataplane("api", "fd00::1"), service("api", "api", "241.0.0.1"));
+    let api = dataplane("api", "fd00::1");
+    let service = service("api", "api", "241.0.0.1");
     let mut world = World::new(&[dataplane("web", "10.0.0.1"), api, service, identity()]);
     world.config("web");
     for has_ipv6 in [true, false] {

@@ -7,7 +7,8 @@ use super::*;
 
 /// An instance of a workload with the labels of a Pod.
 pub(super) fn instance(workload: &str, number: u8, address: &str) -> Value {
-    let (mut pod, name) = (dataplane(workload, address), format!("{workload}-{number}"));
+    let mut pod = dataplane(workload, address);
+    let name = format!("{workload}-{number}");
     pod["labels"]["node"] = json!(format!("node-{}", number % 2));
     pod["labels"]["pod"] = json!(name);
     pod["name"] = json!(name);
@@ -33,7 +34,8 @@ pub(super) fn infrastructure() -> Vec<Value> {
 
 /// Policies of every kind for all proxies and destinations, including the confs that read the most about a proxy.
 pub(super) fn mesh_wide_policies() -> Vec<Value> {
-    let (mesh, mut all) = (json!({"kind": "Mesh"}), Vec::new());
+    let mesh = json!({"kind": "Mesh"});
+    let mut all = Vec::new();
     for kind in registry::KINDS.iter().filter(|kind| kind.is_policy) {
         for mut spec in policies::specs(*kind) {
             spec["targetRef"] = mesh.clone();

@@ -77,7 +77,8 @@ fn calls_do_not_go_to_another_zone_when_their_service_is_gone() {
         let mut web = dataplane("web", "10.0.0.2");
         web["spec"]["networking"] =
             json!({"address": "10.0.0.2", "outbound": [{"port": 1, "backendRef": backend(called)}]});
-        let (pay, mut of_west) = (service("pay", "pay", "241.0.0.1"), service("of-west", "pay", "241.0.0.2"));
+        let pay = service("pay", "pay", "241.0.0.1");
+        let mut of_west = service("of-west", "pay", "241.0.0.2");
         of_west["labels"] = json!({"kuma.io/display-name": "pay", "kuma.io/zone": "west", "kuma.io/origin": "global"});
         let all = [web, pay.clone(), of_west, service("front", "front", "241.0.0.3")];
         let mut world = World::new(&all.into_iter().chain(route).collect::<Vec<_>>());

@@ -104,7 +104,8 @@ fn all_outbounds_together_have_one_limit_for_what_patches_add() {
 
 #[test]
 fn a_route_with_many_backends_does_not_use_up_that_limit() {
-    let (mut wide, mut backend) = (service("a", "db", "241.0.0.3"), named("MeshService", "a"));
+    let mut wide = service("a", "db", "241.0.0.3");
+    let mut backend = named("MeshService", "a");
     wide["spec"]["ports"] =
         (1..=16).map(|port| json!({"port": port, "targetPort": 8080, "appProtocol": "http"})).collect();
     let backends = (1..=16).map(|port| {

@@ -134,7 +134,8 @@ fn leads_to(world: &mut World, outbound: &str) -> Value {
 #[test]
 fn a_tcp_route_leads_connections_elsewhere_and_without_rules_to_the_port_that_is_called() {
     let mut world = mesh();
-    let (a, db) = ("kri_msvc_m_east__queue_a", "kri_msvc_m_east__db_http");
+    let a = "kri_msvc_m_east__queue_a";
+    let db = "kri_msvc_m_east__db_http";
     assert_eq!(leads_to(&mut world, a), a);
     let mut closed = reference("db");
     closed["weight"] = json!(0);

@@ -48,7 +48,8 @@ fn a_spiffe_id_of_an_unknown_trust_domain_is_reported() {
 
 #[test]
 fn direct_access_finds_workloads_and_reports_other_names() {
-    let (mut world, mut web) = (World::new(&mesh()), dataplane("web", "10.0.0.1"));
+    let mut world = World::new(&mesh());
+    let mut web = dataplane("web", "10.0.0.1");
     web["spec"]["networking"]["transparentProxying"]["directAccessServices"] = json!(["db", "typo"]);
     world.put(&web);
     let mut listeners = world.names("web", ResourceType::Listener);
@@ -60,7 +61,8 @@ fn direct_access_finds_workloads_and_reports_other_names() {
 
 #[test]
 fn a_missing_scope_is_reported_if_only_the_metadata_shows_that_the_proxy_needs_one() {
-    let (mut world, mut web) = (World::new(&mesh()), dataplane("web", "10.0.0.1"));
+    let mut world = World::new(&mesh());
+    let mut web = dataplane("web", "10.0.0.1");
     web["spec"]["networking"].as_object_mut().unwrap().remove("transparentProxying");
     world.put(&web);
     world.delete(&open_defaults()[0]);

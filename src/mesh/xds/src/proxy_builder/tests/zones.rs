@@ -51,7 +51,8 @@ fn a_zone_ingress_passes_on_only_the_tls_of_the_mesh() {
 #[test]
 fn a_zone_without_a_serving_instance_is_the_last_resort_of_a_caller() {
     let offline = json!({"Offline": "2020-01-01T00:00:00Z"});
-    let (here, there) = ("10.0.1.1", "10.9.0.1");
+    let here = "10.0.1.1";
+    let there = "10.9.0.1";
     for (presence, state_there, stays_in_zone, expected) in [
         (&json!("Serving"), "Available", false, vec![here, there]),
         (&json!("Serving"), "Unavailable", false, vec![here, there]),
@@ -60,7 +61,8 @@ fn a_zone_without_a_serving_instance_is_the_last_resort_of_a_caller() {
         (&offline, "Available", true, vec![here]),
         (&offline, "Unavailable", false, vec![here, there]),
     ] {
-        let (mut instance, mut remote) = (dataplane("db", here), service_of("west", "db"));
+        let mut instance = dataplane("db", here);
+        let mut remote = service_of("west", "db");
         remote["spec"]["state"] = json!(state_there);
         let members = ["east", "west"].map(|zone| json!({"name": "db", "mesh": "m", "zone": zone}));
         let all = json!({"type": "MeshMultiZoneService", "name": "all",
@@ -68,7 +70,8 @@ fn a_zone_without_a_serving_instance_is_the_last_resort_of_a_caller() {
             "status": {"vips": [{"ip": "242.0.0.1"}], "meshServices": members}});
         let address = json!({"type": "MeshZoneAddress", "name": "west", "labels": remote["labels"],
             "spec": {"address": there, "port": 10001}});
-        let (web, local) = (dataplane("web", "10.0.0.1"), service("db", "db", "241.0.0.1"));
+        let web = dataplane("web", "10.0.0.1");
+        let local = service("db", "db", "241.0.0.1");
         let mut world = World::new(&[web, instance.clone(), local, remote, all, address, identity(), trust("ca")]);
         if stays_in_zone {
             let to = json!([{"targetRef": {"kind": "Mesh"}, "default": {"localityAwareness": {"localZone": {}}}}]);
@@ -92,7 +95,8 @@ fn a_multi_zone_port_without_a_name_leads_to_the_named_port_with_its_number() {
     let all = json!({"type": "MeshMultiZoneService", "name": "all",
         "spec": {"selector": {"meshService": {}}, "ports": [{"port": 80, "appProtocol": "http"}]},
         "status": {"vips": [{"ip": "242.0.0.1"}], "meshServices": [{"name": "db", "mesh": "m", "zone": "east"}]}});
-    let (web, db) = (dataplane("web", "10.0.0.1"), dataplane("db", "10.0.1.1"));
+    let web = dataplane("web", "10.0.0.1");
+    let db = dataplane("db", "10.0.1.1");
     let mut world = World::new(&[web, db, service("db", "db", "241.0.0.1"), all]);
     let config = crate::inspect::to_json(&world.config("web").unwrap()).unwrap();
     assert!(config[ResourceType::Endpoint.type_url()]["kri_mzsvc_m___all_80"].to_string().contains("10.0.1.1"));

@@ -158,7 +158,8 @@ fn resources_that_are_refused_again_and_again_keep_no_other_back() {
     };
     // The proxy applies nothing of a response that it refuses, and names no resource.
     let mut session = settled(&with(0, "allow"), &[]);
-    let (mut first_sent, mut accepted) = (None, None);
+    let mut first_sent = None;
+    let mut accepted = None;
     for round in 2..30 {
         session.offer(round, with(round, if round < 20 { "allow" } else { "deny" }));
         let response = session.next_response().unwrap();

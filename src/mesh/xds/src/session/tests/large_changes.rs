@@ -154,7 +154,8 @@ fn a_listener_that_waits_no_longer_does_not_overtake_new_clusters() {
 
 #[test]
 fn listeners_wait_again_for_a_cluster_that_came_after_their_wait() {
-    let (mut session, slow) = (running(), entry(Cluster, "slow", "1"));
+    let mut session = running();
+    let slow = entry(Cluster, "slow", "1");
     session.offer(2, mesh("1", "2", std::slice::from_ref(&slow)));
     assert_eq!(small_types(&mut session), [Cluster]);
     session.stop_waiting();

@@ -240,7 +240,8 @@ fn a_renamed_listener_comes_before_other_new_ones() {
 
 #[test]
 fn clusters_in_the_mesh_outlast_their_listeners_without_delaying_the_answer() {
-    let (name, external) = ("kri_msvc_a", "kri_extsvc_b");
+    let name = "kri_msvc_a";
+    let external = "kri_extsvc_b";
     let service = [(Cluster, name, "1"), (Endpoint, name, "1"), (Listener, "l", "1")];
     let mut session = settled(&config(&[&service[..], &[(Cluster, external, "1")]].concat()), &[name]);
     let sent = |session: &mut Session| accept_all(session).into_iter().map(|(ty, _)| ty).collect::<Vec<_>>();

@@ -161,8 +161,10 @@ struct Net {
 
 impl Net {
     fn new(names_culprits: bool) -> Self {
-        let (session, envoy) = (Session::new(), Envoy::new().with_runtime("grants"));
-        let (to_envoy, to_session) = (VecDeque::new(), VecDeque::new());
+        let session = Session::new();
+        let envoy = Envoy::new().with_runtime("grants");
+        let to_envoy = VecDeque::new();
+        let to_session = VecDeque::new();
         let mut net = Self {
             session,
             envoy,

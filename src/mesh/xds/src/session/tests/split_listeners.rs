@@ -118,7 +118,8 @@ fn a_filter_that_may_have_been_rejected_is_never_sent_with_the_same_bytes() {
         let mut session = Session::with_seed(seed);
         session.offer(2, filters("bad"));
         ask(&mut session, Cluster, &[]);
-        let (subscribe, initial_versions) = (names(&["a"]), [("a".into(), Some(ContentHash(1)))].into());
+        let subscribe = names(&["a"]);
+        let initial_versions = [("a".into(), Some(ContentHash(1)))].into();
         heard(&mut session, DeltaRequest { subscribe, initial_versions, ..DeltaRequest::for_type(ExtensionConfig) });
         sent.extend(accept_all(&mut session).into_iter().flat_map(|(_, words)| words));
     }

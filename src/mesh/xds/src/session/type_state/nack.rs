@@ -33,7 +33,8 @@ impl TypeState {
         let alone = upserts.len() == 1;
         let first = first_cluster_in(message, &named);
         let keeps_former = alone && !matches!(self.ty, ResourceType::Cluster | ResourceType::ExtensionConfig);
-        let (mut suspected, mut others) = (Vec::new(), Vec::new());
+        let mut suspected = Vec::new();
+        let mut others = Vec::new();
         for change in &sent.changes {
             // Envoy applies the valid resources of a response that it rejects.
             self.restore(
@@ -137,7 +138,8 @@ fn mentions(message: &str, name: &str) -> bool {
     message.match_indices(name).any(|(at, _)| {
         let before = message[..at].chars().next_back();
         let mut after = message[at + name.len()..].chars();
-        let (next, second) = (after.next(), after.next());
+        let next = after.next();
+        let second = after.next();
         let goes_on = next.is_some_and(is_part) || (next == Some('.') && second.is_some_and(is_part));
         !before.is_some_and(is_part) && !goes_on
     })

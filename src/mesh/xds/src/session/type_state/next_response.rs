@@ -138,7 +138,8 @@ impl TypeState {
         let moves_listeners = self.ty == ResourceType::Listener && part != Part::Permissions;
         let displaced = if moves_listeners { self.displaced(config) } else { BTreeSet::new() };
         let mut due = self.difference.take().unwrap_or_else(|| self.compare(config));
-        let (mut sent, mut upserts) = (Difference::default(), Vec::new());
+        let mut sent = Difference::default();
+        let mut upserts = Vec::new();
         if part != Part::Removals {
             self.owes_answer = false;
             upserts = self.take_upserts(&mut due, part);

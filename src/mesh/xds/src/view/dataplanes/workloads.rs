@@ -28,14 +28,16 @@ impl WorkloadIndex {
 }
 
 fn locate(entry: &DataplaneEntry) -> (InputsHash, Arc<str>) {
-    let (name, labels) = (entry.name(), SHARED_LABELS.map(|key| entry.labels.get(key)));
+    let name = entry.name();
+    let labels = SHARED_LABELS.map(|key| entry.labels.get(key));
     (digest((name_workload(&entry.labels, name), labels, entry.spec.is_zone_proxy().then_some(name))), Arc::clone(name))
 }
 
 impl MeshView {
     /// At least one wanted dataplane for each pair of [`name_workload`] and SPIFFE ID, in no particular order.
     pub fn sample_workloads(&self, is_wanted: impl Fn(&DataplaneEntry) -> bool) -> Vec<&Arc<DataplaneEntry>> {
-        let (takes_all, mut last) = (self.identities().any(|identity| reads_other_labels(identity)), None);
+        let takes_all = self.identities().any(|identity| reads_other_labels(identity));
+        let mut last = None;
         let first = self.dataplanes.workloads.0.iter().filter(|((group, _), entry)| {
             let is_taken = (takes_all || last != Some(*group)) && is_wanted(entry);
             last = is_taken.then_some(*group).or(last);

@@ -81,7 +81,8 @@ impl MeshView {
 
     /// The ports of MeshServices that lead to a dataplane, ready or not, by service. Each comes with the port of its inbound.
     pub fn list_served_ports(&self, entry: &DataplaneEntry) -> Vec<(&Destination, &Port, u32)> {
-        let (name, mut served) = (&**entry.name(), Vec::new());
+        let name = &**entry.name();
+        let mut served = Vec::new();
         let candidates: BTreeSet<_> = self.destinations.candidates(name, &entry.labels).collect();
         for service in candidates.into_iter().filter_map(|key| self.destinations.get(key)) {
             let listed = self.listed_endpoints(service).filter(|listed| !listed.partial);

@@ -92,7 +92,8 @@ impl MeshView {
             routing.by_node = self.grouped(of_pods.chain(unlisted));
             routing.other_nodes = Some(EndpointSet::new(Vec::new(), &self.settings));
         } else if !listed.partial && listed.pods.iter().any(|pod| pod.for_zones.len() + pod.for_nodes.len() > 0) {
-            let (mut pods, state) = (self.callable_pods(service, port), self.called_state(service, port));
+            let mut pods = self.callable_pods(service, port);
+            let state = self.called_state(service, port);
             pods.retain(|(pod, _)| Some(pod.state) == state && pod.state != EndpointState::Terminating);
             routing.by_node = self.hinted(&pods, |pod| &pod.for_nodes);
             routing.by_zone = self.hinted(&pods, |pod| &pod.for_zones);

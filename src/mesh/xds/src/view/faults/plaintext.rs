@@ -32,7 +32,9 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Fault>) {
 }
 
 fn report(view: &MeshView, service: &Destination, name: &str, pods: &BTreeSet<&str>) -> Option<Fault> {
-    let (count, first, namespace) = (pods.len(), pods.first()?, &service.kri.namespace);
+    let count = pods.len();
+    let first = pods.first()?;
+    let namespace = &service.kri.namespace;
     let has_sidecars = pods.iter().all(|pod| view.dataplanes.get(pod).is_some());
     let (cause, remedy) = if has_sidecars {
         ("exclude a port from their sidecar", "remove the port from traffic.kuma.io/exclude-inbound-ports")

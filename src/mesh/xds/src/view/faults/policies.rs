@@ -144,7 +144,8 @@ fn check_issuers(view: &MeshView, policy: &Policy, found: &mut Vec<Fault>) {
     if let Some(message) = find_unknown_issuer(policy, view.list_kind(MESH_REQUEST_AUTHENTICATION)) {
         add(NoMatch, message);
     }
-    let (spec, status) = (policy.resource.spec(), policy.resource.status::<RequestAuthenticationStatus>());
+    let spec = policy.resource.spec();
+    let status = policy.resource.status::<RequestAuthenticationStatus>();
     let issuers = spec.into_iter().flat_map(MeshRequestAuthentication::remote_issuers);
     for FetchedKeySet { issuer, jwks, error, .. } in issuers.filter_map(|rule| status?.find_current(rule)) {
         match (error, jwks) {

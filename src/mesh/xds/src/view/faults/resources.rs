@@ -32,7 +32,8 @@ impl MeshView {
     pub fn list_newly_unapplied(&self, before: &Self, changes: &[Change]) -> Vec<Fault> {
         let changed = changes.iter().map(|change| &change.key).filter(|key| Self::holds(self.mesh(), key)).collect();
         let subjects = Subjects::for_changes([before, self], &changed);
-        let (mut found, known) = (self.check(&subjects), LazyCell::new(|| before.check(&subjects)));
+        let mut found = self.check(&subjects);
+        let known = LazyCell::new(|| before.check(&subjects));
         found.retain(|item| changed.contains(&item.key) || known.binary_search(item).is_err());
         found
     }
@@ -55,8 +56,9 @@ impl MeshView {
     }
 
     fn check(&self, subjects: &Subjects) -> Vec<Fault> {
-        let (dataplanes, services, policies) =
-            (subjects.list_dataplanes(self), subjects.list_services(self), subjects.list_policies(self));
+        let dataplanes = subjects.list_dataplanes(self);
+        let services = subjects.list_services(self);
+        let policies = subjects.list_policies(self);
         self.cache.count_checked(dataplanes.len() + services.len() + policies.len());
         let mut found: Vec<_> = self.invalid().map(|(key, why)| Fault::new(key, InvalidResource, why)).collect();
         found.extend(self.identities().filter_map(|identity| failed_identity(identity)));

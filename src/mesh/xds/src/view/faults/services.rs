@@ -25,7 +25,8 @@ use crate::view::vips::is_headless;
 use crate::view::{Destination, Details, MeshView};
 
 pub(super) fn check(view: &MeshView, services: &[&Arc<Destination>], found: &mut Vec<Fault>) {
-    let (mut zones, mut untrusted) = (BTreeSet::new(), BTreeSet::new());
+    let mut zones = BTreeSet::new();
+    let mut untrusted = BTreeSet::new();
     for service in services {
         found.extend(missing_hostname(view, service));
         found.extend(missing_trust(view, service).filter(|_| untrusted.insert(&service.kri.zone)));
@@ -137,7 +138,8 @@ fn offline_endpoints(view: &MeshView, service: &Destination) -> Option<Fault> {
     let called = ports.flat_map(|port| view.called_instances(service, port)).map(|(entry, _)| entry);
     let offline: BTreeSet<_> =
         called.filter(|it| it.presence().offline_since().is_some()).map(|it| it.name()).collect();
-    let (count, first) = (offline.len(), offline.first()?);
+    let count = offline.len();
+    let first = offline.first()?;
     let message = format!(
         "offline instances may still get calls ({count}, such as {first:?}), because too few others are online; \
          reconnect them, or delete their Dataplanes if the machines are gone"

@@ -130,7 +130,8 @@ impl AccessTable {
 
     /// The callers of a port. Notes the service if the port has no instances.
     fn evaluate(&mut self, view: &MeshView, service: &Destination, port: &Port) -> Callers {
-        let (key, listeners) = (&service.key, self.listeners_of(view, service, port));
+        let key = &service.key;
+        let listeners = self.listeners_of(view, service, port);
         // A route can answer without any instance, for example with a redirect.
         if listeners.is_empty()
             && !self.backends.contains_key(key)
@@ -194,7 +195,8 @@ pub(super) fn list_listeners<'a>(
 
 /// The backends of each destination with a route, whichever proxies the route selects.
 fn route_backends(view: &MeshView) -> BTreeMap<Key, BTreeSet<Key>> {
-    let (targets, mut all) = (view.policies.destinations(), BTreeMap::<_, BTreeSet<_>>::new());
+    let targets = view.policies.destinations();
+    let mut all = BTreeMap::<_, BTreeSet<_>>::new();
     let routes = ROUTES.into_iter().filter_map(|kind| view.policies.for_kind(kind)).flat_map(|set| set.policies());
     for (route, item) in routes.flat_map(|route| route.spec.to.iter().map(move |item| (route, item))) {
         let backends: Vec<_> = list_in_route(&item.conf).collect();

@@ -142,7 +142,8 @@ impl MeshView {
         check: &AuthorizationCheck,
     ) -> Option<AuthorizerError> {
         let Ok(Authorizer::Service(kri)) = &check.authorizer else { return check.authorizer.clone().err() };
-        let (service, resolved) = (self.destination(kri)?, self.port(kri)?);
+        let service = self.destination(kri)?;
+        let resolved = self.port(kri)?;
         if resolved.endpoints.endpoints.is_empty() {
             return Some(AuthorizerError::NoInstance);
         }

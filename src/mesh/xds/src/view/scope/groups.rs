@@ -71,7 +71,8 @@ impl ScopeGroups {
 
     /// Sets the scope of a dataplane. Returns whether it had a different one.
     pub(super) fn put(&mut self, name: &Arc<str>, scope: ReachableBackends) -> bool {
-        let (id, old) = (digest(&scope), self.by_dataplane.get(name).copied());
+        let id = digest(&scope);
+        let old = self.by_dataplane.get(name).copied();
         if old == Some(id) {
             return false;
         }

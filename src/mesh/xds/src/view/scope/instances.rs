@@ -180,7 +180,8 @@ impl MeshView {
 
 /// Reads these dataplanes again, and marks the proxies whose table changes. Readiness changes no table.
 pub(super) fn update(dataplanes: &BTreeSet<Arc<str>>, before: &MeshView, view: &mut MeshView, touched: &mut Touched) {
-    let (mut services, mut has_changed) = (BTreeSet::new(), false);
+    let mut services = BTreeSet::new();
+    let mut has_changed = false;
     for name in dataplanes {
         let instance = view.dataplane(name).and_then(|entry| view.read_instance(entry));
         let is_same = instance.as_ref() == before.instances.by_dataplane.get(name);

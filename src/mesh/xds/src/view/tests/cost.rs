@@ -75,7 +75,8 @@ fn rules(view: &MeshView, kind: model::Kind) -> Rules {
 fn a_rolling_deployment_changes_only_the_endpoints_of_callers() {
     let mut world = world();
     let before = world.view.clone();
-    let (mut second, mut status) = (dataplane("s2", "10.0.1.2"), numbered(2));
+    let mut second = dataplane("s2", "10.0.1.2");
+    let mut status = numbered(2);
     second["name"] = json!("new");
     status["status"]["dataplaneProxies"] = json!({"total": 2});
     status["spec"]["state"] = json!("Unavailable");
@@ -141,7 +142,8 @@ fn rules_outlive_changes_of_other_services_and_policies() {
     let mut world = world();
     let both = |view: &MeshView| [MESH_HTTP_ROUTE, MESH_TRAFFIC_PERMISSION].map(|kind| rules(view, kind));
     let confs = |[routes, permissions]: &[Rules; 2]| {
-        let (route, inbound) = (routes.to.iter().next().unwrap().1, permissions.inbound.values().next().unwrap());
+        let route = routes.to.iter().next().unwrap().1;
+        let inbound = permissions.inbound.values().next().unwrap();
         [&raw const route.conf, Arc::as_ptr(&inbound.rules[0].conf)]
     };
     let before = both(&world.view);

@@ -23,7 +23,8 @@ fn universe() -> Vec<Vec<Value>> {
     offline["status"] = json!({"claimedLabels": [], "tokenId": "", "presence": {"Offline": "2026-01-01T00:00:00Z"}});
     let mut direct = dataplane("direct", "10.0.3.2");
     direct["spec"]["networking"]["transparentProxying"]["directAccessServices"] = json!(["billing"]);
-    let (mut remote, mut with_domain) = (service("far-2", "shipping", "241.0.0.8"), identity());
+    let mut remote = service("far-2", "shipping", "241.0.0.8");
+    let mut with_domain = identity();
     remote["labels"] = json!({"kuma.io/zone": "west", "kuma.io/origin": "global"});
     with_domain["status"]["trustDomain"] = json!("m.east.mesh.local");
     let more = vec![
@@ -55,7 +56,8 @@ proptest! {
         let mut view = World::new(&Vec::from_iter(universe.iter().map(|variants| variants[0].clone()))).view;
         for batch in batches {
             let changes = Vec::from_iter(batch.into_iter().map(|(at, variant)| to_change(&view, &universe[at], variant)));
-            let (known, after) = (view.unapplied(), view.fold(&changes).0);
+            let known = view.unapplied();
+            let after = view.fold(&changes).0;
             let all = after.unapplied();
             let new = all.iter().filter(|item| !known.contains(item) || changes.iter().any(|it| it.key == item.key));
             prop_assert_eq!(after.list_newly_unapplied(&view, &changes), Vec::from_iter(new.cloned()));

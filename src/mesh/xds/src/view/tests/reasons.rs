@@ -14,7 +14,8 @@ fn stored_resources_and_statuses_have_their_reasons() {
     let to =
         json!([{"targetRef": {"kind": "MeshService", "labels": {"kuma.io/display-name": "web"}}, "default": conf}]);
     let log = json!({"type": "MeshAccessLog", "name": "log", "labels": {"kuma.io/policy-role": "producer"}, "spec": {"to": to}});
-    let (mut offline, mut waiting) = (dataplane("web", "10.0.0.1"), identity());
+    let mut offline = dataplane("web", "10.0.0.1");
+    let mut waiting = identity();
     offline["status"] = json!({"claimedLabels": [], "tokenId": "", "presence": {"Offline": "2026-01-01T00:00:00Z"}});
     waiting["status"] =
         json!({"conditions": [{"type": "WaitingForTrust", "status": "True", "reason": "", "message": ""}]});

@@ -20,7 +20,8 @@ fn rollout(phase: &str, members: &Value) -> Value {
 }
 
 pub(super) fn rollouts() -> Vec<Vec<Value>> {
-    let (one, all) = (json!({"proxies": ["narrow"]}), json!({"all": true}));
+    let one = json!({"proxies": ["narrow"]});
+    let all = json!({"all": true});
     vec![vec![
         rollout("Progressing", &one),
         rollout("Paused", &one),
@@ -35,7 +36,9 @@ fn start() -> World {
 
 #[test]
 fn a_member_runs_what_the_last_stage_will_write_and_nobody_else_does() {
-    let ([mut staged, mut stored], all, variants) = ([start(), start()], policies(), rollouts().remove(0));
+    let [mut staged, mut stored] = [start(), start()];
+    let all = policies();
+    let variants = rollouts().remove(0);
     assert_eq!(stored.delete(&variants[0]), Touched::Some(["narrow".into()].into()));
     assert_eq!(PROXIES.map(|name| staged.config(name) == stored.config(name)), [true, true, false, true, true]);
     assert_eq!(staged.put(&variants[1]), Touched::None, "progress changes no proxy");
@@ -67,7 +70,8 @@ fn only_the_changed_parts_of_a_policy_reach_calls() {
         let items = [to(json!({"kind": "Mesh"}), all), to(policies()[0][1]["spec"]["to"][0]["targetRef"].clone(), db)];
         json!({"type": "MeshTimeout", "name": "idle", "spec": {"to": items, "rules": [{"default": {"idleTimeout": inbound}}]}})
     };
-    let (mut world, stored) = (start(), timeout(["1s"; 3]));
+    let mut world = start();
+    let stored = timeout(["1s"; 3]);
     world.put(&stored);
     let before = world.view.clone();
     for (values, expected) in [

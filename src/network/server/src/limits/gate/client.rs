@@ -37,7 +37,8 @@ struct Connection {
 impl Default for Client {
     /// The only client of a server with default limits, for requests without a connection.
     fn default() -> Self {
-        let (gate, close) = (Gate::new("none", GateLimits::default()), CancellationToken::new());
+        let gate = Gate::new("none", GateLimits::default());
+        let close = CancellationToken::new();
         let source = Source::from(IpAddr::V4(Ipv4Addr::LOCALHOST));
         let ticket = lock(&gate.0.connections).anonymous.add(source, 1, close.clone());
         Self::new(gate, source.0, source, ticket, close)

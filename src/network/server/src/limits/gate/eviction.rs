@@ -147,7 +147,8 @@ mod tests {
 
     #[test]
     fn the_oldest_entry_of_the_address_that_uses_the_most_is_evicted() {
-        let (capacity, mut reservations) = (Capacity::new(64, metrics::Counter::noop()), Vec::new());
+        let capacity = Capacity::new(64, metrics::Counter::noop());
+        let mut reservations = Vec::new();
         let mut reserve = |address, weight| {
             let evicted = CancellationToken::new();
             reservations.push(capacity.reserve(source(address), weight, evicted.clone()));

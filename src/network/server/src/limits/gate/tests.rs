@@ -50,7 +50,8 @@ fn a_connection_is_authenticated_as_long_as_one_of_its_streams() {
     let gate = Gate::new("test", GateLimits { connections: 1, ..GateLimits::default() });
     let admit = || gate.admit((), [10, 0, 0, 1].into());
     let idle = admit().unwrap();
-    let (first, second) = (idle.client().authenticated_stream(), idle.client().authenticated_stream());
+    let first = idle.client().authenticated_stream();
+    let second = idle.client().authenticated_stream();
     drop(first);
     assert!(admit().is_none());
     drop(second);
@@ -74,7 +75,8 @@ async fn an_anonymous_client_sends_few_requests_on_one_connection() {
 fn only_anonymous_clients_are_evicted_for_their_buffers() {
     let gate = Gate::new("test", GateLimits::default());
     let client = |last| gate.client([10, 0, 0, last].into()).unwrap();
-    let (user, other_address) = (client(1), client(2));
+    let user = client(1);
+    let other_address = client(2);
     user.count_received(1 << 20);
     user.authenticated();
     let _responses = (user.reserve(100 << 20), other_address.reserve(1 << 20));

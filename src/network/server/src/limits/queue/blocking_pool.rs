@@ -72,7 +72,8 @@ impl BlockingPool {
         future: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, PoolError> {
         // The threads of the pool do not know the span of the caller.
-        let (mut future, woken) = (Box::pin(future.in_current_span()), Arc::new(Woken(Notify::new())));
+        let mut future = Box::pin(future.in_current_span());
+        let woken = Arc::new(Woken(Notify::new()));
         let mut permit = self.0.acquire(key).await?;
         loop {
             let waker = Waker::from(Arc::clone(&woken));
@@ -118,7 +119,8 @@ mod tests {
 
     #[tokio::test]
     async fn futures_run_on_other_threads_and_use_none_while_pending() {
-        let (pool, count) = (BlockingPool::new("test"), 4 * *THREADS);
+        let pool = BlockingPool::new("test");
+        let count = 4 * *THREADS;
         let futures = std::iter::repeat_n(Arc::new(Barrier::new(count)), count).map(|barrier| {
             pool.run_future("eve", async move {
                 let first = std::thread::current().id();
@@ -131,7 +133,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_client_that_disconnects_gets_no_more_threads_and_leaves_one_free() {
-        let (pool, mut unfinished) = (BlockingPool::new("test"), Vec::new());
+        let pool = BlockingPool::new("test");
+        let mut unfinished = Vec::new();
         for _ in 0..*THREADS {
             let (finish, finished) = std::sync::mpsc::channel::<()>();
             unfinished.push(finish);

@@ -64,7 +64,8 @@ impl<T: QueueItem> FairQueue<T> {
     /// Adds an item. If it is already queued, its priority can only rise.
     pub fn add(&mut self, item: T, priority: Priority) {
         self.sequence += 1;
-        let (position, previous) = ((priority, self.sequence), self.positions.get(&item).copied());
+        let position = (priority, self.sequence);
+        let previous = self.positions.get(&item).copied();
         if previous.is_some_and(|previous| previous < position) {
             return;
         }

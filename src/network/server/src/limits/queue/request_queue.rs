@@ -105,7 +105,8 @@ impl RequestQueue {
 
 impl Drop for QueuePermit {
     fn drop(&mut self) {
-        let (mut state, (key, sequence)) = (self.queue.lock(), &self.ticket);
+        let mut state = self.queue.lock();
+        let (key, sequence) = &self.ticket;
         if state.signals.remove(sequence).is_some() {
             state.waiting.remove(&self.ticket);
         } else if let Some(index) = state.running.iter().position(|other| other == key) {
@@ -124,7 +125,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_busy_key_delays_another_by_one_request() {
-        let (queue, order) = (RequestQueue::new("test", 1, 1), Mutex::new(Vec::new()));
+        let queue = RequestQueue::new("test", 1, 1);
+        let order = Mutex::new(Vec::new());
         let running = queue.wait("eve").await;
         let request = async |key| {
             let _permit = queue.wait(key).await;

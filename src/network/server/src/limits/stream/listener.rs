@@ -113,7 +113,8 @@ mod tests {
         let (listener, address) = with_one_connection().await;
         let connect = async || TcpStream::connect(address).await.unwrap();
         let [evicted, _authenticated, refused] = [connect().await, connect().await, connect().await];
-        let (second, (third, _)) = (listener.accept().await, listener.accept().await);
+        let second = listener.accept().await;
+        let (third, _) = listener.accept().await;
         drop(second);
         third.client().authenticated();
         tokio::spawn(async move { listener.accept().await });
@@ -125,7 +126,8 @@ mod tests {
         for closes in [false, true] {
             let (listener, address) = with_one_connection().await;
             let mut open: Vec<_> = (0..=CLOSING_MAX).map(|_| listener.gate.admit((), address.ip())).collect();
-            let (_client, started) = (std::net::TcpStream::connect(address).unwrap(), Instant::now());
+            let _client = std::net::TcpStream::connect(address).unwrap();
+            let started = Instant::now();
             tokio::join!(listener.accept(), async { closes.then(|| open.clear()) });
             assert_eq!(started.elapsed() < CLOSING_WAIT, closes);
         }

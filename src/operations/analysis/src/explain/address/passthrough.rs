@@ -54,7 +54,8 @@ pub(in crate::explain) fn explain(
     };
     let scope =
         ScopeDecision { address: route.is_some().then_some(address), message: message.to_owned(), policy: None };
-    let (from, routes) = (proxy.summary(), Vec::from_iter(route));
+    let from = proxy.summary();
+    let routes = Vec::from_iter(route);
     Ok(RequestExplanation {
         gateway: Vec::new(),
         verdict: Unknown,
@@ -217,7 +218,9 @@ impl Call<'_> {
     }
 
     fn arrival(&self, owner: Option<&DataplaneEntry>, call: &ArrivingCall) -> Result<ServerSide, ExplainError> {
-        let (facts, port, mut side) = (self.proxy.facts, self.connection.port, ServerSide::default());
+        let facts = self.proxy.facts;
+        let port = self.connection.port;
+        let mut side = ServerSide::default();
         let server = owner
             .filter(|it| !it.spec.is_port_bypassed(port))
             .map(|it| Configured::new(facts, it.name()))

@@ -42,7 +42,8 @@ impl<'a> Target<'a> {
             "tcp" => (ClientProtocol::Tcp, ""),
             _ => return Err(invalid("the scheme http, https, tls or tcp")),
         };
-        let (host, section) = (host.trim_matches(['[', ']']), if section.is_empty() { default_port } else { section });
+        let host = host.trim_matches(['[', ']']);
+        let section = if section.is_empty() { default_port } else { section };
         let named = |name: &str| {
             Self::service(proxy, &if section.is_empty() { name.to_owned() } else { format!("{name}:{section}") })
         };
@@ -102,10 +103,12 @@ fn services_at<'a>(proxy: &Configured<'a>, ip: Option<IpAddr>) -> impl Iterator<
 
 /// The address for the name of a headless Service, or for `POD.SERVICE`.
 fn pod_address(proxy: &Configured<'_>, host: &str) -> Result<Option<IpAddr>, ExplainError> {
-    let (view, own) = (proxy.facts.view, Kri::from_resource(&proxy.entry.resource).namespace);
+    let view = proxy.facts.view;
+    let own = Kri::from_resource(&proxy.entry.resource).namespace;
     let pods = view.destinations().filter(|it| is_headless(it)).filter_map(|service| {
         let Details::Service { selector, .. } = &service.details else { return None };
-        let (entry, namespace) = (view.dataplane(&selector.dataplane_ref.as_ref()?.name)?, &service.kri.namespace);
+        let entry = view.dataplane(&selector.dataplane_ref.as_ref()?.name)?;
+        let namespace = &service.kri.namespace;
         let of_service = service.labels.get(SERVICE_NAME)?;
         let of_pod = format!("{}.{of_service}", Kri::from_resource(&entry.resource).name);
         let is_meant = |name: &str| {

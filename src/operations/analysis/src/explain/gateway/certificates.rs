@@ -25,7 +25,9 @@ pub(super) fn check_certificates(
     now: Timestamp,
 ) -> (RequestVerdict, String) {
     let usable = Vec::from_iter(tls.certificates.iter().filter_map(|it| gateway.certificate(it)));
-    let (selected, mut served, mut works) = (select_certificates(&usable, host), Vec::new(), !usable.is_empty());
+    let selected = select_certificates(&usable, host);
+    let mut served = Vec::new();
+    let mut works = !usable.is_empty();
     let mut unusable = Vec::new();
     for (name, read) in tls.certificates.iter().filter_map(|it| gateway.certificates.get_key_value(it.name())) {
         match read {

@@ -34,12 +34,15 @@ pub(in crate::explain) fn explain(
     sample: &SampleRequest,
     now: Timestamp,
 ) -> Result<CallerSide, ExplainError> {
-    let (url, conf) = (GatewayUrl::parse(url)?, &gateway.spec.conf);
+    let url = GatewayUrl::parse(url)?;
+    let conf = &gateway.spec.conf;
     let mut request = build_request(&url, sample);
     let host = request.host().and_then(|it| it.split(':').next()).unwrap_or(&url.host).to_ascii_lowercase();
     // Without TLS, only the header names the host.
     let connection = if url.scheme == "http" { GatewayUrl { host: host.clone(), ..url.clone() } } else { url.clone() };
-    let (mut steps, mut routes, mut backends) = (Vec::new(), Vec::new(), Backends::new(proxy));
+    let mut steps = Vec::new();
+    let mut routes = Vec::new();
+    let mut backends = Backends::new(proxy);
     match connection.find_listener(conf) {
         Err(why) => steps.push(build_step(
             "Port",

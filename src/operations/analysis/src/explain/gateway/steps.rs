@@ -27,7 +27,9 @@ fn identify(listener: &GatewayListener) -> InboundKey {
 }
 
 pub(super) fn describe_listener(proxy: &Configured<'_>, listener: &GatewayListener) -> GatewayStep {
-    let (name, hostname, protocol) = (listener.section_name(), listener.hostname(), &listener.protocol);
+    let name = listener.section_name();
+    let hostname = listener.hostname();
+    let protocol = &listener.protocol;
     let condition = if listener.proxy_protocol { ", only with the PROXY protocol" } else { "" };
     let mut step =
         build_step("Port", Allowed, format!("the listener {name} accepts {protocol} for {hostname}{condition}"));
@@ -52,8 +54,8 @@ pub(super) fn check_handshake(
     };
     let of_server = check_certificates(gateway, tls, host, now);
     let of_client = tls.client_validation.as_ref().and_then(|validation| {
-        let (name, is_required) =
-            (validation.ca.name(), matches!(validation.mode, None | Some(ClientValidationMode::Required)));
+        let name = validation.ca.name();
+        let is_required = matches!(validation.mode, None | Some(ClientValidationMode::Required));
         match gateway.client_cas.get(name)? {
             Err(why) => Some((Failed, format!("the handshake fails: the Secret {name:?} {why}"))),
             Ok(_) => is_required

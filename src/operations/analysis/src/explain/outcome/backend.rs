@@ -60,7 +60,8 @@ impl Backend {
         let local = instances(view, service, port);
         let mut endpoints = locate(view, &local, tls.is_some(), &assignment);
         endpoints.retain(|it| !it.standby);
-        let (mut proxies, mut unknown) = (Vec::new(), None);
+        let mut proxies = Vec::new();
+        let mut unknown = None;
         for endpoint in &endpoints {
             match &endpoint.location {
                 Location::Proxy(instance) => proxies.push(*instance),

@@ -17,7 +17,8 @@ pub(crate) fn compare_gateway(
     configs: [&ProxyConfig; 2],
     is_changed: impl Fn(&str) -> bool,
 ) -> BTreeMap<GatewayUrl, Routing> {
-    let (mut found, confs) = (BTreeMap::new(), gateways.iter().flatten().map(|it| &it.spec.conf));
+    let mut found = BTreeMap::new();
+    let confs = gateways.iter().flatten().map(|it| &it.spec.conf);
     for (port, any) in BTreeMap::from_iter(confs.clone().flat_map(|conf| &conf.listeners).map(|it| (it.port, it))) {
         let read = |config: &ProxyConfig| {
             read_resource(config, &names::gateway(port)).map(|it| ListenerHosts::new(&it.unwrap_or_default()))
@@ -31,7 +32,8 @@ pub(crate) fn compare_gateway(
             confs.clone().filter_map(move |conf| Some(GatewayUrl::new(conf.find_listener(port, host)?, host)))
         });
         for url in BTreeSet::from_iter(urls) {
-            let (before, mut after) = (connect(gateways[0], old, &url), connect(gateways[1], new, &url));
+            let before = connect(gateways[0], old, &url);
+            let mut after = connect(gateways[1], new, &url);
             if before.is_ok() && gateways.map(|it| lacks_certificate(it, &url)) == [Some(false), Some(true)] {
                 after = Err(Refusal::NoCertificate);
             }

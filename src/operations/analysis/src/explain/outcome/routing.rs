@@ -51,7 +51,8 @@ pub(crate) struct Routing {
 impl Routing {
     pub(crate) fn compare(listeners: [Option<ProxyResource<'_>>; 2]) -> Self {
         let read = |side: usize| listeners[side].map_or(Some(None), |it| read_filter(it).map(Some));
-        let ([old, new], before) = (listeners.map(|it| it.map(|it| it.version)), read(0));
+        let [old, new] = listeners.map(|it| it.map(|it| it.version));
+        let before = read(0);
         let after = if old == new { before.clone() } else { read(1) };
         let (Some(before), Some(after)) = (before, after) else {
             return Self { classes: Vec::new(), is_partial: true };
@@ -125,7 +126,8 @@ fn follow<'a>(
         let closed = || vec![(Action::Fail(format!("the route {NO_TCP_BACKEND}")), 100.0)];
         return Some((None, split(&filter.tcp_clusters(), 100.0).unwrap_or_else(closed)));
     }
-    let (selected, mut shares) = (sample.select(filter, regexes)?, Vec::new());
+    let selected = sample.select(filter, regexes)?;
+    let mut shares = Vec::new();
     for &(route, percent) in &selected {
         match find_response_status(route) {
             None => shares.extend(split(&list_route_clusters(route), percent)?),

@@ -185,7 +185,8 @@ fn ports_are_taken_off_hosts() {
 
 #[tokio::test]
 async fn a_short_request_gets_no_long_answer() {
-    let (text, aliases) = ("a".repeat(10_000), ["*a"; 30].join(", "));
+    let text = "a".repeat(10_000);
+    let aliases = ["*a"; 30].join(", ");
     let dataplane = format!("type: Dataplane\nnetworking: {{address: 10.0.0.1}}\nx: &a {text}\nz: [{aliases}]");
     let (status, body) = ask("localhost", "", &with("dataplaneResource", dataplane)).await;
     assert_eq!(status, StatusCode::UNPROCESSABLE_ENTITY);

@@ -170,7 +170,8 @@ fn only_the_first_question_of_a_query_is_read() {
 async fn a_displaced_connection_stops_waiting_for_other_resolvers() {
     let (metrics, _guard) = OwnMetrics::for_this_thread();
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (any, upstreams) = ([SocketAddr::from(([127, 0, 0, 1], 0))], through(silent.local_addr().unwrap()));
+    let any = [SocketAddr::from(([127, 0, 0, 1], 0))];
+    let upstreams = through(silent.local_addr().unwrap());
     let server =
         DnsServer::bind(&any, SharedRecords::default(), upstreams, &Dns { max_tcp_connections: 1, ..settings() })
             .unwrap();

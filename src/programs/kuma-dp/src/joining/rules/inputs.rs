@@ -165,7 +165,8 @@ impl RuleInputs {
         proxy: &JoinedProxy,
         uid: &str,
     ) -> Result<(MachineRules, TproxySettings)> {
-        let (flags, redirect) = (&proxy.flags, &mut settings.redirect);
+        let flags = &proxy.flags;
+        let redirect = &mut settings.redirect;
         if self.declared.is_none() {
             redirect.inbound.exclude_ports =
                 PortList((&proxy.list_excluded_ports() | &ssh::ports()).into_iter().collect());
@@ -212,7 +213,8 @@ mod tests {
                 ports.iter().map(|&port| DeclaredPort { port, application: ([127, 0, 0, 1], port).into() }),
             )
         };
-        let (described, installed) = ([2, 3], [1, 2].into());
+        let described = [2, 3];
+        let installed = [1, 2].into();
         for (requested, expected) in [(&[1, 2][..], &[1, 2][..]), (&[2, 3], &[2, 3]), (&[2, 22], &[2]), (&[], &[2])] {
             assert_eq!(choose_ports(declare(requested), declare(&described), &installed), declare(expected));
         }

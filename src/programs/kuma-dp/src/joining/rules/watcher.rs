@@ -98,7 +98,8 @@ pub(in crate::joining) async fn remove(state: &StateDir) -> Result<()> {
 }
 
 fn remove_rules(state: &StateDir) -> Result<()> {
-    let (settings, (v4, v6)) = (default_settings()?, find_programs()?);
+    let settings = default_settings()?;
+    let (v4, v6) = find_programs()?;
     for programs in [Some(v4), v6].into_iter().flatten() {
         iptables::remove(&programs, (settings.wait, settings.wait_interval))?;
     }

@@ -91,7 +91,9 @@ fn format_grant(AccessGrant { source, role, rule }: &AccessGrant) -> Vec<String>
         Vec::from_iter(condition.target_ref.labels.iter().flatten().map(|(key, value)| format!("{key}={value}")))
             .join(",")
     });
-    let (types, names, targets) = (rule.types.join(","), rule.names.join(","), Vec::from_iter(targets).join(" or "));
+    let types = rule.types.join(",");
+    let names = rule.names.join(",");
+    let targets = Vec::from_iter(targets).join(" or ");
     let cells =
         [if role.is_empty() { &verbs } else { role }, &rule.mesh, &rule.zone, source, &verbs, &types, &names, &targets];
     cells.map(|cell| if cell.is_empty() { "*".to_owned() } else { cell.clone() }).into()

@@ -68,7 +68,8 @@ fn format_policy(
     GeneratedPermission { name, labels, spec, calls }: &GeneratedPermission,
     flags: &PermissionsFlags,
 ) -> String {
-    let (kind, mesh) = (MESH_TRAFFIC_PERMISSION.name, &flags.mesh);
+    let kind = MESH_TRAFFIC_PERMISSION.name;
+    let mesh = &flags.mesh;
     let is_kubernetes = flags.format == "kubernetes";
     let document = if is_kubernetes {
         let mut metadata = json!({"name": name, "namespace": flags.system_namespace, "labels": labels});

@@ -78,7 +78,9 @@ pub(super) async fn inspect(
     wants_kuma_json: bool,
     client: &Client,
 ) -> Result<String> {
-    let (inspection, mesh, format) = (flags.inspection.as_str(), flags.mesh.as_str(), flags.output);
+    let inspection = flags.inspection.as_str();
+    let mesh = flags.mesh.as_str();
+    let format = flags.output;
     for (flag, is_set, needed) in [
         ("--shadow", flags.shadow, "config"),
         ("--include", !flags.include.is_empty(), "config"),

@@ -40,7 +40,8 @@ pub(super) async fn inspect(subject: Subject, name: &str, query: &ListQuery<'_>,
     };
     // Both can wait for a zone that does not answer.
     let (neighbors, service) = tokio::join!(client.fetch::<ServiceNeighbors>(&neighbors_path), fetch_service);
-    let (mut neighbors, (service, instances, mut unknown)) = (neighbors?, service?);
+    let mut neighbors = neighbors?;
+    let (service, instances, mut unknown) = service?;
     unknown.retain(|peer| !neighbors.unknown.contains(peer));
     neighbors.unknown.append(&mut unknown);
     Ok(describe(&service, &instances, &neighbors, query.format))
@@ -112,7 +113,8 @@ mod tests {
     fn neighbors_are_listed_with_their_decisions() {
         let access =
             AccessDecision { allowed: false, reason: AccessReason::NoPermission, rule: None, authorizers: Vec::new() };
-        let (zone, message) = (ZONE.to_owned(), access.to_string());
+        let zone = ZONE.to_owned();
+        let message = access.to_string();
         let decision = PortDecision { kri: String::new(), port: 8080, zone, access, message, missing: None };
         let party = CallParty { name: SERVICE.to_owned(), zone: ZONE.to_owned(), ..CallParty::default() };
         let page = NeighborPage { total: 700, allowed: 0, items: vec![Neighbor::new(party, [decision].into())] };
@@ -135,7 +137,8 @@ mod tests {
         };
         let page = |items: Vec<Neighbor>| NeighborPage { total: items.len(), allowed: 0, items };
         let callee = Neighbor::new(CallParty { name: "orders".to_owned(), ..CallParty::default() }, BTreeSet::new());
-        let (callers, callees) = (page(Vec::new()), page(vec![callee]));
+        let callers = page(Vec::new());
+        let callees = page(vec![callee]);
         let all = ServiceNeighbors { workloads: BTreeSet::new(), callers, callees, unknown: Vec::new() };
         check_tables("service_down", |format| describe(&service, &[], &all, format));
     }

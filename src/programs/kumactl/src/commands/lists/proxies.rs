@@ -125,7 +125,8 @@ fn render(proxies: &[ProxySummary], overviews: &BTreeMap<&str, &Overview>, query
 
 fn overview_cells(Overview { header, insight, .. }: &Overview, now: Timestamp) -> [String; OVERVIEW_HEADERS.len()] {
     let streams = insight.as_ref().map_or(&[][..], |insight| &insight.subscriptions);
-    let (last, mtls) = (streams.last(), insight.as_ref().and_then(|insight| insight.mtls.as_ref()));
+    let last = streams.last();
+    let mtls = insight.as_ref().and_then(|insight| insight.mtls.as_ref());
     let sum = |count: fn(DiscoveryServiceStats) -> u64| {
         streams.iter().filter_map(|it| it.status.as_ref()?.total).map(count).fold(0, u64::saturating_add).to_string()
     };

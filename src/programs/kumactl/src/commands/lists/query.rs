@@ -65,7 +65,8 @@ impl<'a> NameFilter<'a> {
 impl<'a> ListQuery<'a> {
     /// A query without filters.
     pub(crate) fn new(mesh: &'a str, format: Format, now: Timestamp) -> Self {
-        let (name, range) = (NameFilter::All, PageRange::default());
+        let name = NameFilter::All;
+        let range = PageRange::default();
         Self { mesh, name, kind: None, status: None, zone: None, service: None, tags: &[], range, format, now }
     }
 

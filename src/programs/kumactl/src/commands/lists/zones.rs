@@ -67,7 +67,8 @@ pub(crate) async fn fetch_overviews(query: &ListQuery<'_>, client: &Client) -> R
 }
 
 pub(crate) async fn table(query: &ListQuery<'_>, client: &Client) -> Result<String> {
-    let (body, states) = (fetch_overviews(query, client).await?, fetch_states(client).await?);
+    let body = fetch_overviews(query, client).await?;
+    let states = fetch_states(client).await?;
     let overviews = body.decode::<List<Overview>>()?.items;
     // A zone has its own Zone resource, but only a global control plane knows whether zones are connected.
     let is_zone = states.is_none() && client.index().await.is_ok_and(|index| !index.release.is_empty());

@@ -71,7 +71,8 @@ pub(super) fn format_list(all: &[Rollout], format: Format, now: Timestamp) -> St
             0 => "-".to_owned(),
             number => format!("{number}/{total}"),
         };
-        let (age, message) = (ago(Some(*creation_time), now), status.problems.first().unwrap_or(&status.message));
+        let age = ago(Some(*creation_time), now);
+        let message = status.problems.first().unwrap_or(&status.message);
         row![
             mesh,
             name,

@@ -37,7 +37,8 @@ pub(crate) async fn run(flags: &RotateFlags, server: &ApiServer, api_timeout: Du
     if first.stage != CaStage::Done {
         println!("Resuming the rotation that is in progress");
     }
-    let (skips, last) = (flags.skip_unreachable, ((first, 0), Instant::now()));
+    let skips = flags.skip_unreachable;
+    let last = ((first, 0), Instant::now());
     let mut rotation = Rotation { server, api_timeout, skips, first, last, skipped: BTreeMap::new() };
     let outcome =
         progress::follow(flags, "the command again", async || rotation.step().await).await.map(|end| println!("{end}"));

@@ -35,7 +35,9 @@ pub(super) async fn follow(
     mut poll: impl AsyncFnMut() -> Result<Progress>,
 ) -> Result<String> {
     let started = Instant::now();
-    let (mut shown_stage, mut shown_details, mut shown_at) = (String::new(), String::new(), started);
+    let mut shown_stage = String::new();
+    let mut shown_details = String::new();
+    let mut shown_at = started;
     loop {
         let (stage, waiting_for) = match poll().await {
             Ok(Progress::Done(text)) => return Ok(text),

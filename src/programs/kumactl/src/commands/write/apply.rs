@@ -27,8 +27,9 @@ pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// If a resource cannot be read, is invalid, or is refused by the control plane.
 pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()> {
     let files = manifests::read_tree(&flags.file, flags.directory.subdirectories()).await?;
-    let (variables, set, rollout) =
-        (key_values::parse(&flags.vars)?, flags.directory.to_set(), flags.staging.to_strategy()?);
+    let variables = key_values::parse(&flags.vars)?;
+    let set = flags.directory.to_set();
+    let rollout = flags.staging.to_strategy()?;
     let accept = flags.staging.accept.clone();
     ensure!(
         set.is_none() || flags.dry_run != DryRun::Client,
@@ -91,7 +92,8 @@ pub(super) fn parse(files: &[SourceFile], variables: &BTreeMap<String, String>) 
 
 /// The resources to write. The REST API has no namespaces, so a policy must not depend on its namespace.
 fn to_apply(manifests: Vec<Manifest>) -> Result<Vec<Resource>> {
-    let (mut resources, mut positions) = (Vec::new(), BTreeMap::new());
+    let mut resources = Vec::new();
+    let mut positions = BTreeMap::new();
     for Manifest { resource, namespace, mut warnings } in manifests {
         check_labels(&resource)?;
         let is_system = resource.label(labels::POLICY_ROLE) == Some("system");

@@ -170,7 +170,8 @@ fn render(entries: &[HistoryEntry], format: Format, now: Timestamp) -> String {
     let rows = entries.iter().map(|it| {
         let [zone, author, address, token] =
             [&it.zone, &it.author, &it.address, &it.token].map(|text| optional(text.as_ref()));
-        let (age, resource) = (ago(Some(it.time), now), &it.resource);
+        let age = ago(Some(it.time), now);
+        let resource = &it.resource;
         row![it.revision, age, zone, author, address, token, resource.kind, resource.mesh, resource.name, summarize(it)]
     });
     table(format, &headers, rows)
@@ -188,7 +189,9 @@ fn summarize(entry: &HistoryEntry) -> String {
 
 fn describe(change: &HistoryChange) -> String {
     let entry = &change.entry;
-    let (resource, action, time) = (format_resource(&entry.resource), entry.action.name(), date(Some(entry.time)));
+    let resource = format_resource(&entry.resource);
+    let action = entry.action.name();
+    let time = date(Some(entry.time));
     let mut title = vec![format!("Revision {}: {resource} was {action} at {time}", entry.revision)];
     for (word, text) in [
         ("by", &entry.author),

@@ -33,7 +33,8 @@ const RECENT: Duration = Duration::from_secs(2 * 3600);
 /// # Errors
 /// If that would break calls, or replace an identity or a permission.
 pub(crate) async fn run(flags: &MtlsFlags, client: &Client) -> Result<()> {
-    let (mesh, settings) = (&flags.mesh, ServerSettings::fetch(client).await?);
+    let mesh = &flags.mesh;
+    let settings = ServerSettings::fetch(client).await?;
     ensure!(
         settings.is_global() || settings.zone().global_address.is_empty(),
         "this zone has a global control plane: run the command there, so that all zones get mTLS and trust each other"
@@ -144,7 +145,8 @@ fn check_replacements(preview: &PreviewReport, identities: &[String]) -> Result<
     for outcome in
         preview.resources.iter().filter(|it| [WriteAction::Created, WriteAction::Updated].contains(&it.action))
     {
-        let (kind, name) = (&outcome.resource.kind, &outcome.resource.name);
+        let kind = &outcome.resource.kind;
+        let name = &outcome.resource.name;
         if let Some(existing) = identities.first().filter(|_| kind == MESH_IDENTITY.name) {
             bail!(
                 "the mesh already has the MeshIdentity {existing:?}: see `kumactl inspect identity`, and edit it instead"
@@ -198,7 +200,8 @@ fn describe_plaintext_clients(
     proxies: &BTreeSet<&str>,
     oldest: Timestamp,
 ) -> Vec<String> {
-    let (mut lines, mut counts) = (Vec::new(), BTreeMap::<&str, usize>::new());
+    let mut lines = Vec::new();
+    let mut counts = BTreeMap::<&str, usize>::new();
     for call in observed.without_identity.iter().filter(|it| it.last_call > oldest) {
         *counts.entry(&call.server).or_default() += 1;
         lines.extend((!proxies.contains(&*call.caller)).then(|| call.to_string()));
@@ -219,7 +222,8 @@ mod tests {
 
     #[test]
     fn unknown_callers_count_as_clients_without_a_proxy() {
-        let (oldest, proxies) = (Timestamp::UNIX_EPOCH, BTreeSet::from(["a", "b", "c", "d", "e"]));
+        let oldest = Timestamp::UNIX_EPOCH;
+        let proxies = BTreeSet::from(["a", "b", "c", "d", "e"]);
         for (callers, last_call, gap, expected) in [
             ("a b c d", oldest + RECENT, None, ""),
             ("a b c d x", oldest, None, ""),

@@ -56,7 +56,8 @@ pub(crate) fn field_lines(changes: &Excerpt<FieldChange>) -> Vec<String> {
 
 fn format_mesh(MeshPreview { zone, mesh, offline_proxies, effect }: &MeshPreview) -> String {
     let offline = if *offline_proxies == 0 { String::new() } else { format!(" ({offline_proxies} offline)") };
-    let (changed, total) = (effect.changed_proxies.len(), effect.total_proxies);
+    let changed = effect.changed_proxies.len();
+    let total = effect.total_proxies;
     let title = format!("Mesh {}{}: {changed} of {total} proxies would change{offline}", clean(mesh), in_zone(zone));
     let mut lines = each(&effect.broken_calls, |calls| broken_lines("This breaks", calls, ""));
     lines.extend(seen_lines("This denies", &effect.denied_callers, ""));
@@ -84,7 +85,8 @@ fn format_mesh(MeshPreview { zone, mesh, offline_proxies, effect }: &MeshPreview
 
 /// What `apply` and `delete` say before they write.
 pub(super) fn warning_lines(MeshPreview { zone, effect, .. }: &MeshPreview) -> Vec<String> {
-    let (place, broken) = (in_zone(zone), effect.broken_calls.items.iter().take(WARNINGS_MAX));
+    let place = in_zone(zone);
+    let broken = effect.broken_calls.items.iter().take(WARNINGS_MAX);
     let mut lines: Vec<_> = broken.flat_map(|calls| broken_lines("Warning: this breaks", calls, &place)).collect();
     lines.extend(count_rest(&effect.broken_calls, WARNINGS_MAX).map(|rest| format!("{rest} warnings like these")));
     lines.extend(seen_lines("Warning: this denies", &effect.denied_callers, &place));

@@ -102,13 +102,15 @@ pub(crate) async fn run(flags: &RollbackFlags, client: &Client) -> Result<()> {
 }
 
 async fn plan(flags: &RollbackFlags, client: &Client) -> Result<Plan> {
-    let (subject, chosen) = (names::parse_resource_type(&flags.kind)?, flags.to.or(flags.before));
+    let subject = names::parse_resource_type(&flags.kind)?;
+    let chosen = flags.to.or(flags.before);
     let revision = match chosen {
         Some(revision) => revision,
         None => last_revision(subject, &flags.mesh, &flags.name, client).await?,
     };
     let body = history::fetch_named_change(revision, None, subject, Some(&flags.mesh), &flags.name, client).await?;
-    let (change, raw): (HistoryChange, RawChange) = (body.decode()?, body.decode()?);
+    let change: HistoryChange = body.decode()?;
+    let raw: RawChange = body.decode()?;
     let (rollback, raw, target) = match flags.to {
         Some(_) => (change.restore, raw.restore, format!("revision {revision}")),
         None => (change.undo, raw.undo, format!("before revision {revision}")),

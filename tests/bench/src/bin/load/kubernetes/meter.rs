@@ -26,7 +26,8 @@ pub(super) struct Meter<'a> {
 impl<'a> Meter<'a> {
     /// For a control plane that has just been launched. The first event begins with its process.
     pub(super) async fn new(control_plane: &'a mut ControlPlaneProcess) -> Result<Self> {
-        let (start, pid) = (Instant::now(), control_plane.process().id().context("the control plane has ended")?);
+        let start = Instant::now();
+        let pid = control_plane.process().id().context("the control plane has ended")?;
         eprintln!("the control plane is process {pid}");
         control_plane.ready(TIMEOUT).await?;
         Ok(Self { control_plane, pid, start, usage: GroupUsage::default(), requests: Default::default() })
@@ -57,7 +58,8 @@ impl<'a> Meter<'a> {
     /// Adds the figures since the start, and returns the CPU time.
     pub(super) async fn stop(&self, fleet: &Fleet, event: &str, figures: &mut Figures) -> Result<Duration> {
         let usage = self.settle(fleet).await?;
-        let (cpu, traffic) = (usage.cpu_since(&self.usage), fleet.take_traffic().await?);
+        let cpu = usage.cpu_since(&self.usage);
+        let traffic = fleet.take_traffic().await?;
         eprintln!("{event}: {cpu:.0?} of CPU time");
         let mut add = |name: &str, value| figures.add(&format!("{event}: {name}"), value);
         add("CPU, ms", ms(cpu));

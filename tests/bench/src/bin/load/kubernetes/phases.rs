@@ -66,7 +66,8 @@ pub(crate) async fn run(flags: Flags) -> Result<()> {
 }
 
 async fn measure(flags: &Flags, cluster: &mut Cluster, control_plane: &mut ControlPlaneProcess) -> Result<()> {
-    let (mut starts, no_proxies) = (Figures::default(), Fleet::default());
+    let mut starts = Figures::default();
+    let no_proxies = Fleet::default();
     let meter = Meter::new(control_plane).await?;
     for (kind, count) in
         [("dataplanes", flags.pods), ("meshservices", flags.services), ("workloads", flags.services), ("meshtrusts", 1)]
@@ -92,7 +93,8 @@ async fn measure(flags: &Flags, cluster: &mut Cluster, control_plane: &mut Contr
 
 /// Waits for as long as the number grows. It asks rarely, because each request costs CPU time.
 async fn until_stored(control_plane: &ControlPlaneProcess, kind: &str, count: usize) -> Result<()> {
-    let (path, mut total) = (format!("/meshes/{MESH}/{kind}?size=1"), None);
+    let path = format!("/meshes/{MESH}/{kind}?size=1");
+    let mut total = None;
     loop {
         total = control_plane.until(&path, TIMEOUT, |list| list["total"].as_u64() > total).await?["total"].as_u64();
         if total >= Some(count as u64) {
@@ -131,8 +133,10 @@ async fn replace_pod(
     meter: &mut Meter<'_>,
     figures: &mut Figures,
 ) -> Result<()> {
-    let (mesh, old) = (cluster.mesh, cluster.pods[place]);
-    let (new, service) = (old + mesh.pods.next_multiple_of(mesh.services), mesh.service(old));
+    let mesh = cluster.mesh;
+    let old = cluster.pods[place];
+    let new = old + mesh.pods.next_multiple_of(mesh.services);
+    let service = mesh.service(old);
 
     let in_table = Goal::new(mesh, Type::Filter, Subject::Any, |pod| mesh.reaches(pod, service));
     let arrival = fleet.track(vec![in_table.containing(format!(" {}=", address(new)).as_bytes())]).await?;

@@ -105,12 +105,14 @@ impl Mesh {
 
     /// The Dataplane of a Pod. Pods beyond the size of the mesh have a newer revision.
     pub(crate) fn dataplane(self, pod: usize) -> Value {
-        let (service, node) = (self.service(pod), pod / PODS_PER_NODE);
+        let service = self.service(pod);
+        let node = pod / PODS_PER_NODE;
         let mut dataplane = bare_dataplane(&pod_name(pod), service, &address(pod));
         if self.profile == Profile::Bare {
             return dataplane;
         }
-        let (app, index) = (workload(service), pod / self.services);
+        let app = workload(service);
+        let index = pod / self.services;
         let revision = format!("7d4b{service:05x}{}", u8::from(pod >= self.pods));
         let mut label = |key: &str, value: &str| dataplane["labels"][key] = json!(value);
         label("app", &app);

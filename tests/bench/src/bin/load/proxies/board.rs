@@ -117,7 +117,8 @@ impl Board {
 
     async fn until(&self, event: impl Fn() -> Option<SystemTime>) -> Result<SystemTime> {
         loop {
-            let (changed, responses) = (self.changed.notified(), self.progress().responses);
+            let changed = self.changed.notified();
+            let responses = self.progress().responses;
             self.check()?;
             if let Some(time) = event() {
                 return Ok(time);

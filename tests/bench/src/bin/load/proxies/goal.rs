@@ -112,7 +112,8 @@ impl TrackedGoal {
 
 impl fmt::Display for TrackedGoal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (pods, marker) = (self.waiting_pods.load(SeqCst), self.marker.needle().escape_ascii());
+        let pods = self.waiting_pods.load(SeqCst);
+        let marker = self.marker.needle().escape_ascii();
         write!(f, "{pods} proxies lack the {:?} {:?} with \"{marker}\"", self.ty, self.subject)
     }
 }

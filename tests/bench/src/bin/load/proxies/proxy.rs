@@ -116,7 +116,8 @@ impl Proxy {
         token: &str,
     ) -> Result<Infallible> {
         let first = || {
-            let (mut node, requests) = (Some(node(self.mesh, self.pod, self.role)), self.envoy.connect().into_iter());
+            let mut node = Some(node(self.mesh, self.pod, self.role));
+            let requests = self.envoy.connect().into_iter();
             encode(requests.map(|request| DeltaDiscoveryRequest { node: node.take(), ..wire::request(request) }))
         };
         let mut stream = Box::pin(dialer.open(self.pod, attempt, target, token, first)).await?;
@@ -208,7 +209,8 @@ impl Proxy {
         if ![0, self.mesh.services, self.mesh.pods - 1].contains(&self.pod) {
             return;
         }
-        let (mut samples, ty) = (self.board.samples(), received.response.ty);
+        let mut samples = self.board.samples();
+        let ty = received.response.ty;
         let resources = &mut samples.entry(self.pod).or_default().0;
         resources.extend(received.resources().map(|(name, body)| ((ty, name.to_owned()), body.to_vec())));
         resources.retain(|(ty, name), _| self.envoy.version(*ty, name).is_some());

@@ -59,10 +59,12 @@ impl Decoder {
         let ty = Type::ALL.into_iter().find(|ty| url(*ty) == type_url).context("a response has an unknown type")?;
         let removed = removed.into_iter().map(Arc::from).collect();
         let mut response = Response { ty, nonce, resources: Vec::with_capacity(resources.len()), removed };
-        let (mut bodies, mut services) = (Vec::with_capacity(resources.len()), Vec::new());
+        let mut bodies = Vec::with_capacity(resources.len());
+        let mut services = Vec::new();
         let latest = &mut self.latest.lock().unwrap_or_else(PoisonError::into_inner)[ty as usize];
         for resource in resources {
-            let (name, body) = (str::from_utf8(&resource.name)?, resource.any.unwrap_or_default().bytes);
+            let name = str::from_utf8(&resource.name)?;
+            let body = resource.any.unwrap_or_default().bytes;
             let version =
                 u64::from_str_radix(str::from_utf8(&resource.version)?, 16).context("a version is no hash")?;
             let decoded = match latest.get(name) {

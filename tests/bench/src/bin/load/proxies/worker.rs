@@ -30,7 +30,8 @@ struct Worker<'a> {
 pub(crate) async fn serve() -> Result<()> {
     let mut lines = BufReader::with_capacity(64 << 10, stdin()).lines();
     let Setup { mesh, behavior, index } = serde_json::from_str(&lines.next_line().await?.context("no setup")?)?;
-    let (board, dialer) = (&Arc::default(), Arc::new(Dialer::new(index, behavior)?));
+    let board = &Arc::default();
+    let dialer = Arc::new(Dialer::new(index, behavior)?);
     let mut worker = Worker { mesh, board, dialer, decoder: Arc::new(Decoder::new(mesh)), proxies: BTreeMap::new() };
     let mut waiting = FuturesUnordered::new();
     loop {
@@ -50,7 +51,8 @@ pub(crate) async fn serve() -> Result<()> {
 
 impl<'a> Worker<'a> {
     fn execute(&mut self, order: Order) -> LocalBoxFuture<'a, Result<Value>> {
-        let (board, mut reply) = (self.board, Ok(Value::Null));
+        let board = self.board;
+        let mut reply = Ok(Value::Null);
         match order {
             Order::SetPorts(ports) => self.dialer.set_ports(ports),
             Order::SetBusy(is_busy) => _ = board.is_busy.send_replace(is_busy),

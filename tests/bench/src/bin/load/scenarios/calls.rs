@@ -20,7 +20,8 @@ use crate::usage::Usage;
 const WARM_UP: Duration = Duration::from_secs(call_stats::REPORT_INTERVAL_MAX_S as u64 + 2);
 
 pub(crate) async fn report(target: &Target, fleet: &Fleet, seconds: u16) -> Result<Figures> {
-    let (idle, mut figures) = (target.usage()?, Figures::default());
+    let idle = target.usage()?;
+    let mut figures = Figures::default();
     fleet.tell(&Order::SetBusy(true)).await?;
     tokio::time::sleep(WARM_UP).await;
     let before = target.usage()?;
@@ -49,7 +50,8 @@ pub(crate) fn measure_full_table(mesh: Mesh, figures: &mut Figures) -> Result<()
     // Just before a minute ends, there are the most short buckets.
     const NOW: u32 = 1_800_000_295;
     let reports: Vec<_> = (0..mesh.pods).map(|pod| build_report(mesh, pod)).collect();
-    let (before, table) = (Usage::read(std::process::id())?, TrafficTable::new(0, usize::MAX));
+    let before = Usage::read(std::process::id())?;
+    let table = TrafficTable::new(0, usize::MAX);
     let steps = [(NOW - RETENTION_S..NOW - 900, 300), (NOW - 900..NOW - 120, 60), (NOW - 120..NOW + 1, 5)];
     for now in steps.into_iter().flat_map(|(times, step)| times.step_by(step)) {
         for (pod, report) in reports.iter().enumerate() {
@@ -68,7 +70,8 @@ pub(crate) fn measure_full_table(mesh: Mesh, figures: &mut Figures) -> Result<()
     }
     figures.add("calls: series", table.series() as f64);
     figures.add("calls: table after an hour, MiB", Usage::read(std::process::id())?.rss_mib - before.rss_mib);
-    let (started, series) = (Instant::now(), SeriesFilter::Suspects(call_stats::TrafficThresholds::default()));
+    let started = Instant::now();
+    let series = SeriesFilter::Suspects(call_stats::TrafficThresholds::default());
     table.query(NOW, &TrafficQuery::new(series, NOW));
     figures.add("calls: search of that table for problems, ms", ms(started.elapsed()));
     Ok(())

@@ -25,7 +25,8 @@ pub(crate) fn moving_pod(mesh: Mesh) -> usize {
 
 /// That instance gets another address.
 pub(crate) fn endpoint(mesh: Mesh, round: usize) -> Change {
-    let (mut resource, moved) = (mesh.dataplane(moving_pod(mesh)), address(moving_pod(mesh) + 1 + round));
+    let mut resource = mesh.dataplane(moving_pod(mesh));
+    let moved = address(moving_pod(mesh) + 1 + round);
     resource["networking"]["address"] = json!(moved);
     let goal = has_endpoint(mesh, 0, &moved, |_| true);
     Change { name: "endpoint moves", resource, goals: vec![goal] }
@@ -41,7 +42,8 @@ pub(crate) fn permission(mesh: Mesh, round: usize) -> Change {
 
 /// The first service permits another service instead of that of the previous round.
 pub(crate) fn permission_of_one(mesh: Mesh, round: usize) -> Change {
-    let (caller, marker) = (1 + round % 2, format!("guest-{round:04}"));
+    let caller = 1 + round % 2;
+    let marker = format!("guest-{round:04}");
     let mut goals = vec![listener(mesh, INBOUND, |pod| mesh.service(pod) == 0).containing(marker.as_bytes())];
     if !mesh.reaches(caller, 0) {
         goals.push(listener(mesh, &outbound(0), |pod| mesh.service(pod) == caller));
@@ -59,7 +61,8 @@ pub(crate) fn timeout(mesh: Mesh, round: usize) -> Change {
 
 /// A new service for the Pods of the second one, so it has the same callers.
 pub(crate) fn service(mesh: Mesh, round: usize) -> Change {
-    let (name, is_caller) = (format!("added-{round:04}"), |pod| mesh.reaches(pod, 1));
+    let name = format!("added-{round:04}");
+    let is_caller = |pod| mesh.reaches(pod, 1);
     let spec = json!({
         "selector": {"dataplaneLabels": {"matchLabels": {"kuma.io/workload": workload(1)}}},
         "ports": [{"port": 80, "name": "http", "targetPort": 8080, "appProtocol": "http"}],

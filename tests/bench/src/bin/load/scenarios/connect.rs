@@ -22,7 +22,9 @@ const SAMPLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Starts all proxies for the first time.
 pub(crate) async fn connect(target: &mut Target, fleet: &mut Fleet, plan: &Plan) -> Result<Figures> {
-    let (pods, mut figures, mut probe) = (target.mesh.pods as f64, Figures::default(), Probe::default());
+    let pods = target.mesh.pods as f64;
+    let mut figures = Figures::default();
+    let mut probe = Probe::default();
     probe.connect(target, None).await?;
     let empty = target.until_idle(fleet).await?;
     if plan.stored {
@@ -33,7 +35,8 @@ pub(crate) async fn connect(target: &mut Target, fleet: &mut Fleet, plan: &Plan)
         figures.add("RSS added by each stored Dataplane, KiB", added_mib * 1024.0 / pods);
     }
     *fleet = start_workers(target, plan).await?;
-    let (empty_workers, mut storm) = (fleet.usage()?, Storm::start(target, fleet, probe).await?);
+    let empty_workers = fleet.usage()?;
+    let mut storm = Storm::start(target, fleet, probe).await?;
     storm.probe.observe(start_proxies(target, fleet, plan)).await?;
     let traffic = storm.finish_start(target, fleet, "all connect", &mut figures).await?;
     for (ty, bytes) in Type::ALL.into_iter().zip(traffic.bytes_by_type) {
@@ -42,7 +45,8 @@ pub(crate) async fn connect(target: &mut Target, fleet: &mut Fleet, plan: &Plan)
     for bytes in fleet.check_samples().await? {
         figures.add("resources of a proxy, KB", bytes as f64 / 1000.0);
     }
-    let (usage, workers) = (target.usage()?, fleet.usage()?);
+    let usage = target.usage()?;
+    let workers = fleet.usage()?;
     let added_kib = |after: &GroupUsage, before: &GroupUsage| (after.rss_mib() - before.rss_mib()) * 1024.0 / pods;
     figures.add("RSS with all proxies, MiB", usage.rss_mib());
     figures.add("RSS added by each proxy, KiB", added_kib(&usage, &empty));
@@ -53,9 +57,11 @@ pub(crate) async fn connect(target: &mut Target, fleet: &mut Fleet, plan: &Plan)
 
 /// Kills and starts everything. The figures include the start of the replicas, and their first election.
 pub(crate) async fn start_cold(target: &mut Target, fleet: &mut Fleet, plan: &Plan) -> Result<Figures> {
-    let (places, mut figures, new_fleet) =
-        (target.replicas.places(), Figures::default(), start_workers(target, plan).await?);
-    let (mut storm, start) = (Storm::start(target, &new_fleet, Probe::default()).await?, Instant::now());
+    let places = target.replicas.places();
+    let mut figures = Figures::default();
+    let new_fleet = start_workers(target, plan).await?;
+    let mut storm = Storm::start(target, &new_fleet, Probe::default()).await?;
+    let start = Instant::now();
     target.stop(&places, Signal::SIGKILL).await?;
     *fleet = new_fleet;
     target.reset_peak()?;
@@ -69,7 +75,8 @@ pub(crate) async fn start_cold(target: &mut Target, fleet: &mut Fleet, plan: &Pl
 }
 
 pub(crate) async fn idle(target: &Target, seconds: u16) -> Result<Figures> {
-    let (before, mut figures) = (target.usage()?, Figures::default());
+    let before = target.usage()?;
+    let mut figures = Figures::default();
     tokio::time::sleep(Duration::from_secs(seconds.into())).await;
     figures.add("idle: CPU, ms per second", ms(target.usage()?.cpu_since(&before)) / f64::from(seconds));
     Ok(figures)

@@ -86,7 +86,9 @@ impl Probe {
     /// Also watches the services, for a storm in which all proxies keep running.
     pub(super) async fn observe_services(&mut self, storm: impl Future<Output = Result<()>>) -> Result<()> {
         let proxy = self.proxies.first().context("the probe has no proxy")?;
-        let (http, api, mut unavailable) = (proxy.http.clone(), proxy.api.clone(), BTreeSet::new());
+        let http = proxy.http.clone();
+        let api = proxy.api.clone();
+        let mut unavailable = BTreeSet::new();
         tokio::select! {
             result = self.observe(storm) => result?,
             Err(error) = watch_services(&http, &api, &mut unavailable) => return Err(error),
@@ -97,7 +99,8 @@ impl Probe {
 
     /// Estimates the CPU time that the writes so far have cost the replicas, from further writes.
     pub(super) async fn measure_overhead(&mut self, target: &Target) -> Result<Duration> {
-        let (writes, mut costs) = (self.writes, [Duration::ZERO; CALIBRATION_WRITES]);
+        let writes = self.writes;
+        let mut costs = [Duration::ZERO; CALIBRATION_WRITES];
         for cost in costs.iter_mut().filter(|_| writes > 0) {
             let before = target.usage()?;
             self.change().await?;
@@ -119,10 +122,12 @@ impl Probe {
     /// Moves a listener of the next proxy to another port.
     async fn change(&mut self) -> Result<()> {
         self.writes += 1;
-        let (proxy, port) = (&self.proxies[self.writes as usize % self.proxies.len()], 20_000 + self.writes % 40_000);
+        let proxy = &self.proxies[self.writes as usize % self.proxies.len()];
+        let port = 20_000 + self.writes % 40_000;
         let marker = SocketAddress { port_specifier: Some(PortSpecifier::PortValue(port)), ..SocketAddress::default() };
         let goal = Goal::for_pods(Type::Listener, Subject::Any, vec![proxy.pod()]).containing(&marker.encode_to_vec());
-        let (arrival, start) = (proxy.fleet.track(vec![goal]).await?, Instant::now());
+        let arrival = proxy.fleet.track(vec![goal]).await?;
+        let start = Instant::now();
         self.failed_writes += proxy.write(port).await?;
         self.slowest_write = self.slowest_write.max(start.elapsed());
         let arrived = arrival.await?;
@@ -141,7 +146,9 @@ impl ProbeProxy {
 
     /// Writes the Dataplane, and returns the number of failed attempts.
     async fn write(&self, port: u32) -> Result<usize> {
-        let (name, start, mut failures) = (pod_name(self.pod()), Instant::now(), 0);
+        let name = pod_name(self.pod());
+        let start = Instant::now();
+        let mut failures = 0;
         let redirect =
             json!({"redirectPortInbound": 15006, "redirectPortOutbound": port, "reachableBackends": {"refs": []}});
         let dataplane = json!({

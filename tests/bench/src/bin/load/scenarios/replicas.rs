@@ -20,7 +20,8 @@ const BALANCE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The figures include the shutdown and the start of the replicas.
 pub(crate) async fn restart_all(target: &mut Target, fleet: &Fleet) -> Result<Figures> {
-    let (places, pods) = (target.replicas.places(), target.mesh.pods);
+    let places = target.replicas.places();
+    let pods = target.mesh.pods;
     let storm = Storm::start(target, fleet, Probe::default()).await?;
     target.stop(&places, Signal::SIGTERM).await?;
     fleet.until(|progress| progress.served == 0).await?;
@@ -33,12 +34,14 @@ pub(crate) async fn restart_all(target: &mut Target, fleet: &Fleet) -> Result<Fi
 pub(crate) async fn add(target: &mut Target, fleet: &Fleet) -> Result<Figures> {
     let mut probe = Probe::default();
     probe.connect(target, None).await?;
-    let (mut storm, start) = (Storm::start(target, fleet, probe).await?, Instant::now());
+    let mut storm = Storm::start(target, fleet, probe).await?;
+    let start = Instant::now();
     storm.probe.observe_services(target.add_replica()).await?;
     let joined = start.elapsed();
     fleet.tell(&Order::SetPorts(target.ports())).await?;
     storm.probe.observe_services(until_balanced(target, fleet)).await?;
-    let (balanced, mut figures) = (start.elapsed(), storm.finish_moves(target, fleet, "new replica").await?);
+    let balanced = start.elapsed();
+    let mut figures = storm.finish_moves(target, fleet, "new replica").await?;
     let arrivals = count_connections(&target.ports()).await?.last().copied().unwrap_or_default();
     figures.add("new replica: proxies", arrivals as f64);
     figures.add("new replica: votes after, ms", ms(joined));
@@ -47,7 +50,8 @@ pub(crate) async fn add(target: &mut Target, fleet: &Fleet) -> Result<Figures> {
 }
 
 pub(crate) async fn kill_leader(target: &mut Target, fleet: &Fleet) -> Result<Figures> {
-    let (leader, mut probe) = (target.replicas.leader().await?, Probe::default());
+    let leader = target.replicas.leader().await?;
+    let mut probe = Probe::default();
     probe.connect(target, Some(leader)).await?;
     let mut storm = Storm::start(target, fleet, probe).await?;
     storm.probe.observe_services(evacuate(target, fleet, leader, Signal::SIGKILL)).await?;
@@ -72,7 +76,8 @@ pub(crate) async fn restart_in_turn(target: &mut Target, fleet: &Fleet) -> Resul
 
 /// Waits until the replicas move no more proxies: their numbers differ by at most two, or a tenth of the mean.
 pub(crate) async fn until_balanced(target: &Target, fleet: &Fleet) -> Result<()> {
-    let (mut smallest_gap, mut improved_at) = (usize::MAX, Instant::now());
+    let mut smallest_gap = usize::MAX;
+    let mut improved_at = Instant::now();
     loop {
         fleet.until(|progress| progress.served == target.mesh.pods).await?;
         let counts = count_connections(&target.ports()).await?;
@@ -105,7 +110,8 @@ async fn count_connections(ports: &[u16]) -> Result<Vec<usize>> {
     let table = read_to_string("/proc/net/tcp").await? + &read_to_string("/proc/net/tcp6").await.unwrap_or_default();
     let local_ports = Vec::from_iter(table.lines().filter_map(|line| {
         let mut fields = line.split_ascii_whitespace();
-        let (local, state) = (fields.nth(1)?, fields.nth(1)?);
+        let local = fields.nth(1)?;
+        let state = fields.nth(1)?;
         u16::from_str_radix(local.split_once(':')?.1, 16).ok().filter(|_| state == ESTABLISHED)
     }));
     Ok(ports.iter().map(|port| local_ports.iter().filter(|local| *local == port).count()).collect())

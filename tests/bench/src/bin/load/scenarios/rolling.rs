@@ -16,7 +16,8 @@ use crate::target::Target;
 
 /// Replaces the last Pods. Times run from the start of a new Pod; its endpoint must reach the callers that stay.
 pub(crate) async fn rolling(target: &Target, fleet: &Fleet, plan: &Plan) -> Result<Figures> {
-    let (mesh, count) = (target.mesh, plan.replaced_pods());
+    let mesh = target.mesh;
+    let count = plan.replaced_pods();
     let staying = mesh.pods.saturating_sub(count as usize);
     let stopwatch = Stopwatch::start(target, fleet).await?;
     let replace = async |step: u32| {

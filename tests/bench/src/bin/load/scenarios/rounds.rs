@@ -60,7 +60,8 @@ pub(crate) async fn repeat(
 
 /// Measures how long small changes take while a large one is being sent.
 pub(crate) async fn overlap(target: &Target, fleet: &Fleet, rounds: usize) -> Result<Figures> {
-    let (mesh, mut figures) = (target.mesh, Figures::default());
+    let mesh = target.mesh;
+    let mut figures = Figures::default();
     for round in (FIRST_OVERLAP_ROUND..).take(rounds) {
         let stopwatch = Stopwatch::start(target, fleet).await?;
         let timeout = write(target, fleet, changes::timeout(mesh, round)).await?;
@@ -78,7 +79,8 @@ pub(crate) async fn overlap(target: &Target, fleet: &Fleet, rounds: usize) -> Re
 
 /// Deletes the certificate authority. The control plane creates another one, and a certificate for each proxy.
 pub(crate) async fn rotation(target: &Target, fleet: &Fleet) -> Result<Figures> {
-    let (stopwatch, mut figures) = (Stopwatch::start(target, fleet).await?, Figures::default());
+    let stopwatch = Stopwatch::start(target, fleet).await?;
+    let mut figures = Figures::default();
     let goal = fleet
         .track(vec![Goal::new(target.mesh, Type::Secret, Subject::Named("_identity_".to_owned()), |_| true)])
         .await?;

@@ -32,7 +32,8 @@ struct StormCost {
 impl Storm {
     pub(super) async fn start(target: &mut Target, fleet: &Fleet, probe: Probe) -> Result<Self> {
         target.reset_peak()?;
-        let (term, served_streams) = (read_term(target).await?, fleet.progress().await?.served_streams);
+        let term = read_term(target).await?;
+        let served_streams = fleet.progress().await?.served_streams;
         let writes = WriteCounts::read(target).await?;
         Ok(Self { probe, stopwatch: Stopwatch::start(target, fleet).await?, term, served_streams, writes })
     }

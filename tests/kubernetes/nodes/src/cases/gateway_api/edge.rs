@@ -9,7 +9,8 @@ use crate::harness::{Namespace, pod, service};
 /// The Gateway is in a namespace without sidecars, which enforces the Pod Security level `restricted`.
 pub(crate) async fn meshed_backend(ns: &Namespace) -> Result<()> {
     install_crds(&ns.cluster).await?;
-    let (edge, outside) = (ns.sibling("edge", false).await?, ns.sibling("outside", false).await?);
+    let edge = ns.sibling("edge", false).await?;
+    let outside = ns.sibling("outside", false).await?;
     edge.kubectl(&["label", "namespace", &edge.name, "pod-security.kubernetes.io/enforce=restricted"]).await?;
     edge.apply_yaml(include_str!("../../../manifests/gateway.yaml")).await?;
     outside.apply(&[pod("client")]).await?;

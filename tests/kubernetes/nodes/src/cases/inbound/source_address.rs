@@ -18,8 +18,8 @@ pub(crate) async fn callers(ns: &Namespace) -> Result<()> {
     let ports = ports.map(|(port, protocol)| json!({"name": protocol, "port": port, "appProtocol": protocol}));
     let annotated = json!({"metadata": {"annotations": {"traffic.kuma.io/preserve-source-address": "true"}}});
     let metrics = json!({"default": {"backends": [{"type": "Prometheus", "prometheus": {"port": 5670}}]}});
-    let (web, web_service) =
-        (with(server("web", NGINX), annotated), with(service("web"), json!({"spec": {"ports": ports}})));
+    let web = with(server("web", NGINX), annotated);
+    let web_service = with(service("web"), json!({"spec": {"ports": ports}}));
     ns.apply(&[policy("MeshMetric", &metrics), web_service, web, pod("one"), pod("two")]).await?;
     ns.ready(&["web", "one", "two"]).await?;
     let web = ns.address("web").await?;

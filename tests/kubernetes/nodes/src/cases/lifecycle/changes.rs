@@ -33,7 +33,8 @@ pub(super) async fn first_pod(shop: &Shop<'_>) -> Result<()> {
     shop.cluster.until("a server is ready", path, is_ready).await?;
     let ready = Instant::now();
     shop.until("an answer", |tally| tally.last.contains(" saw ")).await?;
-    let (until_ready, until_answer) = ((ready - began).as_millis(), ready.elapsed().as_millis());
+    let until_ready = (ready - began).as_millis();
+    let until_answer = ready.elapsed().as_millis();
     shop.cluster
         .say(format!("the first server is ready after {until_ready} ms, and answers at most {until_answer} ms later"));
     shop.cluster.kubectl(&["--namespace=shop", "rollout", "status", "deployment/server", "--timeout=180s"], "").await?;

@@ -53,7 +53,8 @@ impl<'a> Shop<'a> {
     pub(super) async fn failed_since(&self, before: &Tally, count: u64) -> Result<String> {
         let now = self.tally().await?;
         let now = self.until("more answers", |tally| tally.answered >= now.answered + count).await?;
-        let (failed, answered) = (now.failed - before.failed, now.answered - before.answered);
+        let failed = now.failed - before.failed;
+        let answered = now.answered - before.answered;
         ensure!(failed == 0, "{failed} of {} requests failed: {}", failed + answered, now.last_failure);
         Ok(format!("0 of {answered} requests failed"))
     }

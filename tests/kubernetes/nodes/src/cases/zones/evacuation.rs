@@ -18,7 +18,8 @@ const WEST: [(&str, &str); 3] = [("west", "cp"), ("west-in", "dp"), ("west-1", "
 
 /// A zone of machines, and then the cluster, is drained, switched off, started and undrained. No POST and no stream fails.
 pub(crate) async fn drain_each_kind(cluster: &Cluster) -> Result<()> {
-    let (cluster, runtime) = (cluster.clone(), Handle::current());
+    let cluster = cluster.clone();
+    let runtime = Handle::current();
     // The functions of a fleet block, and panic when they fail.
     tokio::task::spawn_blocking(move || {
         let fleet = Fleet::new().context("machines need root and iptables")?;

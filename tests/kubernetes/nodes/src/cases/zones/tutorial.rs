@@ -29,7 +29,8 @@ pub(crate) async fn follow_page(cluster: &Cluster) -> Result<()> {
     let image = cluster.directory.join("gitea.tar");
     tokio::task::block_in_place(|| test_images::write_gitea(&image))?;
     cluster.import_image(&image).await?;
-    let (cluster, runtime) = (cluster.clone(), Handle::current());
+    let cluster = cluster.clone();
+    let runtime = Handle::current();
     // The functions of a fleet block, and panic when they fail.
     tokio::task::spawn_blocking(move || {
         let fleet = Fleet::new().context("machines need root and iptables")?;

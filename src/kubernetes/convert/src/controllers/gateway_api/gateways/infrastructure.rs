@@ -87,9 +87,11 @@ pub(super) fn build(
     pods: &GatewayPodSettings,
     workload_labels: &[String],
 ) -> Result<Vec<(InfrastructureKind, Value)>, ReferenceError> {
-    let (own, given) = (&gateway.metadata, &gateway.spec.infrastructure);
+    let own = &gateway.metadata;
+    let given = &gateway.spec.infrastructure;
     check_metadata(given, workload_labels)?;
-    let (name, mesh_gateway) = (name_infrastructure(&own.name), name_mesh_gateway(&own.namespace, &own.name));
+    let name = name_infrastructure(&own.name);
+    let mesh_gateway = name_mesh_gateway(&own.namespace, &own.name);
     let selector = json!({labels::GATEWAY: mesh_gateway});
     let owners = json!([{"apiVersion": format!("{GATEWAY_GROUP}/v1"), "kind": "Gateway", "name": own.name, "uid": own.uid,
         "controller": true}]);

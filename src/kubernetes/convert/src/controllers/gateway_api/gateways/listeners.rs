@@ -253,7 +253,8 @@ impl ListenerParent {
             it.spec.allowed_routes.namespaces.admit("Same", route.metadata.namespace == self.id.0, namespace_labels)
         })?;
         keep("NoMatchingListenerHostname", "listener for spec.hostnames", &|it| {
-            let (own, wanted) = (it.spec.hostname.as_deref().unwrap_or(hostname::ANY), &route.spec.hostnames);
+            let own = it.spec.hostname.as_deref().unwrap_or(hostname::ANY);
+            let wanted = &route.spec.hostnames;
             wanted.is_empty() || wanted.iter().any(|name| hostname::intersect(name, own).is_some())
         })?;
         keep("NoMatchingParent", "valid listener for this route, see its status", &|it| it.converted.is_ok())?;

@@ -20,7 +20,8 @@ fn lay_out(change: Value, of_set: &[Value]) -> GatewayLayout {
     let gateway = json!({"kind": "Gateway", "metadata": {"name": "edge", "namespace": "shop"}, "spec": spec});
     let set = json!({"kind": "ListenerSet", "metadata": {"name": "more", "namespace": "zoo"},
         "spec": {"parentRef": {"name": "edge", "namespace": "shop"}, "listeners": of_set}});
-    let ([gateway, set], none) = ([gateway, set].map(|it| Arc::new(read(&it).unwrap())), Labels::new());
+    let [gateway, set] = [gateway, set].map(|it| Arc::new(read(&it).unwrap()));
+    let none = Labels::new();
     GatewayLayout::new(&gateway, vec![&set], &[9901], |_| &none)
 }
 
@@ -114,8 +115,8 @@ fn a_gateway_is_programmed_only_with_an_address_and_a_ready_pod() {
         (json!([{"ip": "192.0.2.1"}]), 1, "Programmed"),
     ] {
         let service = json!({"spec": {"type": "LoadBalancer", "clusterIP": "10.0.0.1"}, "status": {"loadBalancer": {"ingress": ingress}}});
-        let (service, deployment) =
-            (read(&service).unwrap(), read(&json!({"status": {"readyReplicas": ready}})).unwrap());
+        let service = read(&service).unwrap();
+        let deployment = read(&json!({"status": {"readyReplicas": ready}})).unwrap();
         let seen = GatewayObservations { service: Some(&service), deployment: Some(&deployment), ..Default::default() };
         assert_eq!(report(&lay_out(json!({}), &[]), &seen)["conditions"][1]["reason"], reason);
     }

@@ -57,7 +57,8 @@ fn a_scope_has_only_the_pods_of_its_services() {
     let mut web = dataplane("web", "10.0.0.1");
     web["spec"]["networking"]["transparentProxying"]["reachableBackends"] =
         json!({"refs": [{"kind": "MeshService", "labels": {"kuma.io/display-name": "db"}}]});
-    let (mut world, mut other) = (cluster([web]), dataplane("other", "10.0.0.3"));
+    let mut world = cluster([web]);
+    let mut other = dataplane("other", "10.0.0.3");
     assert!(table_has(&mut world, " 10.0.0.2="));
     assert!(!world.put(&other).contains("web") && !table_has(&mut world, " 10.0.0.3="));
     other["labels"]["app"] = json!("db");
@@ -68,7 +69,8 @@ fn a_scope_has_only_the_pods_of_its_services() {
 
 #[test]
 fn a_reused_address_belongs_to_the_newer_pod() {
-    let (mut world, mut newer) = (cluster([]), dataplane("newer", "10.0.0.2"));
+    let mut world = cluster([]);
+    let mut newer = dataplane("newer", "10.0.0.2");
     assert!(table_has(&mut world, "/db"));
     newer["created"] = json!(1);
     world.put(&newer);

@@ -84,7 +84,8 @@ fn a_grpc_server_gets_http2_and_no_pings() {
 
 #[test]
 fn a_pod_with_a_sidecar_is_never_called_in_plaintext() {
-    let (mut world, mut forged) = (world_with(mixed()), dataplane("web", MESHED));
+    let mut world = world_with(mixed());
+    let mut forged = dataplane("web", MESHED);
     forged["labels"][PLAINTEXT_TAG.0] = json!(PLAINTEXT_TAG.1);
     world.put(&forged);
     assert_eq!(called(&mut world, "client", WEB), json!({MESHED: false, BARE: true}));

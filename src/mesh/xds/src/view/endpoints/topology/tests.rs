@@ -26,7 +26,8 @@ fn world() -> World {
 /// A service with a label, whose endpoints have these types of hints. The first endpoint has `state`.
 fn web(label: &str, hints: &[&str], state: &str) -> Value {
     let pods = PODS[..3].iter().enumerate().map(|(index, name)| {
-        let (address, state) = (format!("10.0.0.{index}"), if index == 0 { state } else { "Ready" });
+        let address = format!("10.0.0.{index}");
+        let state = if index == 0 { state } else { "Ready" };
         let mut pod = json!({"name": name, "address": address, "ports": {"http": 8080}, "state": state, "node": name});
         for hint in hints {
             pod[*hint] = json!([if *hint == "forZones" { &name[..1] } else { *name }]);
