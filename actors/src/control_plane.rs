@@ -135,7 +135,7 @@ impl ControlPlane {
     /// # Errors
     /// The token is not valid for the Dataplane, or the Dataplane does not exist.
     pub fn authenticate(&self, headers: &HeaderMap, id: &ProxyId) -> Result<(), AdmissionError> {
-        let token = PresentedToken::from_headers(headers, model::Timestamp::now())?;
+        let token = PresentedToken::from_headers(headers, clock::now())?;
         admit_reporter(&self.shared, token, id).map(drop)
     }
 
@@ -144,7 +144,7 @@ impl ControlPlane {
     /// # Errors
     /// The token is invalid or belongs to another proxy, or Kubernetes could not review it.
     pub async fn authenticate_name(&self, client: &Client, token: String, id: &ProxyId) -> Result<(), AdmissionError> {
-        check_name(&self.shared, client, &PresentedToken::new(token, model::Timestamp::now()), id).await
+        check_name(&self.shared, client, &PresentedToken::new(token, clock::now()), id).await
     }
 
     /// Checks whether a proxy could use the token in `headers` for its next connection.

@@ -2,7 +2,7 @@
 //! and labels is slow.
 
 use std::sync::{LazyLock, OnceLock};
-use std::time::Instant;
+use tokio::time::Instant;
 
 use metrics::{Counter, Histogram, counter, histogram};
 use server::measure::elapsed_ms;

@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::Timestamp;
 use openraft::{EntryPayload, RaftLogReader};
 use server::limits::Gate;
 use store::Store;
@@ -121,7 +120,7 @@ impl RaftStore {
             raft: raft.clone(),
             timeout: settings.commit_timeout,
             latency: commit.clone(),
-            clock: Arc::new(Timestamp::now),
+            clock: Arc::new(clock::now),
             contact: contact.clone(),
         };
         let store = Self::new(Inner {
@@ -282,7 +281,7 @@ impl RaftStore {
 
     /// Waits until this replica has applied all entries that were committed before the replica joined.
     async fn catch_up(&self) -> Result<(), OpenError> {
-        let start = std::time::Instant::now();
+        let start = tokio::time::Instant::now();
         loop {
             match self.consistent().await {
                 Ok(_) => return Ok(()),

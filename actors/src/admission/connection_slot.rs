@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use model::Timestamp;
 use server::http::ConnectionDrain;
 
 use super::departure::Departure;
@@ -98,7 +97,7 @@ impl Drop for ConnectionSlot {
             self.shared.last_ended_streams().insert(self.id.clone(), self.stream);
         }
         let end = if self.connection.target().is_some() { StreamEnd::Moved } else { StreamEnd::Lost };
-        let recorded = self.shared.insights.record_disconnect(self.stream, Timestamp::now(), end);
+        let recorded = self.shared.insights.record_disconnect(self.stream, clock::now(), end);
         self.publisher.leave(&self.id.name, self.stream);
         if let Some((grants, token)) = self.registered.take() {
             let deregister =

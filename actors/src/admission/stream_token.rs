@@ -118,7 +118,7 @@ impl StreamToken {
         else {
             return std::future::pending().await;
         };
-        let valid_for = Duration::try_from(expiry.duration_since(Timestamp::now())).unwrap_or_default();
+        let valid_for = Duration::try_from(expiry.duration_since(clock::now())).unwrap_or_default();
         tokio::time::sleep(valid_for).await;
         // Do not warn if kuma-dp has reported a renewed token in the meantime.
         if shared.token_lifetimes.expires(&self.id) == Some(expiry) {

@@ -58,7 +58,7 @@ fn headers_with_token(key: RsaPrivateKey, issued: Timestamp) -> HeaderMap {
 
 impl World {
     async fn new() -> Self {
-        Self::with_token_of(Timestamp::now(), ActorSettings::default()).await
+        Self::with_token_of(clock::now(), ActorSettings::default()).await
     }
 
     async fn with_token_of(issued: Timestamp, settings: ActorSettings) -> Self {

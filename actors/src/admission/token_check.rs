@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 use identity::token::{KeyRing, claimed_mesh, claimed_name};
+use model::Key;
 use model::registry::{DATAPLANE, MESH};
-use model::{Key, Timestamp};
 use server::limits::Client;
 
 use super::admit::admit_reporter;
@@ -30,7 +30,7 @@ pub enum TokenCheck {
 }
 
 pub(crate) fn check_token(shared: &SharedContext, headers: &HeaderMap, id: &ProxyId) -> TokenCheck {
-    let token = match PresentedToken::from_headers(headers, Timestamp::now()) {
+    let token = match PresentedToken::from_headers(headers, clock::now()) {
         Ok(token) => token,
         Err(error) => return TokenCheck::Refused(error.to_string()),
     };

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 use hyper::body::Body as HttpBody;
-use model::Timestamp;
 use server::http::ConnectionDrain;
 use server::limits::{Client, LogLimit};
 use tonic::Status;
@@ -66,7 +65,7 @@ where
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     let Opened { peer, client, connection, headers, requests } = opened;
-    let presented = match PresentedToken::from_headers(&headers, Timestamp::now()) {
+    let presented = match PresentedToken::from_headers(&headers, clock::now()) {
         Ok(presented) => presented,
         Err(error) => return refuse(&out, "", error).await,
     };

@@ -18,7 +18,6 @@ use std::sync::Arc;
 
 use actix::prelude::*;
 use futures::stream::{StreamExt, once};
-use model::Timestamp;
 use server::limits::rate_limited;
 use tokio_stream::wrappers::WatchStream;
 use tonic::Status;
@@ -102,7 +101,7 @@ impl DataplaneActor {
             metrics::gauge!("xds_streams_active").increment(1.0);
             if !admitted.slot.is_standby {
                 let insight =
-                    StreamInsight::open(&actor_shared.settings, admitted.describe_stream(is_resumed), Timestamp::now());
+                    StreamInsight::open(&actor_shared.settings, admitted.describe_stream(is_resumed), clock::now());
                 actor_shared.insights.record_connect(insight);
             }
             let token_hash = admitted.token.hash();

@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, LazyLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use call_stats::{
     CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, GATEWAY_PORT_PREFIX, OTHER_PORTS, PortSection,
@@ -26,7 +27,7 @@ use crate::transport::{Outgoing, OutgoingSender, encode_message};
 
 const EXPIRY_INTERVAL: Duration = Duration::from_mins(1);
 
-static START: LazyLock<(Instant, Timestamp)> = LazyLock::new(|| (Instant::now(), Timestamp::now()));
+static START: LazyLock<(Instant, Timestamp)> = LazyLock::new(|| (Instant::now(), clock::now()));
 
 /// The current time for the traffic table. This clock does not follow jumps of the system clock.
 pub fn read_traffic_clock() -> UnixSeconds {

@@ -1,7 +1,8 @@
 //! Measures the time from the commit of a change until the proxy acknowledges the change, in total and for each step.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use model::Timestamp;
 
@@ -62,7 +63,7 @@ impl PropagationTimer {
                 DELIVERY.record(server::measure::elapsed_ms(view.made_at));
             }
             let Some(committed_at) = view.committed_at else { continue };
-            let total = Timestamp::now().duration_since(committed_at).as_secs_f64().max(0.0);
+            let total = clock::now().duration_since(committed_at).as_secs_f64().max(0.0);
             view.propagation.record(total);
             latency.record(Duration::from_secs_f64(total));
         }

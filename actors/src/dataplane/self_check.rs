@@ -50,7 +50,7 @@ fn first_difference(a: &ProxyConfig, b: &ProxyConfig) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
+    use tokio::time::Instant;
 
     use model::{Meta, Resource, Timestamp, registry};
     use serde_json::json;

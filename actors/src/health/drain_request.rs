@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use controllers::services::drain::{DrainAction, DrainAuthor, DrainRefusal, plan_drain};
 use http::HeaderMap;
-use model::Timestamp;
 use store::{CommitError, ReadError};
 
 use super::update::{ATTEMPTS_MAX, Reporter};
@@ -52,7 +51,7 @@ pub(crate) async fn handle_drain_request(
     id: &ProxyId,
     action: DrainAction<'_>,
 ) -> Result<(), MachineDrainError> {
-    let token = PresentedToken::from_headers(headers, Timestamp::now())?;
+    let token = PresentedToken::from_headers(headers, clock::now())?;
     // The first check keeps anonymous clients from causing consistent reads.
     admit_reporter(shared, Arc::clone(&token), id)?;
     let key = id.dataplane();
@@ -65,7 +64,7 @@ pub(crate) async fn handle_drain_request(
             reporter.check(shared, &state, stored)?;
         }
         let planned =
-            plan_drain(&state, &shared.settings.site_of(id), &key, action, DrainAuthor::Machine, Timestamp::now());
+            plan_drain(&state, &shared.settings.site_of(id), &key, action, DrainAuthor::Machine, clock::now());
         let Some(txn) = planned? else { return Ok(()) };
         match shared.store.commit(token.guard(txn, &state)).await {
             Ok(committed) => {

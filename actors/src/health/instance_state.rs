@@ -12,7 +12,7 @@ use model::address::is_remote;
 use model::kinds::dataplane::{Dataplane, Inbound, InboundState, Presence};
 use model::kinds::mesh_service::{GENERATOR, MeshService};
 use model::registry::MESH_SERVICE;
-use model::{Resource, Timestamp, labels};
+use model::{Resource, labels};
 use store::State;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -50,7 +50,7 @@ pub(crate) async fn read_instance_state(
     agent_id: &str,
     wait: Duration,
 ) -> Result<InstanceState, AdmissionError> {
-    let token = PresentedToken::from_headers(headers, Timestamp::now())?;
+    let token = PresentedToken::from_headers(headers, clock::now())?;
     let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
     let reporter = Reporter::new(id, &token, grants, agent_id);
     let watcher = Watcher::new(watchers, id.dataplane());
@@ -126,7 +126,7 @@ pub(crate) async fn check_inbounds(
     id: &ProxyId,
     peer: IpAddr,
 ) -> Result<InboundReachability, AdmissionError> {
-    admit_reporter(shared, PresentedToken::from_headers(headers, Timestamp::now())?, id)?;
+    admit_reporter(shared, PresentedToken::from_headers(headers, clock::now())?, id)?;
     let state = shared.store.snapshot();
     if let Some(ports) = state.get(&id.dataplane()).and_then(|dataplane| find_other_ports(&state, dataplane)) {
         return Ok(InboundReachability::ServiceHasOtherPorts(ports));

@@ -10,7 +10,6 @@ use futures::StreamExt;
 use futures::future::{BoxFuture, ready};
 use http::HeaderMap;
 use hyper::body::Body as HttpBody;
-use model::Timestamp;
 use model::kinds::dataplane::{Dataplane, Inbound};
 use serde_json::Value;
 use server::limits::{Client, rate_limited};
@@ -131,7 +130,7 @@ async fn serve(
     out: &Out,
 ) -> Result<(), Status> {
     // Check the token first, so that no message from an unauthenticated client is decoded.
-    let token = PresentedToken::from_headers(&headers, Timestamp::now())?;
+    let token = PresentedToken::from_headers(&headers, clock::now())?;
     drop(headers);
     let call = require_token(shared, &token)?;
     let _authenticated = client.authenticated_stream();
@@ -213,7 +212,7 @@ async fn exchange(
                     .then_some(entry)
             });
             let dataplane = entry.map_or(dataplane, |entry| &entry.spec);
-            let started = std::time::Instant::now();
+            let started = tokio::time::Instant::now();
             let mut settings = shared.settings.health.unwrap_or_default();
             if start_reports > 0 && dataplane.drain().is_none() && !stored.spec().is_some_and(is_serving) {
                 settings.report_interval = settings.report_interval.min(START_REPORT_INTERVAL);

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use http::HeaderMap;
-use model::Timestamp;
 use xds::health::stopping;
 
 use super::update::{Reporter, update};
@@ -21,7 +20,7 @@ pub(crate) async fn handle_stop_notice(
     id: &ProxyId,
     agent_id: &str,
 ) -> Result<(), AdmissionError> {
-    let token = PresentedToken::from_headers(headers, Timestamp::now())?;
+    let token = PresentedToken::from_headers(headers, clock::now())?;
     let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
     let reporter = Reporter { stops: true, ..Reporter::new(id, &token, grants, agent_id) };
     reporter.check_now(shared)?;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use identity::CertificatePair;
 use identity::x509::{Authority, Purpose, X509Error, issue_for_hosts, proxy_host};
+use model::Key;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::secret::{ENVOY_ADMIN_CA, Secret};
 use model::registry::GLOBAL_SECRET;
-use model::{Key, Timestamp};
 use store::State;
 use tracing::warn;
 use xds::ContentHash;
@@ -108,7 +108,7 @@ fn make(wanted: &AdminCertificateRequest, ca: &Authority) -> Result<Arc<AdminCer
     // certificate for the host name of the control plane or of another proxy.
     let is_ip = wanted.hosts[0].parse::<std::net::IpAddr>().is_ok();
     let hosts = if is_ip { &wanted.hosts[..] } else { &wanted.hosts[1..] };
-    let pair = issue_for_hosts(ca, hosts, Purpose::Server, Timestamp::now())?;
+    let pair = issue_for_hosts(ca, hosts, Purpose::Server, clock::now())?;
     let certificate = AdminCerts {
         ca: wanted.ca.certificate_pem.clone().into_bytes(),
         cert: pair.certificate_pem.into_bytes(),
@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn a_proxy_gets_no_certificate_for_the_name_of_another() {
-        let ca = generate_authority(CertificateSubject::INTER_CP, Timestamp::now()).unwrap();
+        let ca = generate_authority(CertificateSubject::INTER_CP, clock::now()).unwrap();
         let hosts = [proxy_host("default", "other"), proxy_host("default", "own")];
         let signer = Authority::load(&ca).unwrap();
         let made = make(&AdminCertificateRequest { ca, hosts: hosts.clone() }, &signer).unwrap();

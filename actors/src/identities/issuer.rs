@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use background::{Backoff, CLOCK_JUMP_MIN};
 use identity::x509::{Authority, CertificatePair, KeyAlgorithm, X509Error, issue_workload, renew_at};
@@ -119,7 +120,7 @@ impl CertificateIssuer {
         let previous = lock(&self.kept).get(id).cloned();
         if let Some((previous_token, previous)) = &previous
             && *previous_token == token
-            && previous.satisfies(&wanted, Timestamp::now())
+            && previous.satisfies(&wanted, clock::now())
         {
             return Some(Arc::clone(previous));
         }
@@ -183,7 +184,7 @@ impl CertificateIssuer {
     fn keep(&self, id: &ProxyId, token: TokenHash, issued: &Arc<IssuedCertificate>) {
         let mut kept = lock(&self.kept);
         if kept.len().is_multiple_of(KEPT_SWEEP_LEN) && !kept.contains_key(id) {
-            let now = Timestamp::now();
+            let now = clock::now();
             kept.retain(|_, (_, issued)| issued.renew_at > now && Arc::strong_count(issued) > 1);
         }
         kept.insert(id.clone(), (token, Arc::clone(issued)));
@@ -205,7 +206,7 @@ fn sign_certificate(
     ca: &LoadedCa,
     previous: Option<&IssuedCertificate>,
 ) -> Result<Arc<IssuedCertificate>, X509Error> {
-    let signed_at @ (now, _) = (Timestamp::now(), Instant::now());
+    let signed_at @ (now, _) = (clock::now(), Instant::now());
     // After the system clock has jumped, it is unknown whether the old or the new time is correct. The first certificate after
     // a jump therefore gets a validity period that covers both times.
     let has_jumped = |other: &Timestamp| now.duration_since(*other).unsigned_abs() >= CLOCK_JUMP_MIN;

@@ -1,10 +1,10 @@
 //! The state machine of an ingress replica: applies log entries, and produces views of the mesh.
 
 use std::sync::Arc;
-use std::time::Instant;
+use tokio::time::Instant;
 
 use imbl::OrdMap;
-use model::{Change, Key, Kri, Resource, Timestamp};
+use model::{Change, Key, Kri, Resource};
 use store::Revision;
 use xds::{MeshView, Touched, WorkloadIdentity};
 
@@ -75,7 +75,7 @@ impl AppliedState {
             number: position,
             revision,
             touched: Touched::All,
-            committed_at: Timestamp::now(),
+            committed_at: clock::now(),
             identity_epoch: 0,
             folded_at: Instant::now(),
             propagation: metrics::Histogram::noop(),

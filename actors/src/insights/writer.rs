@@ -116,7 +116,7 @@ impl InsightWriter<'_> {
 
     fn read_facts(&self, state: &State) -> GroupFacts {
         GroupFacts {
-            now: model::Timestamp::now(),
+            now: clock::now(),
             reconnect_period: state.get(&ReconnectPeriod::key()).map(|marker| marker.meta.version),
             has_earlier_release: self.insights.has_earlier_release(),
             is_busy: self.admission_rate.is_busy(),

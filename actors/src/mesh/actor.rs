@@ -1,7 +1,8 @@
 //! The actor of a mesh: it updates the view of the mesh, and notifies the affected proxies.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use actix::prelude::*;
 use futures::StreamExt;
@@ -242,7 +243,7 @@ impl MeshActor {
         let kind = moved.first().map_or("Mesh", |first| first.key.kind.name);
         let (view, touched) = view::fold(view, moved);
         self.view = Some(Arc::new(view));
-        let mut folded = Folded::begin(self.revision, Timestamp::now(), Instant::now(), kind);
+        let mut folded = Folded::begin(self.revision, clock::now(), Instant::now(), kind);
         folded.changes.touched_otherwise = touched;
         self.publish(folded);
     }
@@ -278,7 +279,7 @@ impl MeshActor {
                     self.identity_epoch += 1;
                     self.view = Some(Arc::new(self.build(&state)));
                     self.revision = state.revision();
-                    let mut from_snapshot = Folded::begin(self.revision, Timestamp::now(), began_at, "Mesh");
+                    let mut from_snapshot = Folded::begin(self.revision, clock::now(), began_at, "Mesh");
                     from_snapshot.changes.snapshot_revision = Some(self.revision);
                     (folded, urgent) = (Some(from_snapshot), Touched::All);
                 }
@@ -324,7 +325,7 @@ struct Folded {
 
 impl Folded {
     fn begin(revision: Revision, committed_at: Timestamp, began_at: Instant, kind: &'static str) -> Self {
-        let commit_s = Timestamp::now().duration_since(committed_at).as_secs_f64().max(0.0);
+        let commit_s = clock::now().duration_since(committed_at).as_secs_f64().max(0.0);
         Self { changes: ViewChanges::new(revision), committed_at, commit_s, began_at, kind }
     }
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use model::{Fault, Key, Timestamp};
 use store::Revision;
@@ -277,7 +278,7 @@ impl<T> Subscribers<T> {
         if let Some(rejections) = rejections {
             let previous = std::mem::take(&mut subscriber.rejected_at);
             let with_time =
-                |name: &Arc<str>| (Arc::clone(name), previous.get(name).copied().unwrap_or_else(Timestamp::now));
+                |name: &Arc<str>| (Arc::clone(name), previous.get(name).copied().unwrap_or_else(clock::now));
             subscriber.rejected_at = rejections.iter().map(|it| with_time(&it.rejection.name)).collect();
             subscriber.rejections = rejections;
         }

@@ -3,7 +3,8 @@
 mod model;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use ::model::Key;
 use store::Revision;

@@ -1,7 +1,7 @@
 //! A view of a mesh in the form in which dataplane actors receive it.
 
 use std::sync::Arc;
-use std::time::Instant;
+use tokio::time::Instant;
 
 use imbl::{OrdMap, OrdSet};
 use model::{Fault, FaultReason, Key, Resource, Timestamp};

@@ -106,7 +106,7 @@ impl Lockouts {
         if entries.contains_key(&key) || entries.len() < ENTRIES_MAX {
             let known = entries.get(&key).filter(|entry| entry.last_attempt.elapsed() < FORGET_AFTER);
             let (since, first_attempt) =
-                known.map_or((Timestamp::now(), Instant::now()), |it| (it.since, it.first_attempt));
+                known.map_or((clock::now(), Instant::now()), |it| (it.since, it.first_attempt));
             let has_left =
                 *lockout == Lockout::Revoked && key.kind == DATAPLANE && reason == FaultReason::ClientRefused;
             let may_be_transient = has_left || reason == FaultReason::DuplicateProxy;

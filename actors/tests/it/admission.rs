@@ -146,9 +146,8 @@ pub(crate) async fn world_with_tokens(settings: ActorSettings) -> (World, impl F
     let pem = key.to_pem().unwrap();
     world.put(SECRET, "dataplane-token-signing-key-default-1", secret_spec(pem.as_bytes())).await;
     let signing = SigningKey { id: "1".to_owned(), key };
-    let issue = move |claims: DataplaneClaims| {
-        issue(&claims, SignedDuration::from_hours(1), &signing, Timestamp::now()).unwrap()
-    };
+    let issue =
+        move |claims: DataplaneClaims| issue(&claims, SignedDuration::from_hours(1), &signing, clock::now()).unwrap();
     (world, issue)
 }
 

@@ -20,7 +20,7 @@ const PAYMENTS: &[(&str, &str)] = &[("kuma.io/workload", "payments"), ("app", "p
 
 /// Stores a ready MeshIdentity with its CA. Its proxies are served although no controller runs.
 pub(crate) async fn put_ready(world: &World, name: &str, mut spec: Value) {
-    let ca = generate_authority(CertificateSubject::TrustDomain("example.org"), model::Timestamp::now()).unwrap();
+    let ca = generate_authority(CertificateSubject::TrustDomain("example.org"), clock::now()).unwrap();
     let inline = |pem: &str| json!({"type": "InsecureInline", "insecureInline": {"value": pem}});
     let ca = json!({"certificate": inline(&ca.certificate_pem), "privateKey": inline(&ca.key_pem)});
     spec["provider"]["bundled"] = json!({"insecureAllowSelfSigned": true, "ca": ca});

@@ -15,7 +15,7 @@ use model::kinds::mesh_identity::MeshIdentityStatus;
 use model::kinds::mesh_service::{MeshService, MeshServiceStatus, TlsStatus};
 use model::kinds::mesh_trust::rollout::{ACKNOWLEDGED, TrustStage};
 use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_SERVICE, MESH_TLS, MESH_TRUST, SECRET};
-use model::{Fault, Key, Timestamp};
+use model::{Fault, Key};
 use prost::Message;
 use serde_json::json;
 use store::{KindFilter, State, Store, Txn};
@@ -39,7 +39,7 @@ async fn world(expiry: &str) -> (World, CertificatePair) {
     world.store.commit(Txn::new().put_status(Key::new(MESH_IDENTITY, "default", "all"), status)).await.unwrap();
     world.put_labelled(DATAPLANE, "web", &[("kuma.io/workload", "web")], dataplane_spec()).await;
     let authority =
-        generate_authority(CertificateSubject::TrustDomain("default.default.mesh.local"), Timestamp::now()).unwrap();
+        generate_authority(CertificateSubject::TrustDomain("default.default.mesh.local"), clock::now()).unwrap();
     (world, authority)
 }
 

@@ -128,7 +128,7 @@ async fn a_replica_gets_no_secret_and_no_policy_of_others() {
     let status = (DATAPLANE.codec.restore_status)(r#"{"tokenId": "hidden", "agentId": "hidden"}"#).unwrap();
     let txn = store::Txn::new().put_status(Key::new(DATAPLANE, "default", "web"), status);
     let txn = txn.put(Key::new(DATAPLANE, "other", "hidden"), Default::default(), DATAPLANE.codec.admit(spec).unwrap());
-    let ca = generate_authority(CertificateSubject::Named("corp"), model::Timestamp::now()).unwrap();
+    let ca = generate_authority(CertificateSubject::Named("corp"), clock::now()).unwrap();
     let bundles = [format!("{}{}", ca.certificate_pem, ca.key_pem), ca.certificate_pem];
     let bundles = bundles.map(|pem| json!({"type": "Pem", "pem": {"value": pem}}));
     let trust = (MESH_TRUST.codec.decode)(json!({"trustDomain": "corp", "caBundles": bundles})).unwrap();

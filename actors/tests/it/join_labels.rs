@@ -50,8 +50,7 @@ async fn join(world: &World, labels: BTreeMap<String, Option<String>>) -> String
         ..Default::default()
     };
     let claims = MemberClaims { claims, member: &member };
-    issue_with_id(&claims, member.token_id.clone(), SignedDuration::from_hours(1), &signing_key, Timestamp::now())
-        .unwrap()
+    issue_with_id(&claims, member.token_id.clone(), SignedDuration::from_hours(1), &signing_key, clock::now()).unwrap()
 }
 
 async fn claim(world: &World, token: &str, labels: &[(&str, &str)]) -> Option<String> {

@@ -11,7 +11,7 @@ use identity::token::{
 };
 use model::kinds::dataplane::{Registration, registering_token};
 use model::registry::{DATAPLANE, SECRET};
-use model::{Fault, Key, Spec, Timestamp};
+use model::{Fault, Key, Spec};
 use serde_json::json;
 use store::{Store, Txn};
 
@@ -161,7 +161,7 @@ async fn a_token_without_an_id_does_not_pass_for_a_user() {
     let (world, _) = world_with_tokens(settings()).await;
     let stored = world.store.snapshot().list_kind(SECRET).find_map(|secret| secret_data(secret)).unwrap();
     let part = |json: serde_json::Value| URL_SAFE_NO_PAD.encode(json.to_string());
-    let claims = json!({"Name": "web", "Mesh": "default", "exp": Timestamp::now().as_second() + 3600});
+    let claims = json!({"Name": "web", "Mesh": "default", "exp": clock::now().as_second() + 3600});
     let signed = format!("{}.{}", part(json!({"alg": "RS256", "kid": "1", "typ": "JWT"})), part(claims));
     let signature = RsaPrivateKey::parse(&stored).unwrap().sign(signed.as_bytes()).unwrap();
     let token = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature));

@@ -6,7 +6,7 @@ use identity::x509::{CertificateSubject, generate_authority};
 use model::kinds::mesh_identity::MeshIdentityStatus;
 use model::kinds::mesh_trust::MeshTrust;
 use model::registry::{DATAPLANE, GLOBAL_SECRET, MESH_IDENTITY, MESH_TRUST, SECRET};
-use model::{Key, Labels, Timestamp};
+use model::{Key, Labels};
 use serde_json::{Value, json};
 use store::{State, Store, Txn};
 
@@ -33,7 +33,7 @@ async fn only_certificates_of_allowed_files_are_published() {
     let root = tempfile::tempdir().unwrap();
     let directory = root.path().join("sources");
     std::fs::create_dir(&directory).unwrap();
-    let authority = generate_authority(CertificateSubject::TrustDomain("x"), Timestamp::now()).unwrap();
+    let authority = generate_authority(CertificateSubject::TrustDomain("x"), clock::now()).unwrap();
     // As the file in which a replica keeps the secret of its group and the key of its authority.
     let content = format!("{} join-secret\n{}{}", "4711".repeat(8), authority.key_pem, authority.certificate_pem);
     for path in [directory.join("ca.pem"), root.path().join("cluster.pki")] {
@@ -69,7 +69,7 @@ async fn only_certificates_of_allowed_files_are_published() {
 async fn an_identity_cannot_use_secrets_of_the_control_plane() {
     let world = World::new().await;
     let _controllers = world.run_controllers(controllers::ControllerSettings::default());
-    let authority = generate_authority(CertificateSubject::TrustDomain("x"), Timestamp::now()).unwrap();
+    let authority = generate_authority(CertificateSubject::TrustDomain("x"), clock::now()).unwrap();
     let signing_key = "dataplane-token-signing-key-default-1";
     for name in [signing_key, "given"] {
         world.put(SECRET, name, secret_spec(authority.to_bundle().as_bytes())).await;
@@ -86,7 +86,7 @@ async fn an_identity_cannot_use_secrets_of_the_control_plane() {
 #[tokio::test]
 async fn the_identity_of_a_user_signs_only_with_what_was_generated_for_it() {
     let world = World::new().await;
-    let authority = generate_authority(CertificateSubject::TrustDomain("x"), Timestamp::now()).unwrap();
+    let authority = generate_authority(CertificateSubject::TrustDomain("x"), clock::now()).unwrap();
     for name in ["corp-root-ca", "corp-private-key"] {
         world.put(SECRET, name, secret_spec(authority.to_bundle().as_bytes())).await;
     }
@@ -115,7 +115,7 @@ async fn a_connected_proxy_gets_a_replaced_authority_for_its_admin_port() {
     let mut proxy = Proxy::open(world.channel().await, "default.web", &ports).await;
     proxy.begin().await;
     for _ in 0..2 {
-        let authority = generate_authority(CertificateSubject::ENVOY_ADMIN, Timestamp::now()).unwrap();
+        let authority = generate_authority(CertificateSubject::ENVOY_ADMIN, clock::now()).unwrap();
         let spec = (GLOBAL_SECRET.codec.decode)(secret_spec(authority.to_bundle().as_bytes())).unwrap();
         world
             .store

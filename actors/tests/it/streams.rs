@@ -174,7 +174,7 @@ async fn acknowledgements_write_nothing_and_a_wrong_disconnect_is_corrected() {
     world.until_serving("later").await;
     assert_eq!(world.store.snapshot().get(&key).unwrap().meta.version, written.meta.version);
 
-    let closed = controllers::stale_insights::close_subscriptions(&written, model::Timestamp::now()).unwrap();
+    let closed = controllers::stale_insights::close_subscriptions(&written, clock::now()).unwrap();
     world.store.commit(store::Txn::new().put(key.clone(), model::Labels::new(), closed)).await.unwrap();
     world.until_stored(|state| state.spec(&key).is_some_and(DataplaneInsight::is_online)).await;
 }
@@ -211,7 +211,7 @@ async fn a_proxy_is_serving_from_its_first_configuration_and_while_it_is_connect
         let _accepting = proxy.accept_all();
         until(Presence::Serving).await;
         // The leader has missed the heartbeats of this replica.
-        let status = Registration { presence: Presence::Offline(model::Timestamp::now()), ..Registration::default() };
+        let status = Registration { presence: Presence::Offline(clock::now()), ..Registration::default() };
         world
             .store
             .commit(store::Txn::new().put_status(key.clone(), model::Spec::from_typed(status).unwrap()))

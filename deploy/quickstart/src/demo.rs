@@ -1,6 +1,7 @@
 //! Runs a demonstration: starts processes, shows what they do, and stops them without a trace.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Context, Result};
 use sandbox::Sandbox;

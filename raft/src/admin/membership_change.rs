@@ -3,7 +3,8 @@
 //! Any replica accepts a request and forwards it to the leader, which makes the change.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, ServerState};
@@ -105,7 +106,7 @@ impl RaftStore {
     pub(crate) async fn change(&self, change: Change) -> Result<(), ChangeError> {
         let start = Instant::now();
         let deadline = start + self.timeout() + self.inner().election_timeouts.round_trip() * ROUND_TRIPS_MAX;
-        while Instant::now() < deadline && self.leader_known(deadline.into()).await {
+        while Instant::now() < deadline && self.leader_known(deadline).await {
             let reply = match self.leader() {
                 Some((id, _)) if id == self.id() => self.change_as_leader(change.clone()).await,
                 Some((_, address)) => {

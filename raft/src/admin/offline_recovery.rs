@@ -56,11 +56,11 @@ pub async fn restore(
         }
         let (saved, losses) = read_backup(&dir, key_file.as_deref(), &backup)?;
         // Derive the revision from the clock, so that two restores of the same backup do not use the same revisions.
-        let by_clock = model::Timestamp::now().as_microsecond().unsigned_abs();
+        let by_clock = clock::now().as_microsecond().unsigned_abs();
         let revision = Revision(by_clock.max(saved.revision().0 + REVISIONS_SKIPPED));
         let mut state = State::restore(revision, saved.iter().map(|resource| (**resource).clone()));
         let txn = amend(&state, losses.as_ref());
-        state.apply(&txn, model::Timestamp::now(), 0).map_err(|e| OpenError::Start(e.to_string()))?;
+        state.apply(&txn, clock::now(), 0).map_err(|e| OpenError::Start(e.to_string()))?;
         create(dir, key_file.as_deref(), &state, None)?;
         Ok(RestoredDirectory { revision: state.revision(), losses })
     })

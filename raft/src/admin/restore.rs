@@ -11,7 +11,7 @@ use std::sync::Arc;
 use model::kinds::mesh_trust::MeshTrust;
 use model::kinds::mesh_trust::rollout::keep_rollout_labels;
 use model::kinds::references::{authority_secrets, secrets_read_for, source_fields, takes_stored_authority};
-use model::{Key, Resource, Timestamp, registry};
+use model::{Key, Resource, registry};
 use store::{CommitError, Put, Revision, State, StatusChange, Store, Txn};
 
 use crate::RaftStore;
@@ -237,7 +237,7 @@ fn difference(current: &State, wanted: &State, is_kept_on_restore: &impl Fn(&Key
     // Applying the deletions without guards cannot fail. If it failed anyway, the empty state would cause every resource to
     // be written, which is also correct.
     let deletions = Txn { guards: Vec::new(), ..txn.clone() };
-    if !deletions.is_empty() && remaining.apply(&deletions, Timestamp::now(), 0).is_err() {
+    if !deletions.is_empty() && remaining.apply(&deletions, clock::now(), 0).is_err() {
         remaining = State::new();
     }
     let mut puts: Vec<_> =
@@ -300,7 +300,7 @@ fn put(resource: &Resource, still_exists: bool) -> Put {
         spec: resource.spec.clone(),
         status: status.map_or(StatusChange::Keep, StatusChange::Set),
         owner: resource.meta.owner.clone(),
-        times: (!still_exists).then(|| (resource.meta.creation_time, Timestamp::now())),
+        times: (!still_exists).then(|| (resource.meta.creation_time, clock::now())),
     }
 }
 

@@ -222,7 +222,7 @@ async fn wait_until_applied(feed: &Feed, revision: Revision, timeout: Duration) 
         tracing::warn!(%revision, "a write was committed, but this replica has not applied it yet");
         None
     });
-    let unseen = || Arc::new(ChangeBatch { revision, at: model::Timestamp::now(), changes: Vec::new() });
+    let unseen = || Arc::new(ChangeBatch { revision, at: clock::now(), changes: Vec::new() });
     Committed { revision, batch: batch.unwrap_or_else(unseen) }
 }
 

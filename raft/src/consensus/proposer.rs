@@ -4,7 +4,8 @@
 //! one entry is written, the next transactions are collected.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use bytes::Bytes;
 use model::Timestamp;

@@ -1,7 +1,8 @@
 //! Transfers the leadership to a chosen voter.
 
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use openraft::ServerState;
 

@@ -8,7 +8,8 @@
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use server::limits::{Gate, LimitedListener, ReceiveBuffers};
 use sha2::{Digest, Sha256};

@@ -1,7 +1,8 @@
 //! Joins a group in two steps: the new replica presents the join token to obtain the group's credentials, and then asks
 //! the leader to add it as a member.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use crate::errors::OpenError;
 use crate::format::raft_types::ReplicaId;

@@ -1,6 +1,6 @@
 //! The certificate authority (CA) of a group, and the certificates that it signs.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -141,7 +141,7 @@ impl CertificateAuthority {
         let mut params = CertificateParams::new(vec![SERVER_NAME.to_owned()])?;
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, id.to_string());
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let now = Duration::try_from(clock::now().as_duration()).unwrap_or_default();
         let epoch = rcgen::date_time_ymd(1970, 1, 1);
         // The validity period starts in 1970, so that the certificate is never rejected as not yet valid: the replicas'
         // clocks may differ, and this replica's clock may be set back.

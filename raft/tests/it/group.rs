@@ -1,6 +1,7 @@
 //! A group of three: the store suite on a follower, and the loss of a replica.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use model::Labels;
 use raft::{ChangeError, Join, OpenError, RaftSettings, RaftStore, Role};

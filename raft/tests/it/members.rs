@@ -3,7 +3,8 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use raft::{Join, OpenError, Peers, RaftSettings, RaftStore};
 use store_conformance::fixture::{commit, config, number, number_in, put, stored};

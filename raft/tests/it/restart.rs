@@ -63,7 +63,7 @@ async fn an_empty_directory_serves_at_once() {
     // With this election timeout the test would not end if the start waited for an election.
     let hour = std::time::Duration::from_secs(3600);
     let settings = RaftSettings { election_timeout_min: hour, election_timeout_max: hour * 2, ..alone(dir.path()) };
-    let start = std::time::Instant::now();
+    let start = tokio::time::Instant::now();
     let store = RaftStore::open(settings).await.unwrap();
     println!("ready in {:?}", start.elapsed());
     commit(&store, put(config("c"), number(1))).await;

@@ -14,7 +14,7 @@ use join_server::issued;
 use model::input::{Successors, unknown_keys};
 use model::kinds::duration::GoDuration;
 use model::labels::{GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, WORKLOAD, ZONE};
-use model::{Key, Timestamp, Violations, registry};
+use model::{Key, Violations, registry};
 use rbac::{AccessVerb, Permissions, Right};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -219,7 +219,7 @@ pub(crate) async fn user(call: Call) -> Answer {
 /// `GET /tokens/issued`. The list needs a quorum, because an outdated one would hide the tokens of a thief.
 pub(crate) async fn list(call: Call) -> Answer {
     let state = call.acknowledged_state().await?;
-    Ok(json::response(&IssuedTokenList { items: issued::list_tokens(&state, Timestamp::now()) }))
+    Ok(json::response(&IssuedTokenList { items: issued::list_tokens(&state, clock::now()) }))
 }
 
 /// A longer token fits into the headers of no request. The limit also bounds the size of its record.
@@ -327,7 +327,7 @@ async fn issue_recorded<C: Claims + Send + 'static>(
             SigningKeyError::NotFound(missing) => Problem::signing_key_missing(missing.to_string()),
             SigningKeyError::Key(error) => Problem::internal(TITLE, error),
         })?;
-        issue(&claims, valid_for, &key, Timestamp::now()).map_err(|e| Problem::internal(TITLE, e))
+        issue(&claims, valid_for, &key, clock::now()).map_err(|e| Problem::internal(TITLE, e))
     };
     // RSA takes milliseconds.
     let token = tokio::task::spawn_blocking(sign).await.map_err(|e| Problem::internal(TITLE, e))??;

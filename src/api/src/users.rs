@@ -8,9 +8,9 @@ use api_types::{
 };
 use history::HistoryFilter;
 use join_server::issued;
+use model::Kind;
 use model::kinds::access_role::{AccessRoleBinding, AccessSubjectType};
 use model::registry::{ACCESS_ROLE_BINDING, MESH_IDENTITY, MESH_TRUST, grants_access};
-use model::{Kind, Timestamp};
 use rollouts::RevokedAuthor;
 use serde_json::{Map, Value};
 use store::{CommitError, Snapshot, State, Txn};
@@ -57,7 +57,7 @@ async fn revoke(call: Call) -> Answer {
     if request.dry_run {
         return Ok(with_detail(json::response(&preview), format!("dry run for user {}", request.name)));
     }
-    let user = RevokedUser { name: request.name.clone(), revoked_by: call.user.name.clone(), time: Timestamp::now() };
+    let user = RevokedUser { name: request.name.clone(), revoked_by: call.user.name.clone(), time: clock::now() };
     let lockout = issued::plan_lockout(&state, &user).map_err(|error| Problem::internal(REVOKE_TITLE, error))?;
     commit(&call, lockout, REVOKE_TITLE).await?;
     let report = clean_up(&call, &request).await;
@@ -99,7 +99,7 @@ fn check_name(call: &Call, state: &State, request: &RevokeUserRequest) -> Result
 }
 
 fn list_known_users(call: &Call, state: &State) -> BTreeSet<String> {
-    let mut users = join_server::list_known_users(state, Timestamp::now());
+    let mut users = join_server::list_known_users(state, clock::now());
     users.extend(list_writes(call, state).into_iter().filter_map(|write| write.author));
     let bindings = state.list_kind(ACCESS_ROLE_BINDING).filter_map(|binding| binding.spec::<AccessRoleBinding>());
     let subjects = bindings.flat_map(|binding| &binding.subjects).filter(|it| it.kind == AccessSubjectType::User);
@@ -128,7 +128,7 @@ async fn clean_up(call: &Call, request: &RevokeUserRequest) -> Result<UserRevoca
 
 /// The response, and the transaction that ends the tokens and rollouts in it.
 fn plan_cleanup(call: &Call, state: &State, request: &RevokeUserRequest) -> Result<(UserRevocation, Txn), Problem> {
-    let now = Timestamp::now();
+    let now = clock::now();
     let site = &call.settings().site;
     let (report, mut txn) = join_server::plan_user_revocation(state, request, site, now)?;
     let tokens = issued::list_tokens_of_user(state, &request.name, now).into_iter().map(|token| token.id);

@@ -1,7 +1,7 @@
 //! What clients did and were told, with times.
 
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use tokio::time::Instant;
 
 /// A resource as it was read: its revision and the value in it.
 pub type Seen = (u64, u64);

@@ -45,7 +45,7 @@ pub async fn run(plan: Plan) -> Result<Report> {
     for fault in &plan.faults {
         let before = clients.acknowledged();
         let begin = clients.history.now();
-        let start = std::time::Instant::now();
+        let start = tokio::time::Instant::now();
         let done = nemesis.inflict(&mut group, &clients, *fault).await;
         match done.with_context(|| format!("{fault:?} (seed {})", plan.seed))? {
             Done::Yes => {}

@@ -1,7 +1,8 @@
 //! The application on a machine: a server that answers with the machine's name, and clients that count failures.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use axum::body::Body;
 use axum::extract::Request;

@@ -1,6 +1,7 @@
 //! Waits for conditions of other processes.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use test_support::{WAIT_TIMEOUT, poll_blocking};
 

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
-use jiff::Timestamp;
 use model::kinds::zone_insight::{HealthCheck, ZoneInsight};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -152,7 +151,7 @@ impl GlobalKdsService for AdminService {
     ) -> Result<Response<ZoneHealthCheckResponse>, Status> {
         let credential = self.admit(&request)?;
         let zone = credential.zone;
-        let time = Some(Timestamp::now().into());
+        let time = Some(clock::now().into());
         let change = |insight: &mut ZoneInsight| {
             insight.health_check = Some(HealthCheck { time });
         };

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
-use jiff::Timestamp;
 use model::kinds::zone_insight::{KdsStream, KdsStreams, ZoneInsight};
 use model::registry::features::FeatureSet;
 use prost::Message;
@@ -170,7 +169,7 @@ pub(super) async fn record_stream(
     credential: &ZoneCredential,
     field: StreamField,
 ) -> Result<OpenEntry, Status> {
-    let place = build_stream_entry(&context.settings.instance_id, Some(Timestamp::now().into()));
+    let place = build_stream_entry(&context.settings.instance_id, Some(clock::now().into()));
     let zone = credential.zone.as_str();
     let own = place.clone();
     let open = move |insight: &mut ZoneInsight| field(insight.kds_streams.get_or_insert_default()).clone_from(&place);

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use model::Kind;
 use server::limits::LogLimit;
 use tokio::sync::mpsc;
@@ -46,7 +45,7 @@ impl KdsZone {
         slot.status.send_modify(|status| status.token = token);
         let NodeMetadata { instance, version, config, .. } = about;
         let introduction = ZoneIntroduction { instance, version, config, has_token, protocol: Protocol::Kds };
-        let mut subscription = Subscription::open(&context.settings, zone, introduction, Timestamp::now());
+        let mut subscription = Subscription::open(&context.settings, zone, introduction, clock::now());
         let kept = context.settings.subscriptions_max;
         let entry = insight::record_connect(&context.store, zone, &mut subscription, kept).await.map_err(|error| {
             tracing::warn!(zone, %error, "could not record the connection of a zone in its ZoneInsight");
@@ -86,7 +85,7 @@ impl KdsZone {
     }
 
     fn record(&mut self, exchanged: Exchanged) {
-        let now = Timestamp::now();
+        let now = clock::now();
         match exchanged {
             Exchanged::Sent(kind) => {
                 self.subscription.count_sent(&BTreeSet::from([kind.name]), now);

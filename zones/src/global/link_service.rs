@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use jiff::Timestamp;
 use model::Since;
 use model::kinds::zone_insight::KumaCpVersion;
 use model::registry::features::FeatureSet;
@@ -118,7 +117,7 @@ impl LinkService {
             has_token,
             protocol: Protocol::Link,
         };
-        let mut subscription = Subscription::open(settings, zone, introduction, Timestamp::now());
+        let mut subscription = Subscription::open(settings, zone, introduction, clock::now());
         let kept = settings.subscriptions_max;
         let entry = insight::record_connect(store, zone, &mut subscription, kept).await?;
         let own_id = settings.feed_id(&store_id(&**store).await?, &peer);

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use actix::prelude::*;
 use futures::FutureExt;
-use jiff::Timestamp;
 use model::registry;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -182,7 +181,7 @@ impl ZoneActor {
     /// Handles the zone's acknowledgment that it has stored all changes up to a revision.
     fn handle_acknowledgment(&mut self, Received { revision, refused, resyncs }: Received) {
         self.resync_requests.update(resyncs);
-        let now = Timestamp::now();
+        let now = clock::now();
         while let Some(shipped) = self.unanswered.pop(revision) {
             self.subscription.count_answered(&shipped.types, refused.is_empty(), now);
         }
@@ -334,7 +333,7 @@ impl Handler<Shipped> for ZoneActor {
     type Result = ();
 
     fn handle(&mut self, shipped: Shipped, _: &mut Self::Context) {
-        self.subscription.count_sent(&shipped.types, Timestamp::now());
+        self.subscription.count_sent(&shipped.types, clock::now());
         self.slot.status.send_modify(|status| {
             status.sent = shipped.revision;
             status.behind = self.unanswered.revisions() + 1;

@@ -102,7 +102,7 @@ impl Publisher {
 
     /// Moves to a newer state of the store, and returns the responses that can be sent immediately.
     pub(crate) fn advance(&mut self, state: Snapshot) -> Vec<DeltaDiscoveryResponse> {
-        let started = std::time::Instant::now();
+        let started = tokio::time::Instant::now();
         self.view = self.view.at(state.in_effect().into());
         let ready = self.ready();
         self.view.receiver.record_generation(started, !ready.is_empty());

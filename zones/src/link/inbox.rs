@@ -413,7 +413,7 @@ impl Inbox {
     /// Commits a transaction together with the position. Every transaction is guarded by the version of the stored position, so
     /// if two connections of the same sender compete, only one can continue.
     async fn write(&mut self, txn: Txn) -> Result<(), InboxError> {
-        let started = std::time::Instant::now();
+        let started = tokio::time::Instant::now();
         let exchange = self.exchange.put(self.sender.zone())?;
         let whole = txn.clone().put_with(exchange);
         let committed = match self.store.commit(whole).await {

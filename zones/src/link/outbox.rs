@@ -281,7 +281,7 @@ impl Outbox {
 
     fn send(&mut self, batch: &ChangeBatch) {
         let previous = self.receiver.clone();
-        let started = std::time::Instant::now();
+        let started = tokio::time::Instant::now();
         self.receiver.follow(batch);
         let changed = batch.changes.iter().map(|change| {
             let to_copy = |resource: &Option<Arc<Resource>>, receiver: &Receiver| receiver.copy(resource.as_ref()?);

@@ -30,7 +30,7 @@ impl Receiver {
     }
 
     /// Records in a metric how long it took to compute the copies for one batch of changes, measured from `started`.
-    pub(crate) fn record_generation(&self, started: std::time::Instant, is_changed: bool) {
+    pub(crate) fn record_generation(&self, started: tokio::time::Instant, is_changed: bool) {
         let zone = if let Self::Zone(zone) = self { zone.name.to_string() } else { "Global".to_owned() };
         let result = if is_changed { "changed" } else { "no_changes" };
         metrics::histogram!("kds_delta_generation", "reason" => "event", "result" => result, "zone_name" => zone)

@@ -22,7 +22,7 @@ async fn both_sides_get_lost_copies_back_when_they_connect() {
         stores = [(global, MESH_SERVICE), (zone, MESH)].map(|(store, lost)| -> Arc<dyn Store> {
             let mut state = State::clone(&store.snapshot());
             let txn = state.list_kind(lost).fold(Txn::new(), |txn, copy| txn.delete(copy.key.clone()));
-            state.apply(&txn, model::Timestamp::now(), 1).unwrap();
+            state.apply(&txn, clock::now(), 1).unwrap();
             Arc::new(MemoryStore::with_state(state))
         });
     }

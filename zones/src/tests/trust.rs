@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use identity::RsaPrivateKey;
 use identity::token::{KeyRing, SigningKey, ZoneClaims, issue, secret_spec};
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 use model::registry::{GLOBAL_SECRET, SECRET};
 use serde_json::json;
 use store::MemoryStore;
@@ -31,7 +31,7 @@ impl Global {
     /// Writes a token of zone `east` into a file.
     fn token(&self, name: &str, valid_for: SignedDuration) -> PathBuf {
         let claims = ZoneClaims { zone: "east".to_owned(), scope: None };
-        let token = issue(&claims, valid_for, &self.key, Timestamp::now()).unwrap();
+        let token = issue(&claims, valid_for, &self.key, clock::now()).unwrap();
         let file = self.tokens.path().join(name);
         std::fs::write(&file, token).unwrap();
         file

@@ -26,7 +26,7 @@ impl GlobalStatus {
     }
 
     pub(super) fn disconnect(&mut self, error: &LinkError) {
-        let since = self.outage.take().map_or_else(Timestamp::now, |(since, _)| since);
+        let since = self.outage.take().map_or_else(clock::now, |(since, _)| since);
         (self.connected, self.error, self.outage) =
             (false, Some(error.to_string()), Some((since, error.public_cause())));
         self.refused.clear();

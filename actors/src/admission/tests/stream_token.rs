@@ -16,7 +16,7 @@ const GRACE_PERIOD: Duration = Duration::from_hours(48);
 async fn world(is_expired: bool) -> World {
     let settings = ActorSettings { expired_token_grace_period: Some(GRACE_PERIOD), ..ActorSettings::default() };
     let age = SignedDuration::from_hours(if is_expired { 2 } else { 0 });
-    World::with_token_of(Timestamp::now() - age, settings).await
+    World::with_token_of(clock::now() - age, settings).await
 }
 
 impl World {
@@ -108,7 +108,7 @@ async fn streams_outlive_their_expired_token_for_a_while_and_only_those_of_one_p
 #[tokio::test(start_paused = true)]
 async fn without_a_grace_period_streams_outlive_their_expired_token_as_with_kuma() {
     let settings = ActorSettings { expired_token_grace_period: None, ..ActorSettings::default() };
-    let world = World::with_token_of(Timestamp::now(), settings).await;
+    let world = World::with_token_of(clock::now(), settings).await;
     assert_eq!(world.end_during(sleep(HOUR * 24 * 365)).await, None);
 }
 
@@ -133,7 +133,7 @@ async fn the_stream_of_a_pod_ends_when_the_cluster_refuses_its_token() {
     ] {
         let authentication = Authentication::ServiceAccount(Arc::new(Cluster(answer, AtomicBool::new(false))));
         let world =
-            World::with_token_of(Timestamp::now(), ActorSettings { authentication, ..ActorSettings::default() }).await;
+            World::with_token_of(clock::now(), ActorSettings { authentication, ..ActorSettings::default() }).await;
         assert_eq!(world.end_during(sleep(Duration::from_mins(17))).await.is_some(), ends);
     }
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use futures::future::Either;
+use model::Kri;
 use model::registry::MESH_IDENTITY;
-use model::{Kri, Timestamp};
 use store::State;
 use xds::view::DataplaneEntry;
 
@@ -100,14 +100,14 @@ impl DataplaneActor {
     /// Checks whether the proxy has the correct workload certificate, and requests a new certificate if not.
     fn renew_identity(&mut self, state: &State, ctx: &mut Context<Self>) {
         let need = IdentityNeed::determine(state, &self.slot.id, &self.shared.settings, &self.authorization.grants);
-        let mut action = self.certificates.identity.step(need, Timestamp::now());
+        let mut action = self.certificates.identity.step(need, clock::now());
         if let CertificateAction::Issue(wanted) = action {
             action = self.issue(wanted, ctx);
         }
         if !self.certificates.identity.may_generate() && self.certificates.identity.problem().is_some() {
             self.report_unapplied(&[]);
         }
-        if let (CertificateAction::Ready, Some(due)) = (action, self.certificates.identity.due_in(Timestamp::now())) {
+        if let (CertificateAction::Ready, Some(due)) = (action, self.certificates.identity.due_in(clock::now())) {
             let timer = ctx.run_later(due, |actor, ctx| actor.update_certificates(ctx));
             if let Some(old) = self.certificates.identity.timer.replace(timer) {
                 ctx.cancel_future(old);

@@ -1,9 +1,8 @@
 //! The xDS exchange with Envoy: passes Envoy's requests to the session, and the session's responses to the connection.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use actix::prelude::*;
-use model::Timestamp;
 use tokio::sync::mpsc;
 use tonic::Status;
 use tracing::debug;
@@ -32,7 +31,7 @@ pub(super) struct Exchange {
 impl Exchange {
     pub(super) fn new(out: OutgoingSender) -> Self {
         Self {
-            session: Session::with_seed(Timestamp::now().as_microsecond().unsigned_abs()),
+            session: Session::with_seed(clock::now().as_microsecond().unsigned_abs()),
             out,
             log: ExchangeLog::default(),
             warming_timer: None,
@@ -47,7 +46,7 @@ impl Exchange {
     /// The request exceeds a limit of the session, and the stream must end.
     pub(super) fn receive(&mut self, request: &DeltaRequest) -> Result<RequestKind, Status> {
         let kind = self.session.request(request).map_err(|reason| Status::resource_exhausted(reason.to_string()))?;
-        self.log.count_request(request.ty, kind, Timestamp::now());
+        self.log.count_request(request.ty, kind, clock::now());
         let requests = match kind {
             RequestKind::Ack => &crate::metrics::ACKS,
             RequestKind::Nack => &crate::metrics::NACKS,
@@ -85,7 +84,7 @@ impl DataplaneActor {
             let ty = response.ty;
             match self.exchange.out.try_send(Box::new(Outgoing::Response(response, Instant::now(), permit.clone()))) {
                 Ok(()) => {
-                    self.exchange.log.sent(ty, Timestamp::now());
+                    self.exchange.log.sent(ty, clock::now());
                     crate::metrics::RESPONSES_SENT.for_type(ty).increment(1);
                 }
                 Err(mpsc::error::TrySendError::Full(_)) => {

@@ -1,7 +1,7 @@
 //! Generates the configuration of the proxy from the newest view, and offers it for delivery.
 
 use std::sync::Arc;
-use std::time::Instant;
+use tokio::time::Instant;
 
 use model::{Fault, FaultReason};
 use store::Revision;

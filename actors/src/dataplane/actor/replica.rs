@@ -83,7 +83,7 @@ impl DataplaneActor {
         let previous_problem = self.replica_problem();
         let Delivery::ToReplica(feed) = &mut self.delivery else { return };
         match feed.receive(json) {
-            Ok(report) => self.exchange.log.take_counts(&report.log, model::Timestamp::now()),
+            Ok(report) => self.exchange.log.take_counts(&report.log, clock::now()),
             Err(status) => return self.end(status, ctx),
         }
         if self.replica_problem() != previous_problem {

@@ -2,7 +2,6 @@
 
 use api_types::{CaAdvance, CaRotationStatus};
 use identity::x509::{CaStage, ServerCa};
-use model::Timestamp;
 use model::labels::Site;
 use model::registry::CONFIG;
 use status::control_plane_ca::{CaAcknowledgement, list_unacknowledged, read, secret_key, write};
@@ -37,7 +36,7 @@ pub(crate) async fn advance(call: Call) -> Answer {
         return Ok(json::response(&ca.step));
     }
     let edit = |ca: &mut ServerCa| {
-        if ca.step == from { ca.advance(Timestamp::now()).map_err(|e| Problem::internal(TITLE, e)) } else { Ok(()) }
+        if ca.step == from { ca.advance(clock::now()).map_err(|e| Problem::internal(TITLE, e)) } else { Ok(()) }
     };
     let step = change(&call, edit).await?.step;
     tracing::info!(?step, force, user = %call.user.name, "the rotation of the control plane CA has advanced");

@@ -6,12 +6,12 @@ use api_types::{MeshRotationReport, MeshRotationStart, ZoneProgress};
 use controllers::identities::mesh_ca::find_identity;
 use controllers::identities::rotation::{is_moving, published};
 use controllers::identities::rotation_request::{choose_name, find_old_cas, list_obstacles, record_old_cas};
+use model::Resource;
 use model::kinds::mesh_trust::rollout::{
     REQUESTED, ROTATING, ROTATION, SKIP_DURATION_S, SKIP_UNTIL, TrustStage, is_published, predates, time_label,
 };
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels::ZONE;
-use model::{Resource, Timestamp};
 use store::{State, Txn};
 
 use crate::request::call::Call;
@@ -77,7 +77,7 @@ async fn request(call: Call) -> Answer {
         return Err(Problem::read_only("the API is read-only (apiServer.readOnly)"));
     }
     let state = call.acknowledged_state().await?;
-    let now = Timestamp::now().as_second();
+    let now = clock::now().as_second();
     let mesh = call.mesh(&state)?;
     let mut labels = mesh.meta.labels.clone();
     let mut rotation = time_label(&mesh, ROTATION);

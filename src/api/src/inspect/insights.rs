@@ -8,7 +8,7 @@ use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_insight::{DataplaneStat, DpVersions, MeshInsight, MeshMtlsStat, ResourceStat};
 use model::kinds::mesh_service::MeshServiceStatus;
 use model::kinds::zone_insight::ZoneInsight;
-use model::{Key, Kind, Meta, Resource, Scope, Spec, Timestamp, document, registry};
+use model::{Key, Kind, Meta, Resource, Scope, Spec, document, registry};
 use schemars::JsonSchema;
 use serde::Serialize;
 use store::State;
@@ -202,11 +202,7 @@ pub(crate) async fn global_insights(call: Call) -> Answer {
     let kinds = kinds::served().filter(|kind| kind.scope == Scope::Global && !is_insight(*kind));
     let resources: BTreeMap<_, _> =
         kinds.map(|kind| (kind.name, Total { total: list_readable(&call, &state, kind).count() })).collect();
-    Ok(json::response(&GlobalInsights {
-        creation_time: Timestamp::now().to_string(),
-        resources,
-        r#type: "GlobalInsights",
-    }))
+    Ok(json::response(&GlobalInsights { creation_time: clock::now().to_string(), resources, r#type: "GlobalInsights" }))
 }
 
 /// `GET /global-insight`.
@@ -223,7 +219,7 @@ pub(crate) async fn global_insight(call: Call) -> Answer {
     let online =
         state.list_kind(registry::ZONE_INSIGHT).filter(|z| z.spec::<ZoneInsight>().is_some_and(ZoneInsight::is_online));
     Ok(json::response(&GlobalInsight {
-        created_at: Timestamp::now().to_string(),
+        created_at: clock::now().to_string(),
         dataplanes: full(dataplanes),
         meshes: Total { total: insights.len() },
         policies: Total { total: policies },

@@ -3,7 +3,6 @@
 use api_types::{JoinTokenRequest, JoinTokenResponse};
 use identity::token::{JoinGrant, PlatformRequirement};
 use join_server::NewJoinToken;
-use model::Timestamp;
 use rbac::{AccessVerb, Right};
 
 use crate::admin::server_names::{add_names, replica_hosts};
@@ -47,7 +46,7 @@ pub(crate) async fn generate(call: Call) -> Answer {
         draft.mark_hosts_covered();
     }
     let creator = call.describe_creator(&state);
-    let NewJoinToken { token, warnings, key, txn } = draft.finish(&state, creator, Timestamp::now())?;
+    let NewJoinToken { token, warnings, key, txn } = draft.finish(&state, creator, clock::now())?;
     call.commit(txn).await?.map_err(|error| Problem::from_commit(JOIN_TOKEN_TITLE, &key, &error))?;
     let issued = format!("join token {} for {grant}, uses: {}, expires {:.0}", token.id(), request.uses, token.expires);
     Ok(with_detail(json::response(&JoinTokenResponse { token: token.to_string(), warnings }), issued))

@@ -97,7 +97,7 @@ fn identify(api: &ApiState, request: &Request) -> Result<(User, Credential), Pro
     match certificate
         .and_then(|der| identify_by_connection(request, |request| identity::certificate_user(request, &der.0)))
     {
-        Some((_, expires)) if expires < Timestamp::now() => Err(Problem::unauthenticated()),
+        Some((_, expires)) if expires < clock::now() => Err(Problem::unauthenticated()),
         Some((user, expires)) => Ok((user, Credential::Certificate { expires })),
         None => Ok((User::anonymous(), Credential::None)),
     }
@@ -138,7 +138,7 @@ fn identify_by_token(api: &ApiState, token: &str) -> Result<(User, Credential), 
         let id = Some(token_id(token)).filter(|id| !id.is_empty()).map(Arc::from);
         Ok((user, Credential::Token { text: token.into(), id }))
     };
-    match api.settings.oidc.authenticate(token, Timestamp::now()) {
+    match api.settings.oidc.authenticate(token, clock::now()) {
         Ok(OidcUser { user, expires }) => Ok((user, Credential::Oidc { expires })),
         Err(OidcTokenError::Malformed) => as_own(),
         // A user token that was signed offline may name an issuer.
@@ -178,7 +178,7 @@ fn validate_token(api: &ApiState, state: &store::State, token: &str, reads: &dyn
         reads(key);
         state.get(key).and_then(|secret| secret_data(secret))
     };
-    match validator.validate::<UserClaims>(token, &secret, Timestamp::now()) {
+    match validator.validate::<UserClaims>(token, &secret, clock::now()) {
         Ok(claims) => Ok(User { name: claims.name, groups: claims.groups.unwrap_or_default() }.authenticated()),
         Err(error) => {
             if REFUSALS.allows() {
@@ -281,10 +281,8 @@ impl Call {
         self.credential.check_user(&self.user, state)?;
         match &self.credential {
             Credential::Token { text, .. } => validate_token(&self.api, state, text, &|_| {}).map(drop),
-            Credential::Certificate { expires } if *expires < Timestamp::now() => Err(Problem::unauthenticated()),
-            Credential::Oidc { expires } if *expires <= Timestamp::now() => {
-                Err(OidcTokenError::Expired(*expires).into())
-            }
+            Credential::Certificate { expires } if *expires < clock::now() => Err(Problem::unauthenticated()),
+            Credential::Oidc { expires } if *expires <= clock::now() => Err(OidcTokenError::Expired(*expires).into()),
             Credential::Oidc { .. }
             | Credential::Certificate { .. }
             | Credential::Localhost

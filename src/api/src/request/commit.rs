@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use history::{RecordedCommitError, WriteOrigin};
-use model::{Fault, Key, Timestamp};
+use model::{Fault, Key};
 use rollouts::{CompletedWrite, DirectWrite};
 use store::{CommitError, Committed, Op, Revision, State, Txn};
 
@@ -47,7 +47,7 @@ impl Call {
     /// Adds what follows for rollouts to a transaction that writes these resources directly.
     pub(crate) fn complete_write(&self, state: &State, keys: &[Key], txn: Txn) -> Result<CompletedWrite, Problem> {
         let write = DirectWrite { keys, author: &self.user.name, skips_stages: self.query.flag(SKIP_STAGES)? };
-        let completed = self.rollouts(state).complete_write(write, txn, Timestamp::now());
+        let completed = self.rollouts(state).complete_write(write, txn, clock::now());
         completed.map_err(|error| Problem::internal("Could not write the rollout", error))
     }
 

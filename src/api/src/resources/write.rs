@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use controllers::identities::coverage;
 use model::registry::grants_access;
-use model::{Key, Resource, Timestamp, registry};
+use model::{Key, Resource, registry};
 use policy::selection::protection::{self, KINDS_WITH_PORTS};
 use store::{CommitError, DraftState, GuardFailure, Revision, Snapshot, Txn};
 
@@ -44,7 +44,7 @@ where
     loop {
         let mut checked = check(state.clone()).await?;
         if grants_access(key.kind) || KINDS_WITH_PORTS.contains(&key.kind) || coverage::KINDS.contains(&key.kind) {
-            let mut draft = DraftState::new(state.clone(), Timestamp::now());
+            let mut draft = DraftState::new(state.clone(), clock::now());
             draft.apply(&checked.txn).map_err(|error| Problem::refused(checked.title, error))?;
             call.check_roles_after(draft.state(), key, checked.title)?;
             check_protection(&draft, key, checked.title)?;

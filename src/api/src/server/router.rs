@@ -1,7 +1,7 @@
 //! The router and its layers: metrics, GUI, CORS, paths and authentication.
 
 use std::sync::Arc;
-use std::time::Instant;
+use tokio::time::Instant;
 
 use axum::Router;
 use axum::extract::{MatchedPath, Request, State};

@@ -102,7 +102,7 @@ impl LiveSource {
 }
 
 fn is_recent(at: model::Timestamp) -> bool {
-    model::Timestamp::now().duration_since(at).unsigned_abs() < RECENT_CHANGE
+    clock::now().duration_since(at).unsigned_abs() < RECENT_CHANGE
 }
 
 /// Whether answers of proxies may follow a change.

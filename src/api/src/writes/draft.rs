@@ -7,7 +7,7 @@ use analysis::preview::field_changes;
 use api_types::{ApplySet, Excerpt, NamedResource, WriteAction, WriteOutcome, WriteRequest, WriteViolation};
 use model::kinds::mesh_rollout::explain_unstageable;
 use model::labels::NAMESPACE;
-use model::{Change, Key, Resource, Scope, Timestamp, registry};
+use model::{Change, Key, Resource, Scope, registry};
 use rbac::{AccessVerb, PUT_VERBS};
 use serde_json::{Value, json};
 use store::{CommitError, DraftState, Guard, Op, Put, QuotaTracker, Snapshot, StatusChange, Txn};
@@ -79,7 +79,7 @@ impl<'a> DraftWrites<'a> {
             request,
             objects: call.api.preview.objects.as_deref().filter(|_| purpose == Purpose::Preview),
             quotas: call.settings().quotas.for_draft(&base),
-            draft: DraftState::new(base, Timestamp::now()),
+            draft: DraftState::new(base, clock::now()),
             ops: Vec::new(),
             read: BTreeSet::new(),
             direct: Vec::new(),

@@ -3,8 +3,8 @@
 use api_types::{DrainOutcome, DrainRequest};
 use controllers::services::drain::{DrainAction, DrainAuthor, DrainRefusal, plan_drain};
 use http::StatusCode;
+use model::Key;
 use model::registry::DATAPLANE;
-use model::{Key, Timestamp};
 use rbac::AccessVerb;
 use store::CommitError;
 
@@ -58,7 +58,7 @@ async fn commit(call: &Call, action: DrainAction<'_>, title: &str) -> Answer {
         if let Some(stored) = state.get(&key) {
             call.check_write(&state, &key, Some(&stored.spec))?;
         }
-        let planned = plan_drain(&state, site, &key, action, DrainAuthor::User(&call.user.name), Timestamp::now());
+        let planned = plan_drain(&state, site, &key, action, DrainAuthor::User(&call.user.name), clock::now());
         let Some(txn) = planned.map_err(|refusal| to_problem(title, &refusal))? else {
             return Ok(json::response(&DrainOutcome { revision: None }));
         };

@@ -11,7 +11,7 @@ use model::kinds::mesh_rollout::{
 use model::kri::display_name;
 use model::labels::{MESH, NAMESPACE, ORIGIN, ORIGIN_ZONE};
 use model::registry::MESH_ROLLOUT;
-use model::{Change, Document, Key, Resource, Spec, Timestamp};
+use model::{Change, Document, Key, Resource, Spec};
 use rbac::AccessVerb;
 use rollouts::{RolloutZones, describe_broken};
 use serde_json::{Value, json};
@@ -97,7 +97,7 @@ pub(super) fn create(
 }
 
 fn check_creation(call: &Call, state: &State, mesh: &str, rollout: &MeshRollout) -> Result<(Key, Txn), Problem> {
-    let put = call.rollouts(state).build_creation(mesh, rollout.clone(), CREATED_BY_APPLY, Timestamp::now());
+    let put = call.rollouts(state).build_creation(mesh, rollout.clone(), CREATED_BY_APPLY, clock::now());
     let put = put.map_err(|error| Problem::internal(TITLE, error))?;
     check_rollout(call, state, &put.key, rollout)?;
     call.check_write(state, &put.key, Some(&put.spec))?;
@@ -267,8 +267,8 @@ fn check_stop(call: &Call, state: &State, copy: &Resource) -> Result<Checked, Pr
         return Err(Problem::conflict(format!("this zone has already stopped rollout {name}")));
     }
     let mut status = RolloutStatus { author: Some(call.user.name.to_string()), ..RolloutStatus::default() };
-    status.end(RolloutPhase::Aborted, format!("a user aborted rollout {name} in this zone"), Timestamp::now());
-    let txn = call.rollouts(state).build_stop(copy, status, Timestamp::now());
+    status.end(RolloutPhase::Aborted, format!("a user aborted rollout {name} in this zone"), clock::now());
+    let txn = call.rollouts(state).build_stop(copy, status, clock::now());
     let txn = txn.map_err(|error| Problem::internal(TITLE, error))?;
     for op in &txn.ops {
         if let Op::Put(put) = op {

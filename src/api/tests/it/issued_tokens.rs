@@ -2,7 +2,6 @@
 
 use api::Settings;
 use identity::token::{KeyRing, expiry, secret_data, token_id};
-use model::Timestamp;
 use serde_json::{Value, json};
 use store::Store;
 
@@ -90,5 +89,5 @@ async fn a_limit_applies_to_requested_and_default_lifetimes_and_to_join_tokens()
         server.local(request, Some(body)).await.assert(400, setting);
     }
     let token = server.local("POST /tokens/dataplane", Some(json!({"mesh": "default"}))).await.text;
-    assert!((1..=300).contains(&expiry(&token).unwrap().duration_since(Timestamp::now()).as_secs()));
+    assert!((1..=300).contains(&expiry(&token).unwrap().duration_since(clock::now()).as_secs()));
 }

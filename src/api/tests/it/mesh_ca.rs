@@ -1,9 +1,9 @@
 //! The labels and the report of a rotation of a mesh CA.
 
 use identity::x509::{CertificateSubject, generate_authority};
+use model::Key;
 use model::kinds::mesh_trust::rollout::{ROTATING, ROTATION, SKIP_UNTIL};
 use model::registry::{MESH, MESH_IDENTITY, MESH_TRUST};
-use model::{Key, Timestamp};
 use serde_json::{Value, json};
 use store::{Store, Txn};
 
@@ -38,7 +38,7 @@ async fn users_neither_set_nor_remove_the_labels_of_a_rotation() {
 #[tokio::test]
 async fn no_stored_label_hides_an_old_ca() {
     let server = Server::new();
-    let now = Timestamp::now();
+    let now = clock::now();
     let [old, new, other] =
         ["a"; 3].map(|it| generate_authority(CertificateSubject::TrustDomain(it), now).unwrap().certificate_pem);
     let trust = Key::new(MESH_TRUST, "m", "main");

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use analysis::permissions::{CallerIdentity, InboundAccess, identity_of};
 use api::{ApiState, Settings};
 use controllers::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_all};
-use model::{Timestamp, registry};
+use model::registry;
 use policy::Shadow;
 use serde_json::{Value, json};
 use store::{MemoryStore, Quota, QuotaTracker, Store};
@@ -46,7 +46,7 @@ pub(crate) async fn reconcile(server: &Server) {
         let settings = ControllerSettings::default();
         let mut all = WorkSet::default();
         let index = Index::from_state(&state, &settings, &mut all);
-        let mut pass = Pass::new(state, index, all, Timestamp::now());
+        let mut pass = Pass::new(state, index, all, clock::now());
         reconcile_all(&mut pass, false, &settings, &mut ReconcileState::default());
         let txn = pass.finish(server.store.leadership().borrow().term).0;
         if txn.ops.is_empty() {
@@ -217,7 +217,7 @@ async fn keys_are_compared_but_not_shown() {
     let server = start(Settings::default()).await;
     let with_new_key = || {
         let subject = identity::x509::CertificateSubject::TrustDomain("bank");
-        let pair = identity::x509::generate_authority(subject, Timestamp::now()).unwrap();
+        let pair = identity::x509::generate_authority(subject, clock::now()).unwrap();
         let inline = |value: &str| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
         let verification = json!({"caCert": inline(&pair.certificate_pem),
             "clientCert": inline(&pair.certificate_pem), "clientKey": inline(&pair.key_pem)});

@@ -5,7 +5,6 @@ use api_types::RevokedUser;
 use identity::token::{KeyRing, UserClaims, issue, token_id};
 use jiff::SignedDuration;
 use join_client::JoinToken;
-use model::Timestamp;
 use serde_json::{Value, json};
 use store::Store;
 
@@ -45,7 +44,7 @@ async fn all_user_tokens_that_a_user_may_hold_end_and_stay_revoked() {
     let namesake = server.local(ISSUE, administrator("ci")).await.text;
     let key = join_server::find_signing_key(&server.store.snapshot(), &KeyRing::User).unwrap();
     let claims = UserClaims { name: "alice".to_owned(), groups: Some(vec!["mesh-system:admin".to_owned()]) };
-    let offline = issue(&claims, SignedDuration::from_hours(1), &key, Timestamp::now()).unwrap();
+    let offline = issue(&claims, SignedDuration::from_hours(1), &key, clock::now()).unwrap();
 
     let preview = revoke(&server, json!({"name": "alice", "dryRun": true})).await.json();
     for token in [&alice, &child, &grandchild, &offline] {
@@ -77,7 +76,7 @@ async fn the_lockout_alone_stops_a_token_that_is_issuing_another() {
     let server = Server::new();
     let alice = add_alice(&server).await;
     let child = server.with_token(&alice, ISSUE, administrator("ci")).await.text;
-    let user = RevokedUser { name: "alice".to_owned(), revoked_by: "bob".to_owned(), time: Timestamp::now() };
+    let user = RevokedUser { name: "alice".to_owned(), revoked_by: "bob".to_owned(), time: clock::now() };
     let lockout = join_server::issued::plan_lockout(&server.store.snapshot(), &user).unwrap();
     let server = overtaken(&server, Settings::default().site, lockout);
     assert_eq!(server.with_token(&child, ISSUE, administrator("backdoor")).await.status, 409);

@@ -97,7 +97,13 @@ mod tests {
         let verifier = ServerVerifier::new(&config).unwrap();
         let verify = |server: &Certificate, intermediates| {
             let chain = vec![server.der().clone(); intermediates];
-            verifier.verify_server_cert(server.der(), &chain, &"api".try_into().unwrap(), &[], UnixTime::now())
+            verifier.verify_server_cert(
+                server.der(),
+                &chain,
+                &"api".try_into().unwrap(),
+                &[],
+                UnixTime::since_unix_epoch(clock::now().as_duration().unsigned_abs()),
+            )
         };
         assert!(verify(&former, 0).is_ok() && verify(&current, 0).is_err());
         std::fs::write(file, current.pem()).unwrap();

@@ -3,7 +3,8 @@
 //! The watcher of kube-runtime is not used, because one object can stop it. Its list fails as a whole on bytes that are not
 //! UTF-8, and after an event that the API server cannot encode it resumes at that same event instead of listing again.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use background::Backoff;
 use futures::stream::BoxStream;

@@ -6,7 +6,6 @@ use std::time::Duration;
 use kubernetes_convert::annotations::{FIELD_WARNINGS, PROBE_WARNINGS};
 use kubernetes_convert::controllers::ObjectWarning;
 use kubernetes_convert::objects::ObjectMeta;
-use model::Timestamp;
 use serde_json::{Value, json};
 
 use crate::work::Work;
@@ -64,7 +63,7 @@ impl Report {
 
     /// The path where it is created, and its object. `instance` names this process.
     pub(crate) fn event(&self, api_version: &str, instance: &str) -> (String, Value) {
-        let now = Timestamp::now();
+        let now = clock::now();
         let ObjectMeta { name, namespace, uid, .. } = &self.object;
         let event = json!({
             "apiVersion": "events.k8s.io/v1",

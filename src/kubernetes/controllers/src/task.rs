@@ -34,7 +34,7 @@ pub(crate) struct TaskContext {
 
 /// Records the time and the outcome of a task.
 pub(crate) async fn measured(controller: &'static str, task: impl Future<Output = Outcome>) -> Outcome {
-    let started = std::time::Instant::now();
+    let started = tokio::time::Instant::now();
     let outcome = task.await;
     let has_failed = matches!(outcome, Outcome::Failed(_));
     let result = if has_failed { "error" } else { "success" };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kubernetes_client::{API_BACKOFF, ApiError, KubernetesApi};
 use model::registry::{DATAPLANE, MESH_ROLLOUT};
-use model::{Change, Key, Resource, Timestamp};
+use model::{Change, Key, Resource};
 use serde_json::{Value, json};
 use store::{ChangeBatch, CommitError, Committed, Guard, Leadership, Observation, Op, Txn};
 use tokio::sync::watch;
@@ -196,7 +196,7 @@ impl Writer<'_> {
         let mut object: Value = self.api.get(path).await.ok()?;
         let mut managers = object.pointer_mut("/metadata/managedFields")?.take();
         for manager in managers.as_array_mut()?.iter_mut().filter(|it| it["operation"] == "Apply") {
-            manager["time"] = Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string().into();
+            manager["time"] = clock::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string().into();
         }
         Some(managers)
     }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use kubernetes_client::{ApiError, Collection, KubernetesApi, WatchEvent, Watched, Watcher};
-use model::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use store::Leadership;
@@ -314,5 +313,5 @@ impl Candidate {
 
 /// The time as Leases have it: with microseconds.
 fn now() -> String {
-    Timestamp::now().strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string()
+    clock::now().strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string()
 }

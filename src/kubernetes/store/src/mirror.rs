@@ -35,7 +35,7 @@ impl Mirror {
         origin: &'static str,
         lists: Vec<(Kind, ObjectList<StoredObject>)>,
     ) -> Self {
-        let revision = Revision(u64::try_from(Timestamp::now().as_microsecond()).unwrap_or_default());
+        let revision = Revision(u64::try_from(clock::now().as_microsecond()).unwrap_or_default());
         let mut known = KnownObjects::new(locations.clone());
         let empty = State::new();
         let mut resources = Vec::new();
@@ -78,7 +78,7 @@ impl Mirror {
         let state = self.feed.snapshot();
         let news = find(&state);
         if !news.is_empty() {
-            self.publish(&state, news, Timestamp::now());
+            self.publish(&state, news, clock::now());
         }
         self.advanced.notify_waiters();
     }
@@ -110,7 +110,7 @@ impl Mirror {
 
     /// Begins a transaction, which has no objects yet.
     pub(crate) fn writing(&self) -> Writing<'_> {
-        Writing { mirror: self, objects: BTreeSet::new(), at: Timestamp::now() }
+        Writing { mirror: self, objects: BTreeSet::new(), at: clock::now() }
     }
 
     /// Completes when the next transaction releases its objects.
@@ -137,7 +137,7 @@ impl Mirror {
     /// Publishes what was found while a transaction was under way.
     pub(crate) fn refresh(&self, news: Vec<Observation>) {
         let _known = self.known();
-        self.publish(&self.feed.snapshot(), news, Timestamp::now());
+        self.publish(&self.feed.snapshot(), news, clock::now());
     }
 
     /// What is known of the object of a resource.
@@ -191,7 +191,7 @@ impl Writing<'_> {
         if txn.guards.iter().filter_map(Guard::key).chain(txn.ops.iter().map(Op::key)).any(is_busy) {
             return Err(PlanError::Busy);
         }
-        let at = Timestamp::now();
+        let at = clock::now();
         let batch = (*self.mirror.feed.snapshot()).clone().apply(txn, at, term).map_err(PlanError::Guard)?;
         // A deletion also changes what the resource owns.
         let batch = without_garbage(&batch, txn, &self.mirror.locations);

@@ -60,7 +60,7 @@ impl PolicyObject {
         path: &str,
         ready: &Condition,
     ) -> Result<(), StatusWriteError> {
-        let status = self.status_with(ready, Timestamp::now());
+        let status = self.status_with(ready, clock::now());
         let patch = json!({"metadata": {"resourceVersion": self.version.to_string()}, "status": status});
         match api.merge::<IgnoredAny>(&format!("{path}/status"), &patch).await {
             Err(error) if error.status().is_some_and(|status| status.is_conflict()) => Ok(()),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use tokio::time::Instant;
 
 use kubernetes_convert::admission::{AdmissionRequest, AdmissionSettings, ClusterState, WriteOperation, needs_mesh};
 use kubernetes_convert::objects::{MetadataView, ObjectMeta, read};

@@ -5,7 +5,8 @@ mod commit;
 pub(crate) mod forecast;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use jiff::Timestamp;
 use model::kinds::dataplane_insight::DataplaneInsight;
@@ -232,7 +233,7 @@ impl Leader {
         let mut reconcile_state = std::mem::take(&mut self.reconcile_state);
         let indexed = self.indexed.take();
         let now = self.clock.now();
-        let system_time = Timestamp::now();
+        let system_time = clock::now();
         let retried = self.refused.due(now);
         let started = Instant::now();
         let computed = tokio::task::spawn_blocking(move || {

@@ -95,7 +95,7 @@ fn end_suspensions(pass: &mut Pass) {
 }
 
 fn measure(histogram: &'static str, controller: impl FnOnce()) {
-    let started = std::time::Instant::now();
+    let started = tokio::time::Instant::now();
     controller();
     metrics::histogram!(histogram).record(server::measure::elapsed_ms(started));
 }

@@ -64,7 +64,7 @@ impl World {
         let labels: Labels = labels.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
         let spec: Spec = kind.codec.admit(spec).unwrap();
         let txn = Txn::new().put(Key::new(kind, mesh, name), labels, spec);
-        self.store.commit_at(&txn, Timestamp::now()).unwrap();
+        self.store.commit_at(&txn, clock::now()).unwrap();
     }
 
     fn dataplane(&self, name: &str, workload: &str, inbounds: Value) {
@@ -79,7 +79,7 @@ impl World {
     }
 
     fn delete(&self, kind: Kind, name: &str) {
-        self.store.commit_at(&Txn::new().delete(Key::new(kind, "default", name)), Timestamp::now()).unwrap();
+        self.store.commit_at(&Txn::new().delete(Key::new(kind, "default", name)), clock::now()).unwrap();
     }
 
     /// Waits until a resource is as `expected`.
@@ -309,7 +309,7 @@ async fn an_authority_that_may_not_sign_itself_is_reported() {
 async fn an_identity_is_not_ready_when_its_authority_has_expired() {
     let world = World::new(ControllerSettings::default());
     // It expires in two seconds, when nothing else happens.
-    let issued = Timestamp::now() - SignedDuration::from_hours(10 * 365 * 24) + SignedDuration::from_secs(2);
+    let issued = clock::now() - SignedDuration::from_hours(10 * 365 * 24) + SignedDuration::from_secs(2);
     let pair = generate_for_hosts(&["old".to_owned()], Purpose::Server, KeyAlgorithm::P256, issued).unwrap();
     let inline = |value: &str| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
     let ca = json!({"certificate": inline(&pair.certificate_pem), "privateKey": inline(&pair.key_pem)});

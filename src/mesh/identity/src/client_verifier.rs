@@ -125,8 +125,6 @@ impl ClientCertVerifier for Verifier {
 mod tests {
     use std::time::Duration;
 
-    use model::Timestamp;
-
     use super::*;
     use crate::client_tls::{Trust, server_verifier};
     use crate::x509::{Authority, CertificateSubject, Purpose, generate_authority, issue_for_hosts};
@@ -137,7 +135,7 @@ mod tests {
 
     #[test]
     fn clients_of_a_trusted_authority_and_trusted_clients_are_let_in() {
-        let now = Timestamp::now();
+        let now = clock::now();
         let pair = generate_authority(CertificateSubject::ENVOY_ADMIN, now).unwrap();
         let verifier = client_verifier(&pair.certificate_pem).unwrap();
         let at = |after: u64| UnixTime::since_unix_epoch(Duration::from_secs(now.as_second().unsigned_abs() + after));
@@ -154,11 +152,11 @@ mod tests {
 
     #[test]
     fn no_verifier_searches_a_long_chain() {
-        let authority = generate_authority(CertificateSubject::ENVOY_ADMIN, Timestamp::now()).unwrap().certificate_pem;
+        let authority = generate_authority(CertificateSubject::ENVOY_ADMIN, clock::now()).unwrap().certificate_pem;
         let own = der(&authority);
         let large = CertificateDer::from(vec![0; (16 << 10) + 1]);
         let name = "localhost".try_into().unwrap();
-        let now = UnixTime::now();
+        let now = UnixTime::since_unix_epoch(clock::now().as_duration().unsigned_abs());
         let of_clients = [client_verifier, optional_client_verifier].map(|verifier| verifier(&authority).unwrap());
         let of_servers = [Trust::Pem(authority), Trust::System].map(|trust| server_verifier(&trust).unwrap());
         for (chain, is_long) in [(vec![own.clone(); 4], false), (vec![own.clone(); 5], true), (vec![large], true)] {

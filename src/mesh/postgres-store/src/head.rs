@@ -3,7 +3,8 @@
 //! The lease is Kuma's: its holder writes a new number to a row of `locks` every second, and others take over when that
 //! number has not changed for [`LEASE_DURATION`]. So Kuma and this control plane never lead together.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use serde::Deserialize;
 

@@ -2,9 +2,8 @@
 //!
 //! Only committed states are published. After an error the session is dropped, which rolls back its transaction.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
-use model::Timestamp;
 use store::{CommitError, Committed, Leadership, Observation, State};
 
 use crate::error::PostgresError;
@@ -39,7 +38,7 @@ impl Session<'_> {
             return Ok(());
         }
         tracing::error!(had = known, "the database has other writes at the same revisions: writes are lost");
-        self.shared.health.send_modify(|health| health.lost_writes = Some(Timestamp::now()));
+        self.shared.health.send_modify(|health| health.lost_writes = Some(clock::now()));
         self.tables.request_reset().await
     }
 
@@ -86,7 +85,7 @@ impl Session<'_> {
         };
         // The term cannot change while the head is locked: this is the fence.
         let applied: Vec<_> =
-            group.iter().map(|write| mirror.state.apply(&write.txn, Timestamp::now(), head.term)).collect();
+            group.iter().map(|write| mirror.state.apply(&write.txn, clock::now(), head.term)).collect();
         let batches: Vec<_> = applied.iter().flatten().cloned().collect();
         let fail = |group: Vec<Write>, error: CommitError| {
             group.into_iter().for_each(|write| drop(write.reply.send(Err(error.clone()))));
@@ -161,7 +160,7 @@ impl Session<'_> {
         let mut state = self.tables.mirror(&Head { adopted: 0, ..head.clone() }).await?.state;
         let mut changes = (self.adopt)(&state).map_err(|error| PostgresError::Setup(error.to_string()))?;
         changes.extend(orphans(&state));
-        let batch = state.observe(changes, Timestamp::now());
+        let batch = state.observe(changes, clock::now());
         tracing::info!(resources = state.len(), changed = batch.changes.len(), "adopting the data in the database");
         self.tables.write_after_reset(head, &state, batch.changes.iter().map(|change| &change.key).collect()).await
     }
@@ -184,7 +183,7 @@ impl Session<'_> {
 
     fn publish(&self, head: &Head, Mirror { state, faults }: Mirror, leads: bool) {
         let known = self.known();
-        let lost = head.has_lost(known).then(Timestamp::now);
+        let lost = head.has_lost(known).then(clock::now);
         if lost.is_some() {
             tracing::error!(
                 had = known,

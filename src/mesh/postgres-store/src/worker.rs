@@ -1,7 +1,8 @@
 //! The task of a store: it keeps a connection, and serves the waiting requests together.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use tokio::sync::mpsc;
 use tokio::time::{sleep, sleep_until, timeout};
@@ -66,7 +67,7 @@ impl Worker {
                 biased;
                 () = self.stop.cancelled() => break,
                 // The heartbeat also finds changes whose notification was lost.
-                () = sleep_until(session.next_heartbeat.into()) => None,
+                () = sleep_until(session.next_heartbeat) => None,
                 Some(request) = requests.recv() => Some(request),
                 () = session.tables.connection.wake.notified() => None,
             };

@@ -68,7 +68,7 @@ impl Store for MemoryStore {
     }
 
     async fn commit(&self, txn: Txn) -> Result<Committed, CommitError> {
-        crate::in_commit_span(async { self.commit_at(&txn, Timestamp::now()) }).await
+        crate::in_commit_span(async { self.commit_at(&txn, clock::now()) }).await
     }
 
     fn watch(&self, from: Option<Revision>, filter: KindFilter) -> Watch {

@@ -20,7 +20,7 @@ pub struct MonotonicClock(Timestamp, Instant);
 
 impl Default for MonotonicClock {
     fn default() -> Self {
-        Self(Timestamp::now(), Instant::now())
+        Self(clock::now(), Instant::now())
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Proxies with redirected traffic that may call every service, and an identity and a trust for all.
 
+#![expect(clippy::disallowed_methods, reason = "measures real time, in a crate without Tokio")]
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,7 @@
 //! Metrics of HTTP and gRPC requests, and ways to record metrics that several servers share.
 
 use std::sync::Arc;
-use std::time::Instant;
+use tokio::time::Instant;
 
 use axum::Router;
 use axum::body::HttpBody;

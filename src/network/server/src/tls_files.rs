@@ -184,7 +184,7 @@ mod tests {
             age -= 1;
             for (path, text) in [(&files.certificate, pair.certificate_pem.as_str()), (&files.key, key)] {
                 fs::write(path, text).unwrap();
-                let changed = SystemTime::now() - Duration::from_secs(age);
+                let changed = SystemTime::from(clock::now()) - Duration::from_secs(age);
                 fs::File::options().write(true).open(path).unwrap().set_modified(changed).unwrap();
             }
         };

@@ -13,7 +13,7 @@ use model::kinds::references::ACME_ACCOUNT_PREFIX;
 use model::kinds::secret::Secret;
 use model::labels::{self, LabelSubject};
 use model::registry::{MESH, SECRET};
-use model::{Key, Labels, Spec, Timestamp};
+use model::{Key, Labels, Spec};
 use rbac::MeshFilter;
 use rustls_pki_types::PrivateKeyDer;
 use status::{Awaited, StatusService};
@@ -59,7 +59,7 @@ impl Orders<'_> {
         verify(&mut order).await?;
         let key = order.finalize().await?;
         let pem = format!("{}\n{key}", order.poll_certificate(&POLLING).await?);
-        if wanted.choose_renewal_time(&GatewayCertificate::parse(pem.as_bytes())?) <= Timestamp::now() {
+        if wanted.choose_renewal_time(&GatewayCertificate::parse(pem.as_bytes())?) <= clock::now() {
             return Err(OrderError::Unusable);
         }
         self.store_secret(if_unchanged, &wanted.secret, labels, pem.into()).await

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::kinds::mesh_gateway::MeshGatewayStatus;
 use model::registry::{MESH_GATEWAY, ROUTES, SECRET};
-use model::{Key, Resource, Timestamp};
+use model::{Key, Resource};
 use status::StatusService;
 use store::KindFilter;
 use tokio::time::{Instant, timeout};
@@ -69,7 +69,7 @@ pub async fn run(status: &StatusService, term: u64) {
 async fn renew_if_due(orders: &Orders<'_>, wanted: &WantedCertificate<'_>, failures: &mut Failures) -> Duration {
     let store = &orders.status.store;
     let secret = &*wanted.secret.name;
-    if let Ok(left) = wanted.find_due_time(&store.snapshot()).duration_since(Timestamp::now()).try_into() {
+    if let Ok(left) = wanted.find_due_time(&store.snapshot()).duration_since(clock::now()).try_into() {
         failures.remove(secret);
         return left;
     }

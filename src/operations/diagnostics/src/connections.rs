@@ -1,10 +1,10 @@
 //! Counts the open inbound connections of a proxy, from the statistics of its Envoy.
 
 use api_types::{InboundConnections, PortConnections};
+use model::Key;
 use model::kinds::dataplane::{Dataplane, Inbound, InboundState, RedirectState};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::DATAPLANE_INSIGHT;
-use model::{Key, Timestamp};
 use status::AdminRequest;
 use store::State;
 use xds::names;
@@ -35,7 +35,7 @@ impl Inspector {
         let insight = stored.and_then(|stored| live.complete(stored).spec::<DataplaneInsight>());
         let connected = insight.and_then(|insight| insight.last_subscription()?.connect_time);
         let is_new_stream =
-            connected.is_none_or(|time| time.0.duration_until(Timestamp::now()).as_secs() < RELOAD_DRAIN_TIME_S);
+            connected.is_none_or(|time| time.0.duration_until(clock::now()).as_secs() < RELOAD_DRAIN_TIME_S);
         Ok(InboundConnections {
             ports: ports.collect::<Result<_, AdminPageError>>()?,
             has_bypassing: dataplane.redirection().is_some_and(|it| it.state == Some(RedirectState::Bypassed)),

@@ -9,7 +9,7 @@ use api_types::{
 };
 use futures::future::join_all;
 use model::registry::DATAPLANE;
-use model::{FaultReason, Key, Timestamp};
+use model::{FaultReason, Key};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use status::{NoAnswer, Question, StatusFilter, is_on_proxy};
@@ -86,7 +86,7 @@ impl ExplainTopic for RequestTopic {
 
     fn explain(&self, facts: MeshFacts<'_>) -> Result<CallerSide, ExplainError> {
         let Self::Request { from, to, request } = self;
-        explain::request(facts, from, to, request, Timestamp::now())
+        explain::request(facts, from, to, request, clock::now())
     }
 }
 

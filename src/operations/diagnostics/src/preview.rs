@@ -12,7 +12,7 @@ use analysis::preview::{
 };
 use api_types::{MeshEffect, MeshPreview, NamedResource, UnappliedStatus, ZoneEffects};
 use model::registry::{DATAPLANE, MESH, MESH_TRUST};
-use model::{Change, FaultReason, KdsFlags, Key, Resource, Timestamp};
+use model::{Change, FaultReason, KdsFlags, Key, Resource};
 use serde::{Deserialize, Serialize};
 use status::{GlobalNames, Question, run_blocking};
 use store::{DraftState, GuardFailure, State};
@@ -161,7 +161,7 @@ impl Inspector {
 
     /// The effects in this zone of writes at its global control plane.
     pub(crate) async fn preview_copies(&self, copies: ProposedCopies) -> Result<ZoneEffects, EffectsError> {
-        let mut draft = DraftState::new(self.status.store.snapshot(), Timestamp::now());
+        let mut draft = DraftState::new(self.status.store.snapshot(), clock::now());
         let (txn, refused) = copies.receive(draft.base(), self.status.store.namespace_of_copies());
         draft.apply(&txn)?;
         let mut effects = self.add_measurements(self.preview_draft(&mut draft)?).await;

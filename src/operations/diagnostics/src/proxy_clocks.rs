@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use model::registry::DATAPLANE_INSIGHT;
-use model::{Expiry, Fault, Timestamp};
+use model::{Expiry, Fault};
 use status::{is_invalid_at, read_workload_certificate};
 
 use crate::inspector::Inspector;
@@ -19,7 +19,7 @@ impl Inspector {
     pub(crate) async fn check_proxy_clocks(&self) -> Vec<Fault> {
         let Some(admin) = &self.envoy_admin else { return Vec::new() };
         let state = &self.status.store.snapshot();
-        let now = Timestamp::now();
+        let now = clock::now();
         let certificates = state.list_kind(DATAPLANE_INSIGHT).filter_map(|insight| read_workload_certificate(insight));
         let mut sample: Vec<_> = certificates.filter(|certificate| !is_invalid_at(certificate, now)).collect();
         sample.sort_by_key(|certificate| certificate.not_before);

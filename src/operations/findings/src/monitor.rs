@@ -110,7 +110,7 @@ impl<'a, E: Evaluator> Monitor<'a, E> {
         loop {
             sleep_until(next_round).await;
             let started = Instant::now();
-            let now = Timestamp::now();
+            let now = clock::now();
             let round = self.run_round(Timestamp::from_second(now.as_second()).unwrap_or(now));
             if AssertUnwindSafe(round).catch_unwind().await.is_err() {
                 tracing::error!("the evaluation of findings has panicked; retrying in ten seconds");

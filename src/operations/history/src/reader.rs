@@ -97,7 +97,7 @@ impl HistoryReader {
     /// The leader deletes expired records only after two days, and never the newest one.
     fn read_unexpired<'a>(&self, state: &'a State) -> Vec<StoredRecord<'a>> {
         let mut records = self.cache.lock().unwrap_or_else(PoisonError::into_inner).read(state);
-        take_expired(&mut records, Timestamp::now());
+        take_expired(&mut records, clock::now());
         records
     }
 

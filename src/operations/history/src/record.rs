@@ -11,7 +11,7 @@ use api_types::{CascadeCount, FieldChange, HistoryAction, HistoryEntry};
 use model::kinds::config::{Config, HISTORY_PREFIX, is_history};
 use model::kinds::secret::is_internal;
 use model::registry::{CONFIG, MESH};
-use model::{Change, Key, Kind, Labels, Resource, Spec, Timestamp};
+use model::{Change, Key, Kind, Labels, Resource, Spec};
 use server::limits::short_reason;
 use store::{State, Txn};
 
@@ -98,7 +98,7 @@ impl HistoryRecord {
         let entry = HistoryEntry {
             revision: 0,
             zone: None,
-            time: Timestamp::now(),
+            time: clock::now(),
             action,
             resource: key.into(),
             author: Some(short_reason(&origin.author)),

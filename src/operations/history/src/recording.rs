@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::registry::MESH;
-use model::{Change, Key, Timestamp};
+use model::{Change, Key};
 use store::{Atomicity, CommitError, Committed, Op, Revision, Store, Txn};
 
 use crate::record::{HistoryRecord, WriteOrigin, last_number};
@@ -83,7 +83,7 @@ pub async fn record_revision(store: &dyn Store, revision: Revision, origin: Writ
 /// What a transaction changes if its guards hold, in the order of its operations. Cascading deletions come last.
 pub fn predict_changes(store: &dyn Store, txn: &Txn) -> Vec<Change> {
     let unguarded = Txn { ops: txn.ops.clone(), ..Txn::new() };
-    let batch = store.snapshot().without_history().apply(&unguarded, Timestamp::now(), 0);
+    let batch = store.snapshot().without_history().apply(&unguarded, clock::now(), 0);
     let mut changes = batch.map(|batch| batch.changes.to_vec()).unwrap_or_default();
     let positions: BTreeMap<_, _> = txn.ops.iter().enumerate().rev().map(|(index, op)| (op.key(), index)).collect();
     changes.sort_by_cached_key(|change| positions.get(&change.key).copied().unwrap_or(usize::MAX));

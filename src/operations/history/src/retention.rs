@@ -101,7 +101,7 @@ pub async fn prune(store: &dyn Store) {
     loop {
         let (revision, surplus) = {
             let state = store.snapshot();
-            (state.revision(), Vec::from_iter(find_surplus(&state, &mut cache, &mut expired, Timestamp::now())))
+            (state.revision(), Vec::from_iter(find_surplus(&state, &mut cache, &mut expired, clock::now())))
         };
         for txn in Txn::new().delete_in_chunks(&surplus) {
             if let Err(error) = store.commit(txn).await {

@@ -21,7 +21,7 @@ fn record(state: &mut State, created: Resource) {
     let change = Change { key: created.key.clone(), before: None, after: Some(Arc::new(created)) };
     let origin = WriteOrigin { author: "alice", ..WriteOrigin::default() };
     let txn = HistoryRecord::new([&change], origin).unwrap().add_to(Txn::new()).unwrap();
-    state.apply(&txn, Timestamp::now(), 1).unwrap();
+    state.apply(&txn, clock::now(), 1).unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -38,7 +38,7 @@ async fn the_oldest_records_go_first_and_churn_replaces_only_its_own() {
         let mut state = State::new();
         record(&mut state, resource(MESH_TIMEOUT, "policy", ""));
         (0..writes).for_each(|n| record(&mut state, resource(kind, &(n % names).to_string(), &"x".repeat(bytes))));
-        let now = Timestamp::now() + SignedDuration::from_hours(24 * days);
+        let now = clock::now() + SignedDuration::from_hours(24 * days);
         let (mut cache, mut expired) = Default::default();
         let at_once = find_surplus(&state, &mut cache, &mut expired, now);
         assert_eq!(at_once.is_empty(), days > 0, "the clock may be wrong");
@@ -53,7 +53,7 @@ async fn the_oldest_records_go_first_and_churn_replaces_only_its_own() {
 #[test]
 fn a_record_with_a_wrong_time_expires_with_its_neighbors_at_the_earliest() {
     let mut state = State::new();
-    let now = Timestamp::now();
+    let now = clock::now();
     (0..5).for_each(|n| record(&mut state, resource(MESH_TIMEOUT, &n.to_string(), "")));
     let mut records = RecordCache::default().read(&state);
     for (record, age_days) in records.iter_mut().zip([1, 1000, 2, 100, -1000]) {
@@ -73,7 +73,7 @@ fn an_entry_is_parsed_again_only_if_its_record_was_replaced() {
     assert!(records.len() == 2 && Arc::ptr_eq(&records[1].entry, &first));
 
     let other = state.get(records[0].key).unwrap().spec.clone();
-    state.apply(&Txn::new().put(key, Labels::new(), other), Timestamp::now(), 1).unwrap();
+    state.apply(&Txn::new().put(key, Labels::new(), other), clock::now(), 1).unwrap();
     assert!(cache.read(&state).iter().all(|record| record.entry.resource.name == "second"));
 }
 

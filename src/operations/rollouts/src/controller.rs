@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use history::HistoryReader;
-use model::Timestamp;
 use model::labels::Site;
 use model::registry::{KINDS, MESH_ROLLOUT};
 use store::{KindFilter, Store};
@@ -30,7 +29,7 @@ pub async fn run(store: &dyn Store, term: u64, site: &Site, history: &HistoryRea
         let mut changes = store.watch(Some(state.revision()), KindFilter::Only(kinds.clone()));
         let home = RolloutHome { state: &state, site, system_namespace: store.namespace_of_copies() };
         let round = Round { store, term, home, history, zones };
-        starts = round.update_starts(&starts, Timestamp::now());
+        starts = round.update_starts(&starts, clock::now());
         let is_idle = home.list_open().next().is_none() && starts.is_empty();
         // A held policy comes first, because only the replicas that have seen its change know its previous version.
         let mut results = vec![round.record_holds().await, round.release_promoted().await];

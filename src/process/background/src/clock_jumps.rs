@@ -1,5 +1,7 @@
 //! Detects that the system clock was set, or that the machine was suspended. Timers notice neither.
 
+#![expect(clippy::disallowed_methods, reason = "a jump is a difference between the two clocks of the system")]
+
 use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime};
 

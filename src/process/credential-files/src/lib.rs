@@ -210,7 +210,7 @@ mod tests {
         let [old, new] = ["old", "new"].map(|common_name| {
             let hosts = ["localhost".to_owned()];
             let server = GeneratedServer { common_name, hosts: &hosts, algorithm: KeyAlgorithm::P256 };
-            let pem = generate_server(server, model::Timestamp::now()).unwrap().certificate_pem;
+            let pem = generate_server(server, clock::now()).unwrap().certificate_pem;
             pem.split_inclusive("-----END CERTIFICATE-----").next().unwrap().to_owned()
         });
         assert_only_complete_value_replaces(CredentialFile::authorities, &old, &new).await;

@@ -58,7 +58,7 @@ impl Fields {
             Level::DEBUG | Level::TRACE => "DEBUG",
         };
         let logger = metadata.target().replace("::", ".").replace('_', "-");
-        let time = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%S.%3fZ");
+        let time = clock::now().strftime("%Y-%m-%dT%H:%M:%S.%3fZ");
         write!(out, "{time}\t{level}\t{logger}\t{}", Escaped(&self.message))?;
         if !self.rest.is_empty() {
             let json = serde_json::to_string(&self.rest).map_err(|_| fmt::Error)?;

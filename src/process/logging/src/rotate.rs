@@ -53,7 +53,7 @@ impl RotatingFile {
 
     fn rotate(&mut self) -> io::Result<()> {
         // Two rotations within one millisecond still need names in the right order.
-        let time = jiff::Timestamp::now().max(self.last + Duration::from_millis(1));
+        let time = clock::now().max(self.last + Duration::from_millis(1));
         let target = self.aside(time);
         self.last = time;
         std::fs::rename(&self.path, target)?;
@@ -92,7 +92,7 @@ impl RotatingFile {
 
     /// Deletes old files beyond the limits. Errors are ignored: logging must continue.
     fn delete_old(&self) {
-        let oldest = SystemTime::now().checked_sub(self.limits.age).filter(|_| !self.limits.age.is_zero());
+        let oldest = SystemTime::from(clock::now()).checked_sub(self.limits.age).filter(|_| !self.limits.age.is_zero());
         for (n, path) in self.old_files().into_iter().enumerate() {
             let modified = path.metadata().and_then(|m| m.modified()).ok();
             let is_too_old = oldest.zip(modified).is_some_and(|(oldest, modified)| modified < oldest);
@@ -172,7 +172,12 @@ mod tests {
             std::fs::write(path, "x").unwrap();
         }
         for path in [&other, &old] {
-            File::options().write(true).open(path).unwrap().set_modified(SystemTime::now() - 2 * DAY).unwrap();
+            File::options()
+                .write(true)
+                .open(path)
+                .unwrap()
+                .set_modified(SystemTime::from(clock::now()) - 2 * DAY)
+                .unwrap();
         }
         log.delete_old();
         assert!(other.exists() && new.exists() && !old.exists());

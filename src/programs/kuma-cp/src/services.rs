@@ -120,8 +120,6 @@ fn report_mesh_cas(vault: watch::Receiver<VaultHealth>, status: &mut StatusServi
     status.expiry_sources.push(Arc::new(move || ca_expiry::list_expiries(&store.snapshot())));
     status.expiry_sources.push(Arc::new(move || health.borrow().tokens.clone()));
     let store = Arc::clone(&status.store);
-    status
-        .unapplied_sources
-        .push(Arc::new(move || ca_expiry::list_critical(&store.snapshot(), model::Timestamp::now())));
+    status.unapplied_sources.push(Arc::new(move || ca_expiry::list_critical(&store.snapshot(), clock::now())));
     status.unapplied_sources.push(Arc::new(move || vault.borrow().failures.clone()));
 }

@@ -1,7 +1,8 @@
 //! Starts the log.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Result, bail};
 use logging::Limits;

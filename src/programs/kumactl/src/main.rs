@@ -40,7 +40,6 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
 use command_docs::Documented;
-use jiff::Timestamp;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::{BackupCommand, Cli, Command, GlobalFlags, TopCommand};
@@ -102,7 +101,7 @@ async fn execute(cli: Cli) -> Result<()> {
         _ => {}
     }
     let file = ConfigFile::load(&global)?;
-    let now = global.now.unwrap_or_else(Timestamp::now);
+    let now = global.now.unwrap_or_else(clock::now);
     let server = || file.config.active(&global.context).map(|active| &active.coordinates.api_server);
     let client = || connect(&file, &global);
     match command {

@@ -67,7 +67,7 @@ impl Membership {
     /// # Errors
     /// If the control plane is unreachable, or the token was revoked or has expired.
     pub async fn renew(&self) -> Result<(Self, Duration), JoinError> {
-        self.renew_with(|token| self.post(RENEW_PATH, token), Timestamp::now()).await
+        self.renew_with(|token| self.post(RENEW_PATH, token), clock::now()).await
     }
 
     async fn renew_with<F>(&self, ask: impl Fn(String) -> F, now: Timestamp) -> Result<(Self, Duration), JoinError>
@@ -208,8 +208,7 @@ async fn fetch_pinned_ca(token: &JoinToken) -> Result<(String, Option<SocketAddr
     let mut unreachable = Vec::new();
     let mut failure = None;
     while let Some(answer) = answers.next().await {
-        match answer.and_then(|(told, server)| Ok((verify(token, &told, server, Timestamp::now())?, told.pod_address)))
-        {
+        match answer.and_then(|(told, server)| Ok((verify(token, &told, server, clock::now())?, told.pod_address))) {
             Ok(verified) => return Ok(verified),
             Err(JoinError::Unreachable(why)) => unreachable.push(why),
             Err(error) => failure = Some(error),

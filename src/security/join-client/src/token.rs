@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     fn certificate() -> String {
-        let pair = generate_for_hosts(&["cp".to_owned()], Purpose::Server, KeyAlgorithm::P256, Timestamp::now());
+        let pair = generate_for_hosts(&["cp".to_owned()], Purpose::Server, KeyAlgorithm::P256, clock::now());
         pair.unwrap().certificate_pem
     }
 

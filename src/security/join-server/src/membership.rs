@@ -7,7 +7,6 @@ use identity::token::{JoinedMember, TokenError, expiry, key_id, token_id};
 use join_client::JoinRefusal;
 use join_client::messages::{MemberCredential, MemberProof, RedeemRequest, ServerIntroduction};
 use logging::AUDIT_LOG;
-use model::Timestamp;
 use oidc::VerifiedPlatformToken;
 use store::{CommitError, State, Txn};
 
@@ -37,7 +36,7 @@ impl JoinService {
     /// If the server has no TLS.
     pub fn introduce(&self) -> Result<ServerIntroduction, JoinRefusal> {
         let pod_address = self.server()?.cluster().and_then(JoinCluster::pod_address);
-        Ok(ServerIntroduction { ca_pem: self.ca_pem()?, now: Timestamp::now(), pod_address })
+        Ok(ServerIntroduction { ca_pem: self.ca_pem()?, now: clock::now(), pod_address })
     }
 
     /// Makes the holder of a join token a member. A repeated request gets the same membership. `address` is its source.
@@ -52,7 +51,7 @@ impl JoinService {
     ) -> Result<MemberCredential, JoinRefusal> {
         let mut attempt = JoinAttempt {
             address,
-            now: Timestamp::now(),
+            now: clock::now(),
             anchors: &self.trust_anchors()?,
             series: &self.series,
             is_in_cluster: self.server()?.cluster().is_some(),
@@ -101,7 +100,7 @@ impl JoinService {
         }
         let _turn = self.turn.acquire().await;
         let returned = self.commit(|state| match LostMember::find(state, token) {
-            Some(lost) => lost.readmit(state, Timestamp::now()).map(|txn| (Some(lost.member), txn)),
+            Some(lost) => lost.readmit(state, clock::now()).map(|txn| (Some(lost.member), txn)),
             None => Ok((None, Txn::new())),
         });
         if let Some(member) = returned.await? {
@@ -145,7 +144,7 @@ impl JoinService {
                 Ok(((member, key), txn))
             })
             .await?;
-        let age_s = i64::from(member.lifetime_s) - expires.duration_since(Timestamp::now()).as_secs();
+        let age_s = i64::from(member.lifetime_s) - expires.duration_since(clock::now()).as_secs();
         if age_s > i64::from(member.lifetime_s / RENEWALS_PER_LIFETIME) || key_id(&proof.token) != key.id {
             tracing::info!(target: AUDIT_LOG, name = member.name, grant = %member.grant, "renewed");
             return self.build_credential(&member, sign(&member, &key)?, CONFIRM_AFTER_S, replica_hosts);

@@ -202,7 +202,7 @@ pub async fn delete_expired(store: &dyn Store) {
         // Not at the start: after a restore, members first show that they have newer tokens than their records say.
         tokio::time::sleep(DELETE_INTERVAL).await;
         let state = store.snapshot();
-        for txn in records.confirm(&state, expired(&state, Timestamp::now())) {
+        for txn in records.confirm(&state, expired(&state, clock::now())) {
             if let Err(error) = store.commit(txn).await {
                 tracing::warn!(%error, "could not delete expired records of tokens and members, will try again");
                 break;

@@ -95,9 +95,9 @@ pub fn plan_revocation(
             let member = records::member(state, "", zone).ok_or_else(|| RevokeError::UnknownZone(zone.clone()))?;
             Ok(revoke_member(state, &member))
         }
-        RevokeRequest::Machine(machine) => revoke_machine(state, machine, site, Timestamp::now()),
+        RevokeRequest::Machine(machine) => revoke_machine(state, machine, site, clock::now()),
         RevokeRequest::JoinToken(id) => revoke_join_token(state, id),
-        RevokeRequest::Joins { within_seconds } => revoke_joins(state, *within_seconds, Timestamp::now()),
+        RevokeRequest::Joins { within_seconds } => revoke_joins(state, *within_seconds, clock::now()),
         RevokeRequest::Token(id) if Uuid::try_parse(id.trim()).is_ok() => revoke_by_id(state, id.trim(), site),
         RevokeRequest::Token(text) => revoke_token(state, text.trim(), site, has_offline_keys),
     }
@@ -171,7 +171,7 @@ fn revoke_member(state: &State, member: &JoinedMember) -> (RevokeResponse, Txn) 
 fn warn_of_join_token(state: &State, member: &JoinedMember) -> Option<String> {
     let id = &member.join_token_id;
     let record = JoinTokenRecord::find(state, id)?;
-    let is_usable = record.used < record.uses && record.expires > Timestamp::now();
+    let is_usable = record.used < record.uses && record.expires > clock::now();
     is_usable.then(|| format!("it can join again until you run `kumactl revoke join-token {id}`"))
 }
 
@@ -294,7 +294,7 @@ fn revoke_by_id(state: &State, id: &str, site: &Site) -> Revocation {
 
 /// Names the usable tokens that were issued with a user token, because its thief may have issued them.
 fn warn_of_issued_with(state: &State, id: &str) -> Vec<String> {
-    let now = Timestamp::now();
+    let now = clock::now();
     let tokens = issued::list_tokens(state, now).into_iter();
     let tokens = tokens.filter(|it| it.state == IssuedTokenState::Valid && it.creator.token.as_deref() == Some(id));
     let join_tokens = JoinTokenRecord::list(state).filter(|(.., record)| {

@@ -6,9 +6,9 @@ use identity::token::{
 };
 use jiff::SignedDuration;
 use join_client::JoinRefusal;
+use model::Key;
 use model::labels::{ENABLED, GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS};
 use model::registry::{GLOBAL_SECRET, SECRET};
-use model::{Key, Timestamp};
 use store::State;
 
 use crate::records::unavailable;
@@ -46,7 +46,7 @@ pub(crate) fn is_valid_with_record(state: &State, member: &JoinedMember, token: 
 fn validate(ring: KeyRing, token: &str, read: &dyn Fn(&Key) -> Option<Vec<u8>>) -> Result<(), TokenError> {
     let validator = Validator { ring, public_keys: &[], use_secrets: true, in_memory: false };
     // Missing claims are empty, so any type of claims will do.
-    validator.validate::<ZoneClaims>(token, read, Timestamp::now()).map(drop)
+    validator.validate::<ZoneClaims>(token, read, clock::now()).map(drop)
 }
 
 /// The key for the tokens of such a member, if the settings allow the server to issue them.
@@ -67,7 +67,7 @@ pub(crate) fn sign(member: &JoinedMember, key: &SigningKey) -> Result<String, Jo
     let member = &JoinedMember { invited_by: Vec::new(), ..member.clone() };
     let JoinedMember { name, grant, token_id, lifetime_s, .. } = member.clone();
     let lifetime = SignedDuration::from_secs(lifetime_s.into());
-    let now = Timestamp::now();
+    let now = clock::now();
     let role = match &grant {
         JoinGrant::Zone { .. } => {
             let claims = ZoneClaims { zone: name, scope: Some(vec![ZoneClaims::CONTROL_PLANE_SCOPE.to_owned()]) };

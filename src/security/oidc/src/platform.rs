@@ -99,7 +99,7 @@ impl PlatformVerifier {
             issuer.cache.refresh(Duration::ZERO).await;
         }
         let token = parse()?;
-        let verified = issuer.verify(&token, Timestamp::now())?;
+        let verified = issuer.verify(&token, clock::now())?;
         Ok(VerifiedPlatformToken {
             identity: PlatformIdentity {
                 issuer: requirement.issuer.clone(),

@@ -6,7 +6,6 @@ use std::time::Duration;
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use jiff::Timestamp;
 use serde::Deserialize;
 use tokio::sync::{Notify, watch};
 
@@ -118,7 +117,7 @@ impl SignIn {
         if issuer.lacks_key_for(&token) {
             issuer.cache.refresh(Duration::ZERO).await;
         }
-        let now = Timestamp::now();
+        let now = clock::now();
         let verified = issuer.verify(&token, now)?;
         let previous = match grant {
             OidcGrant::AuthorizationCode { nonce, .. } if token.claim("nonce") != nonce => {

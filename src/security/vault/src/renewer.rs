@@ -11,7 +11,7 @@ use controllers::identities::mesh_ca::vault_in;
 use controllers::identities::signed_ca::{CaDemand, find_demand, offer};
 use identity::x509::{CertificatePair, SigningRequest};
 use model::kinds::mesh_identity::trust_domain;
-use model::{Expiry, Fault, FaultReason, Resource, Timestamp};
+use model::{Expiry, Fault, FaultReason, Resource};
 use store::{Snapshot, State, Store};
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
@@ -45,7 +45,7 @@ impl Inputs {
         Ok(Self {
             access: AccessReader { state, identity, local: &settings.local_sources }.read(&config.connection)?,
             wanted: WantedCa::new(config, &identity.key.mesh, trust_domain(identity, &settings.zone)?),
-            demand: find_demand(state, identity, Timestamp::now())?,
+            demand: find_demand(state, identity, clock::now())?,
         })
     }
 }
@@ -139,22 +139,22 @@ async fn sign_if_needed(
     match demand {
         CaDemand::Blocked => return Ok(None),
         CaDemand::Copied(copy) => return Err(RenewalError::Copied(copy.clone())),
-        CaDemand::Optional(ca) if wanted.is_met_by(ca, &issuer.certificate, Timestamp::now()) => return Ok(None),
+        CaDemand::Optional(ca) if wanted.is_met_by(ca, &issuer.certificate, clock::now()) => return Ok(None),
         CaDemand::Optional(_) | CaDemand::Required => {}
     }
     let domain = wanted.trust_domain.clone();
     let SigningRequest { csr_pem, key_pem } = spawn_blocking(move || SigningRequest::generate(&domain)).await??;
-    let request = wanted.build_request(&csr_pem, &issuer, Timestamp::now())?;
+    let request = wanted.build_request(&csr_pem, &issuer, clock::now())?;
     let signed = client.sign_intermediate(&wanted.issuer, &request).await.map_err(RenewalError::Sign)?;
     // Vault has warnings about every such CA, for example that its path length is zero.
     let trust_domain = &wanted.trust_domain;
     let remarks = &signed.warnings;
     tracing::info!(trust_domain, issuer = %wanted.issuer, ?remarks, "Vault has signed a new CA");
-    wanted.accept(&signed, &issuer, key_pem, Timestamp::now()).map(Some)
+    wanted.accept(&signed, &issuer, key_pem, clock::now()).map(Some)
 }
 
 fn describe_token(identity: &Resource, lease: VaultLease) -> Expiry {
-    let expires = Timestamp::now() + lease.remaining;
+    let expires = clock::now() + lease.remaining;
     Expiry {
         key: identity.key.clone(),
         credential: "Vault token",

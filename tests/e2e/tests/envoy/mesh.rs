@@ -12,7 +12,7 @@ use controllers::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reco
 use http::Request;
 use http_body_util::BodyExt;
 use model::labels::Site;
-use model::{Timestamp, registry};
+use model::registry;
 use serde_json::{Value, json};
 use store::{MemoryStore, Store};
 use test_support::poll;
@@ -72,7 +72,7 @@ impl Mesh {
         let key = model::Key::new(kind, MESH, name);
         let spec = kind.codec.admit(spec)?;
         let put = store::Put { key, labels, spec, status, owner: None, times: None };
-        self.store.commit_at(&store::Txn::new().put_with(put), Timestamp::now())?;
+        self.store.commit_at(&store::Txn::new().put_with(put), clock::now())?;
         Ok(())
     }
 
@@ -116,7 +116,7 @@ impl Mesh {
             let state = self.store.snapshot();
             let mut focus = WorkSet::default();
             let index = Index::from_state(&state, &settings, &mut focus);
-            let mut pass = Pass::new(state, index, focus, Timestamp::now());
+            let mut pass = Pass::new(state, index, focus, clock::now());
             reconcile_all(&mut pass, false, &settings, &mut memory);
             let (txn, _, faults) = pass.finish(self.store.leadership().borrow().term);
             if !faults.is_empty() {
@@ -125,7 +125,7 @@ impl Mesh {
             if txn.ops.is_empty() {
                 return Ok(());
             }
-            self.store.commit_at(&txn, Timestamp::now())?;
+            self.store.commit_at(&txn, clock::now())?;
         }
     }
 

@@ -1,7 +1,8 @@
 //! The test itself.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Result, bail};
 use rand::SeedableRng;

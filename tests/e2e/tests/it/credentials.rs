@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use identity::x509::{KeyAlgorithm, Purpose, generate_for_hosts};
@@ -133,7 +133,7 @@ async fn restart(control_plane: &mut ControlPlaneProcess) -> Result<()> {
 /// Restarts the control plane with an unrelated certificate in its work directory, which is also the CA file of its clients.
 async fn replace_authority(control_plane: &mut ControlPlaneProcess) -> Result<()> {
     let hosts = ["localhost", "127.0.0.1"].map(str::to_owned);
-    let pair = generate_for_hosts(&hosts, Purpose::Server, KeyAlgorithm::P256, SystemTime::now().try_into()?)?;
+    let pair = generate_for_hosts(&hosts, Purpose::Server, KeyAlgorithm::P256, clock::now())?;
     fs::write(control_plane.ca_file(), pair.certificate_pem)?;
     fs::write(control_plane.work_dir().join("kuma-cp.key"), pair.key_pem)?;
     restart(control_plane).await

@@ -12,8 +12,7 @@ const IMPORT: &str = "kuma-cp import --from-file export.yaml --new-certificate";
 
 /// The export with new keys, and the certificate of its mesh CA.
 fn export() -> Result<(String, String)> {
-    let ca =
-        generate_authority(CertificateSubject::TrustDomain("default.default.mesh.local"), model::Timestamp::now())?;
+    let ca = generate_authority(CertificateSubject::TrustDomain("default.default.mesh.local"), clock::now())?;
     let data = |pem: &str| secret_spec(pem.as_bytes())["data"].to_string();
     let text = include_str!("import/export.yaml")
         .replace("SIGNING_KEY", &data(&RsaPrivateKey::generate()?.to_pem()?))

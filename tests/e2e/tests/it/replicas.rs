@@ -2,7 +2,8 @@
 //! and a backup of it all.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Replicas, Sandbox, free_ports, voters};

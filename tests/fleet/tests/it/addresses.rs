@@ -1,6 +1,6 @@
 //! Proxies, zones and kumactl find a replica of their control plane that works.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{orders_in, to_mesh};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};

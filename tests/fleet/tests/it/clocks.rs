@@ -1,6 +1,6 @@
 //! A control plane whose clock is wrong, and is corrected while it runs.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{allow_all, identity, to_mesh};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};

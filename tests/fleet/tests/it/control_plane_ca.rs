@@ -1,6 +1,6 @@
 //! The CA of the server certificates of a group, and its rotation.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{orders_in, to_mesh};
 use fleet::{CallKind, Fleet, FleetMachine, until};

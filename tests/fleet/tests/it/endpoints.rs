@@ -1,7 +1,7 @@
 //! Which instances are endpoints when machines die, lose their control plane, start and return.
 
 use std::rc::Rc;
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{allow_all, identity, inbound, orders_anywhere, orders_in};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};

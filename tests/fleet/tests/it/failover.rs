@@ -1,6 +1,7 @@
 //! Traffic leaves what has gone silent. Control planes are stopped first, so that the proxies have to notice it themselves.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use fleet::resources::{allow_all, inbound, multi_zone_orders, orders_anywhere, orders_in, resource};
 use fleet::{CallKind, CallTraffic, Fleet, FleetMachine, seconds, until, within};

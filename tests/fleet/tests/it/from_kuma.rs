@@ -3,7 +3,7 @@
 //! `KUMA_BIN` names a directory with Kuma's three programs. Without it, this project's control plane stands in for
 //! Kuma's: with the memory store it has a self-signed certificate, and it trusts proxies and zones as Kuma does.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{allow_all, identity, inbound, orders_in, resource, to_mesh};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};

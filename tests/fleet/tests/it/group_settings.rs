@@ -1,6 +1,6 @@
 //! A replica takes the mode from its group.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::orders_in;
 use fleet::{CallKind, Fleet, seconds, until};

@@ -1,7 +1,7 @@
 //! A zone ingress with a replica needs no voter to restart. Read replicas do not vote.
 
 use std::rc::Rc;
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{orders_in, resource};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};

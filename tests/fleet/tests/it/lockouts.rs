@@ -1,6 +1,6 @@
 //! Tokens that expire or are wrong: what `kumactl` and `kuma-dp` say.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{inbound, orders_in};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};

@@ -20,7 +20,7 @@ mod source_address;
 mod spire;
 mod stolen;
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 pub(crate) use fleet::joining::{join, share_programs, standalone, token};
 use fleet::resources::resource;

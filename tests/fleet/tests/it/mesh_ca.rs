@@ -1,6 +1,6 @@
 //! Zones trust each other for their own trust domains, and CAs are replaced without a failed call.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{identity, orders_in, to_mesh};
 use fleet::{CallKind, CallTraffic, Fleet, FleetMachine, seconds, until};

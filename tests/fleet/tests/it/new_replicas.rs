@@ -1,6 +1,6 @@
 //! Proxies and zones that have joined use the replicas that are added later, without a restart.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::to_mesh;
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};

@@ -1,6 +1,6 @@
 //! Runs the section of the manual that replaces the operator's own CA of a control plane.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use sandbox::manual;

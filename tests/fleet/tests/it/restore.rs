@@ -1,7 +1,7 @@
 //! Control planes are restored from backups that are older than some of their machines and zones.
 
 use std::rc::Rc;
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
 

@@ -47,7 +47,7 @@ pub fn poll_blocking<T: Debug>(
     mut read: impl FnMut() -> T,
     is_wanted: impl Fn(&T) -> bool,
 ) -> Result<T> {
-    let started = std::time::Instant::now();
+    let started = tokio::time::Instant::now();
     loop {
         let value = read();
         if is_wanted(&value) {

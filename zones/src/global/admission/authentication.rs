@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use actors::Lockout;
 use identity::token::KeyRing;
-use jiff::Timestamp;
 use model::names;
 use server::limits::OpenCalls;
 use store::State;
@@ -65,7 +64,7 @@ impl ZoneAuthentication {
         if token.is_none() && self == Self::ZoneToken {
             return Err(ZoneRefused::WithoutToken { zone });
         }
-        check(&zone, token.as_deref(), keys, state, Timestamp::now())?;
+        check(&zone, token.as_deref(), keys, state, clock::now())?;
         // Open calls are counted per token. An attacker with a stolen token therefore cannot lock out the zone by using up the
         // call limit, once the zone has a new token.
         let holder = format!("{zone} {}", token.as_deref().map(identity::token::token_id).unwrap_or_default());
@@ -102,7 +101,7 @@ mod tests {
             if let Some((of, scopes)) = token {
                 let scopes = scopes.iter().map(|scope| (*scope).to_owned()).collect();
                 let claims = ZoneClaims { zone: of.to_owned(), scope: Some(scopes) };
-                let token = issue(&claims, SignedDuration::from_hours(1), &key, Timestamp::now()).unwrap();
+                let token = issue(&claims, SignedDuration::from_hours(1), &key, clock::now()).unwrap();
                 headers.insert("authorization", format!("Bearer {token}").parse().unwrap());
             }
             let admitted =

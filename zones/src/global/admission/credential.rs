@@ -59,7 +59,7 @@ impl ZoneCredential {
     /// replica could accept a revoked token, or send the zone older resources than the zone already has.
     pub(crate) async fn confirm(&self, store: &dyn Store) -> Result<(), Status> {
         let state = store.caught_up().await.map_err(|error| Status::unavailable(error.to_string()))?;
-        check(&self.zone, self.token.as_deref(), &self.keys, &state, Timestamp::now()).map_err(Status::from)
+        check(&self.zone, self.token.as_deref(), &self.keys, &state, clock::now()).map_err(Status::from)
     }
 
     /// Waits until the token expires or is revoked, or until its signing key is removed, and returns the reason. Never returns
@@ -68,7 +68,7 @@ impl ZoneCredential {
         let expiry = self.token.as_deref().and_then(token::expiry);
         let mut secrets = store.watch(Some(store.snapshot().revision()), KindFilter::Only(vec![GLOBAL_SECRET, CONFIG]));
         loop {
-            let now = Timestamp::now();
+            let now = clock::now();
             if let Err(refused) = check(&self.zone, self.token.as_deref(), &self.keys, &store.snapshot(), now) {
                 return refused;
             }
@@ -186,8 +186,8 @@ mod tests {
         let claims = ZoneClaims { zone: "east".to_owned(), scope: Some(vec!["cp".to_owned()]) };
         for (keys, expected) in [(ZoneTokenKeys::default(), [true, false]), (offline_only, [false, true])] {
             let is_valid = |key| {
-                let token = issue(&claims, SignedDuration::from_hours(1), key, Timestamp::now()).unwrap();
-                check("east", Some(&token), &keys, &store.snapshot(), Timestamp::now()).is_ok()
+                let token = issue(&claims, SignedDuration::from_hours(1), key, clock::now()).unwrap();
+                check("east", Some(&token), &keys, &store.snapshot(), clock::now()).is_ok()
             };
             assert_eq!([&stored, &offline].map(is_valid), expected);
         }
@@ -203,7 +203,7 @@ mod tests {
         let claims = ZoneClaims { zone: "east".to_owned(), scope: None };
         let credential = ZoneCredential {
             keys: ZoneTokenKeys::default(),
-            token: Some(issue(&claims, SignedDuration::from_hours(1), &key, Timestamp::now()).unwrap()),
+            token: Some(issue(&claims, SignedDuration::from_hours(1), &key, clock::now()).unwrap()),
             zone: claims.zone,
             _call: Arc::new(OpenCalls::at_most(1).open("east").unwrap()),
             _stream: None,

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use model::Timestamp;
 use model::kinds::zone_insight::{KdsSubscription, ZoneInsight};
 use model::registry::ZONE_INSIGHT;
 use store::{KindFilter, Store};
@@ -23,7 +22,7 @@ pub(crate) async fn record_connect(
     let id = subscription.id().to_owned();
     let close = move |insight: &mut ZoneInsight| {
         for own in insight.subscriptions.iter_mut().filter(|own| own.id == id && own.is_online()) {
-            own.disconnect_time = Some(Timestamp::now().into());
+            own.disconnect_time = Some(clock::now().into());
         }
     };
     let entry = OpenEntry::write(store, zone, move |insight| opened.apply_to(insight, kept), close).await?;
@@ -51,7 +50,7 @@ pub(crate) async fn record_disconnect(
     mut subscription: Subscription,
     kept: usize,
 ) {
-    subscription.close(Timestamp::now());
+    subscription.close(clock::now());
     let change = |insight: &mut ZoneInsight| {
         if insight.subscriptions.iter().any(|shown| shown.id == subscription.id()) {
             subscription.apply_to(insight, kept);

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
-use jiff::Timestamp;
 use model::kinds::zone_insight::{KdsSubscription, ZoneInsight};
 use model::registry::ZONE_INSIGHT;
 use store::Store;
@@ -64,7 +63,7 @@ impl GoneInstances {
 }
 
 async fn mark_disconnected(store: &dyn Store, zone: &str, gone: &BTreeSet<&str>) {
-    let now = Some(Timestamp::now().into());
+    let now = Some(clock::now().into());
     let change = |insight: &mut ZoneInsight| {
         let is_gone =
             |subscription: &&mut KdsSubscription| subscription.is_online() && gone.contains(subscription.id.as_str());

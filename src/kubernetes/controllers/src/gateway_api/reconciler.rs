@@ -6,7 +6,6 @@ use kubernetes_client::KubernetesApi;
 use kubernetes_convert::controllers::gateway_api::gateways::InfrastructureKind;
 use kubernetes_convert::objects::ObjectMeta;
 use kubernetes_store::KubernetesStore;
-use model::Timestamp;
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -28,7 +27,7 @@ pub(super) struct Reconciler<'a> {
 
 /// The time for new conditions.
 pub(super) fn format_now() -> String {
-    Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
+    clock::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
 impl Reconciler<'_> {

@@ -8,7 +8,6 @@ use futures::future::select_all;
 use identity::X509Error;
 use identity::x509::RenewableCertificate;
 use kubernetes_client::{API_BACKOFF, ApiError, Collection, KubernetesApi, Watched, Watcher};
-use model::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 use server::tls_files::TlsFiles;
@@ -142,7 +141,7 @@ impl CertificateKeeper {
         loop {
             let found = self.api.find::<Value>(&path).await?;
             let current = found.as_ref().map(secret::read).unwrap_or_default();
-            let Some(renewed) = current.renewed(AUTHORITY, hosts, Timestamp::now())? else { return Ok(current) };
+            let Some(renewed) = current.renewed(AUTHORITY, hosts, clock::now())? else { return Ok(current) };
             let is_new = found.is_none();
             let object = secret::written(found, name, &renewed);
             let stored = if is_new {

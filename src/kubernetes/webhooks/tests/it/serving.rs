@@ -8,7 +8,6 @@ use identity::client_tls::{Trust, client_config};
 use identity::x509::{GeneratedServer, KeyAlgorithm, generate_server};
 use kubernetes_convert::admission::AdmissionSettings;
 use kubernetes_convert::injector::{InjectorSettings, ProxyDefaults};
-use model::Timestamp;
 use model::labels::Site;
 use serde_json::{Value, json};
 use server::tls_files::TlsFiles;
@@ -57,7 +56,7 @@ impl Serving {
         let host = "kuma-control-plane.kuma-system.svc".to_owned();
         let hosts = [host, "localhost".to_owned()];
         let server = GeneratedServer { common_name: "kuma-ca", hosts: &hosts, algorithm: KeyAlgorithm::P256 };
-        let pair = generate_server(server, Timestamp::now()).unwrap();
+        let pair = generate_server(server, clock::now()).unwrap();
         let dir = tempfile::tempdir().unwrap();
         let files = TlsFiles { certificate: dir.path().join("tls.crt"), key: dir.path().join("tls.key") };
         // Some tools keep both in one file.

@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use model::Change;
 use model::kinds::mesh_trust::rollout::{ACKNOWLEDGED, TrustStage};
 use model::registry::{HOSTNAME_GENERATOR, MESH, MESH_TRUST};
-use model::{Change, Timestamp};
 use store::{DraftState, Fingerprint, GuardFailure, Snapshot, State, Txn};
 use tracing::subscriber::{NoSubscriber, with_default};
 
@@ -62,7 +62,7 @@ pub fn forecast(
     for _ in 0..PASSES_MAX {
         changes.iter().for_each(|change| index.follow(change, draft.state(), &mut work_set));
         let state = Snapshot::new(draft.state().clone());
-        let mut pass = Pass::new(state, index.clone(), std::mem::take(&mut work_set), Timestamp::now()).for_forecast();
+        let mut pass = Pass::new(state, index.clone(), std::mem::take(&mut work_set), clock::now()).for_forecast();
         // The log must not report deletions that do not happen.
         with_default(NoSubscriber::default(), || reconcile_all(&mut pass, false, settings, &mut remembered));
         changes = draft.apply(&pass.finish(0).0)?;

@@ -21,7 +21,7 @@ impl World {
     fn acknowledge(&self, trust: &Resource) {
         let mut labels = trust.meta.labels.clone();
         labels.insert(ACKNOWLEDGED.to_owned(), "true".to_owned());
-        self.store.commit_at(&Txn::new().put(trust.key.clone(), labels, trust.spec.clone()), Timestamp::now()).unwrap();
+        self.store.commit_at(&Txn::new().put(trust.key.clone(), labels, trust.spec.clone()), clock::now()).unwrap();
     }
 
     /// The identity that issues certificates, and its CA.
@@ -100,7 +100,7 @@ async fn a_zone_is_trusted_only_for_its_own_domains() {
         let spec = json!({"selector": {"dataplane": {"matchLabels": selector}}, "spiffeID": {"trustDomain": domain}});
         world.put(MESH_IDENTITY, "default", name, &[("kuma.io/origin", origin)], spec);
     }
-    let ca = generate_authority(CertificateSubject::Named("ca"), Timestamp::now()).unwrap().certificate_pem;
+    let ca = generate_authority(CertificateSubject::Named("ca"), clock::now()).unwrap().certificate_pem;
     let cases = [
         ("default", "east", "default.east.mesh.local", true),
         ("of-a-user", "east", "default.east.mesh.local", false),

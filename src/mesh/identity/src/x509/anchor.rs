@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn an_anchor_has_the_key_of_its_ca_and_permits_one_domain() {
         for subject in [CertificateSubject::Named("corp"), CertificateSubject::TrustDomain("west")] {
-            let ca = generate_authority(subject, Timestamp::now()).unwrap().certificate_pem;
+            let ca = generate_authority(subject, clock::now()).unwrap().certificate_pem;
             let anchor = constrained_anchor(&ca, "east").unwrap();
             assert_eq!(authority_key(&anchor), authority_key(&ca));
             let der = first_certificate(&anchor).unwrap();

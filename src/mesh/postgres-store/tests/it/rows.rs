@@ -3,7 +3,7 @@
 use anyhow::Result;
 use model::kinds::secret::CONTROL_PLANE_CA;
 use model::registry::MESH_TRAFFIC_PERMISSION;
-use model::{Key, Labels, Timestamp};
+use model::{Key, Labels};
 use postgres_store::{PostgresSettings, import, migrate, read_rows};
 use sandbox::Postgres;
 use store::{CommitError, State, Store, Txn};
@@ -92,7 +92,7 @@ async fn only_an_unused_database_takes_an_import_and_only_kuma_3_schemas_are_ope
     let settings = settings(&server);
     let mut state = State::new();
     let owned = |txn: Txn, n: u64| txn.put_owned(config(&n.to_string()), Labels::new(), number(n), global("owner"));
-    state.apply(&canonical((0..600).fold(put(global("owner"), number(1)), owned)), Timestamp::now(), 1)?;
+    state.apply(&canonical((0..600).fold(put(global("owner"), number(1)), owned)), clock::now(), 1)?;
     import(&settings, &state, true).await?;
     assert!(open(&settings).await.unwrap_err().to_string().contains("kuma-cp migrate up"));
     let (one, other) = tokio::try_join!(migrate(&settings), migrate(&settings))?;

@@ -2,7 +2,6 @@
 
 use anyhow::Result;
 use identity::x509::{Authority, CertificateSubject, Purpose, generate_authority, issue_for_hosts};
-use model::Timestamp;
 use postgres_store::PostgresTls::{Disable, Prefer, VerifyCa, VerifyFull, VerifyNone};
 use postgres_store::{PostgresError, PostgresSettings, read_rows};
 
@@ -18,10 +17,9 @@ async fn each_mode_checks_what_it_promises() -> Result<()> {
     assert!(without_tls.is_err(), "there is no fallback to plaintext");
     read_rows(&PostgresSettings { tls: Prefer, ..settings.clone() }).await?;
 
-    let new_ca = || generate_authority(CertificateSubject::Named("test"), Timestamp::now());
+    let new_ca = || generate_authority(CertificateSubject::Named("test"), clock::now());
     let authority = new_ca()?;
-    let pair =
-        issue_for_hosts(&Authority::load(&authority)?, &["localhost".to_owned()], Purpose::Both, Timestamp::now())?;
+    let pair = issue_for_hosts(&Authority::load(&authority)?, &["localhost".to_owned()], Purpose::Both, clock::now())?;
     let ca = server.write("data/ca.crt", &authority.certificate_pem)?;
     let other_ca = server.write("other.crt", &new_ca()?.certificate_pem)?;
     let own =

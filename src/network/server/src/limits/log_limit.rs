@@ -1,7 +1,8 @@
 //! Limits the lines of the log that clients can cause, so that they do not fill the disk.
 
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 const MINUTE: Duration = Duration::from_secs(60);
 

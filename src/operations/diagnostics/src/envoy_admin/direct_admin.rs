@@ -319,7 +319,7 @@ fn make_tls(secret: &Resource) -> Result<ClientConfig, RequestError> {
     let bundle = String::from_utf8(secret_data(secret).unwrap_or_default())?;
     let pair = CertificatePair::from_bundle(&bundle).ok_or(RequestError::EmptyCa)?;
     let authority = Authority::load(&pair)?;
-    let own = issue_for_hosts(&authority, &[CLIENT.to_owned()], Purpose::Client, Timestamp::now())?;
+    let own = issue_for_hosts(&authority, &[CLIENT.to_owned()], Purpose::Client, clock::now())?;
     let trust = Trust::Pem(pair.certificate_pem);
     Ok(client_config(&trust, Some((&own.certificate_pem, &own.key_pem)))?)
 }

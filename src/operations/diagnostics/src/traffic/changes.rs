@@ -23,7 +23,7 @@ const CHANGES_MAX: usize = 100;
 impl Inspector {
     /// The writes in a mesh during the last hour, newest first. They name no author, and no Secret.
     pub(super) async fn list_changes(&self, state: &State, mesh: &str) -> Vec<RecentChange> {
-        let oldest = subtract_seconds(Timestamp::now(), RETENTION_S);
+        let oldest = subtract_seconds(clock::now(), RETENTION_S);
         let filter = HistoryFilter { mesh: Some(mesh.to_owned()), count: CHANGES_MAX, ..HistoryFilter::default() };
         let mut versions = self.history.list_policy_versions(state, oldest);
         let own = self.history.page(state, &filter).items.into_iter().map(|entry| {

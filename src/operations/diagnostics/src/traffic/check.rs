@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Instant;
+use tokio::time::Instant;
 
 use api_types::checks::{CheckCode, CheckReport, CheckedTraffic, codes};
 use api_types::{CheckItem, ProxyCoverage, TrafficProblem};

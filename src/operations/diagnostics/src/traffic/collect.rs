@@ -9,8 +9,8 @@ use call_stats::{
     DroppedData, MeshCoverage, PASSTHROUGH, PortSnapshot, ProxyEvent, ReportedPort, SeriesFilter, TrafficGap,
     TrafficQuery, TrafficSnapshot, UnixSeconds,
 };
+use model::Kri;
 use model::registry::DATAPLANE;
-use model::{Kri, Timestamp};
 use status::Gathered;
 use store::State;
 
@@ -49,7 +49,7 @@ impl Inspector {
 
     /// Adds the baselines of the open findings of this zone. A global control plane gets them with the answers of its zones.
     pub(crate) fn attach_baselines(&self, snapshot: &mut TrafficSnapshot) {
-        self.ledger.read(&self.status.store.snapshot()).attach_baselines(&mut snapshot.ports, Timestamp::now());
+        self.ledger.read(&self.status.store.snapshot()).attach_baselines(&mut snapshot.ports, clock::now());
     }
 
     pub(crate) fn read_directory(&self, state: &State, mesh: &str) -> MeshDirectory {
@@ -158,7 +158,7 @@ impl TrafficCollector<'_> {
 }
 
 fn read_clock() -> TrafficClock {
-    TrafficClock { now: status::read_traffic_clock(), system: Timestamp::now() }
+    TrafficClock { now: status::read_traffic_clock(), system: clock::now() }
 }
 
 fn is_in_mesh(port: &ReportedPort, mesh: &str) -> bool {

@@ -39,7 +39,7 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
         let Some(((spec, status), (_, stage_start))) = find_active(copy).zip(starts.get(&copy.key)) else {
             return Ok(());
         };
-        let now = Timestamp::now();
+        let now = clock::now();
         let age_s = |time: Timestamp| {
             u32::try_from(now.as_second() - time.as_second()).unwrap_or_default().min(COMPARED_AGE_MAX_S)
         };

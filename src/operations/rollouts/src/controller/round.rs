@@ -9,7 +9,7 @@ use model::kinds::mesh_rollout::{
 };
 use model::kri::display_name;
 use model::registry::MESH_ROLLOUT;
-use model::{Change, Document, Key, Resource, Spec, Timestamp};
+use model::{Change, Document, Key, Resource, Spec};
 use store::{CommitError, Store, Txn};
 
 use crate::observation::{StageObservation, StageRequest, ZoneResults};
@@ -71,7 +71,7 @@ pub(super) struct Round<'a, Z> {
 
 impl<'a, Z: RolloutZones> Round<'a, Z> {
     pub(super) async fn record_holds(&self) -> Result<(), RoundError> {
-        let txn = self.home.plan_rollouts(None, Timestamp::now())?;
+        let txn = self.home.plan_rollouts(None, clock::now())?;
         if !txn.is_empty() {
             self.store.commit(txn.require_term(self.term)).await?;
         }
@@ -90,7 +90,7 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
                 && !spec.abort
             {
                 let mut status = status.clone();
-                status.end(RolloutPhase::Completed, "a user promoted it after it was taken back", Timestamp::now());
+                status.end(RolloutPhase::Completed, "a user promoted it after it was taken back", clock::now());
                 let keys = status.policies.iter().filter_map(|policy| policy.key(&rollout.key.mesh));
                 self.release_policies(rollout, keys.collect(), status).await?;
             }
@@ -104,7 +104,7 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
         }
         let stored = RolloutStatus::from_rollout(rollout);
         let status = RolloutStatus::clone(&stored);
-        let mut progress = Progress { spec, status, now: Timestamp::now(), is_automatic: is_automatic(rollout) };
+        let mut progress = Progress { spec, status, now: clock::now(), is_automatic: is_automatic(rollout) };
         let changes = self.prepare(rollout, &mut progress);
         if progress.status.author.is_none() {
             let write = self.home.find_write(self.history, rollout, &progress.status);
@@ -123,7 +123,7 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
                 return self.complete(rollout, progress, &changes).await;
             }
             let zones = self.zones.list_candidates(&rollout.key.mesh, spec, &progress.status.policies).await;
-            progress.now = Timestamp::now();
+            progress.now = clock::now();
             let may_change_proxies = |it: &Change| !is_same_for_proxies([it.before.as_ref(), it.after.as_ref()]);
             progress.begin(index, &zones, |at| changes.get(at).is_some_and(may_change_proxies));
         }
@@ -258,13 +258,13 @@ impl<'a, Z: RolloutZones> Round<'a, Z> {
         if status.phase.has_ended() {
             tracing::info!(rollout = %rollout.key, phase = ?status.phase, reason = status.message, problems = ?status.problems, "a rollout ends");
         }
-        let status = RolloutStatus { update_time: Some(Timestamp::now()), ..status };
+        let status = RolloutStatus { update_time: Some(clock::now()), ..status };
         let txn = txn.require_term(self.term).require_version(rollout.key.clone(), rollout.meta.version);
         Ok(txn.put_status(rollout.key.clone(), Spec::from_typed(status)?))
     }
 
     pub(super) async fn prune(&self) -> Result<(), RoundError> {
-        for txn in Txn::new().require_term(self.term).delete_in_chunks(&self.home.list_surplus(Timestamp::now())) {
+        for txn in Txn::new().require_term(self.term).delete_in_chunks(&self.home.list_surplus(clock::now())) {
             self.store.commit(txn).await?;
         }
         Ok(())

@@ -46,7 +46,7 @@ pub(super) fn check_connections(report: &mut Report, impact: &Impact, pending: &
         add(code, MESH_SERVICE, [&service.zone, &service.mesh, &service.name]);
     }
     for proxy in pending.iter().filter(|proxy| proxy.for_ms > STUCK_MS) {
-        let since = model::Timestamp::now().checked_sub(std::time::Duration::from_millis(proxy.for_ms)).ok();
+        let since = clock::now().checked_sub(std::time::Duration::from_millis(proxy.for_ms)).ok();
         let item = CheckItem::new(&proxy.zone, codes::PROXY_STUCK.meaning).about(DATAPLANE, &proxy.mesh, &proxy.name);
         report.add(codes::PROXY_STUCK, CheckItem { since, ..item });
     }

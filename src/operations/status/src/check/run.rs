@@ -2,8 +2,8 @@
 
 use api_types::CheckItem;
 use api_types::checks::{CheckReport, codes};
+use model::Key;
 use model::registry::MESH;
-use model::{Key, Timestamp};
 use rbac::MeshFilter;
 use serde_json::Value;
 use store::State;
@@ -26,7 +26,7 @@ impl StatusService {
         settings: Option<&Value>,
         items_max: Option<usize>,
     ) -> Result<CheckReport<CheckItem>, StatusError> {
-        let started = Timestamp::now();
+        let started = clock::now();
         let both = futures::future::try_join(self.collect_faults(state, None, None), self.collect_propagation());
         let (mut unapplied, mut total) = Box::pin(both).await?;
         restrict_faults(&mut unapplied, meshes);
@@ -42,7 +42,7 @@ impl StatusService {
             }
         }
         // Likely causes come before their effects.
-        control_planes::check_replicas(&mut report, &unapplied.replicas, &(started..Timestamp::now()));
+        control_planes::check_replicas(&mut report, &unapplied.replicas, &(started..clock::now()));
         control_planes::check_answers(&mut report, unapplied.unknown.iter().chain(&total.unknown));
         for item in unapplied.items.into_iter().chain(unapplied.warnings) {
             report.add(item.reason.into(), item.into());

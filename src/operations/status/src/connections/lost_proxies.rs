@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use controllers::stale_insights::close_subscriptions;
+use model::Key;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::DATAPLANE_INSIGHT;
-use model::{Key, Timestamp};
 use serde::{Deserialize, Serialize};
 use store::{State, Txn};
 use tokio::time::{Instant, sleep};
@@ -109,7 +109,7 @@ pub async fn disconnect_lost_proxies(status: &StatusService, term: u64, timeout:
 fn close_insights(state: &State, keys: &[Key]) -> Txn {
     let mut txn = Txn::new();
     for insight in keys.iter().filter_map(|key| state.get(key)) {
-        let Some(closed) = close_subscriptions(insight, Timestamp::now()) else { continue };
+        let Some(closed) = close_subscriptions(insight, clock::now()) else { continue };
         txn = txn.require_as_in(state, insight.key.clone());
         txn = txn.put(insight.key.clone(), insight.meta.labels.clone(), closed);
     }

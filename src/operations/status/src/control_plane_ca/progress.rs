@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use api_types::{Unacknowledged, ZoneVitals};
 use identity::token::JoinedMember;
 use identity::x509::{CaStage, ServerCa};
+use model::Key;
 use model::kinds::config::CA_UPDATE_FOR_ZONES;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::zone_insight::ZoneInsight;
 use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, MESH, ZONE};
-use model::{Key, Timestamp};
 use serde_json::Value;
 use store::State;
 use xds::bootstrap::Feature;
@@ -70,7 +70,7 @@ async fn check_replicas(status: &StatusService, ca: &ServerCa) -> Vec<(String, O
 
 fn check_proxies(state: &State, version: u64) -> Vec<(String, Outcome)> {
     // A machine that was shut down has no Dataplane, but it may have joined.
-    let joined = join_server::members(state).filter(|member| member.expires > Timestamp::now());
+    let joined = join_server::members(state).filter(|member| member.expires > clock::now());
     let joined = joined.filter(|member| state.get(&Key::global(MESH, member.grant.mesh())).is_some());
     let joined = joined.map(|member| Key::new(DATAPLANE, member.grant.mesh(), &member.name));
     let keys: BTreeSet<_> = state.list_kind(DATAPLANE).map(|dataplane| dataplane.key.clone()).chain(joined).collect();

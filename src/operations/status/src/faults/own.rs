@@ -60,7 +60,7 @@ impl StatusService {
     /// The workload certificates that are invalid by the clock of this replica. It includes those that other replicas and its
     /// connected zones have issued, because they cannot see that their own clocks are wrong.
     fn find_invalid_certificates(&self, state: &State, filter: Option<&StatusFilter>) -> Vec<Expiry> {
-        let now = model::Timestamp::now();
+        let now = clock::now();
         let zones = self.zones.as_ref().map(|zones| zones.vitals());
         let is_current = |insight: &&Arc<Resource>| {
             zones.as_ref().is_none_or(|zones| insight.label(ZONE).is_some_and(|zone| zones.contains_key(zone)))
@@ -81,7 +81,7 @@ impl StatusService {
     }
 
     fn own_health(&self, expiries: &[Expiry]) -> ReplicaHealth {
-        let now = model::Timestamp::now();
+        let now = clock::now();
         let group = self.group.as_ref().map(|group| group.status());
         ReplicaHealth {
             zone: String::new(),
@@ -105,7 +105,7 @@ impl StatusService {
 fn list_expiring(mut all: Vec<Expiry>) -> Vec<Fault> {
     /// A whole fleet can share one token. Those that expire first are listed, and the others counted.
     const LISTED_MAX: usize = 100;
-    let now = model::Timestamp::now();
+    let now = clock::now();
     all.sort_by_key(|expiry| expiry.expires);
     let mut items = all.iter().filter_map(|expiry| expiry.report(now));
     let mut listed: Vec<_> = items.by_ref().take(LISTED_MAX).collect();

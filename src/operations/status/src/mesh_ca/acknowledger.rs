@@ -12,7 +12,7 @@ use model::kinds::mesh_trust::rollout::{
     ACKNOWLEDGED, SKIP_DURATION_S, SKIP_UNTIL, STAGE, TrustStage, is_managed_copy, is_published, time_label,
 };
 use model::registry::{MESH, MESH_TRUST};
-use model::{Fault, FaultReason, Key, Resource, Timestamp};
+use model::{Fault, FaultReason, Key, Resource};
 use store::{KindFilter, State, Txn};
 use tokio::time::{Instant, sleep};
 
@@ -85,11 +85,11 @@ async fn ask(status: &StatusService, state: &State, pending: &mut [PendingTrust]
             wait.record(state, &trust.key.mesh, zone, refusal.as_ref().map_or(report.as_ref(), Err));
         }
         let mesh = state.get(&Key::global(MESH, &trust.key.mesh));
-        let left_s = mesh.map_or(0, |mesh| time_label(mesh, SKIP_UNTIL).saturating_sub(Timestamp::now().as_second()));
+        let left_s = mesh.map_or(0, |mesh| time_label(mesh, SKIP_UNTIL).saturating_sub(clock::now().as_second()));
         // A later end is from a wrong clock, and could hold for years.
         let skips = (1..=SKIP_DURATION_S + identity::BACKDATE.as_secs()).contains(&left_s);
         let requested = if skips { StageSkip::Unreachable } else { StageSkip::Nobody };
-        let skip = requested.max(StageSkip::to_avoid_expiry(trust, Timestamp::now()));
+        let skip = requested.max(StageSkip::to_avoid_expiry(trust, clock::now()));
         match wait.message(state, trust, &zones, since.elapsed(), skip) {
             Some(message) => waits.push(Fault::new(&trust.key, FaultReason::WaitingForTrust, message)),
             None => done.push(Arc::clone(trust)),

@@ -10,7 +10,7 @@ use model::kinds::mesh_trust::MeshTrust;
 use model::kinds::mesh_trust::rollout::TrustStage;
 use model::labels::ZONE;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH_IDENTITY, MESH_TRUST};
-use model::{Expiry, FaultReason, Key, Resource, Timestamp};
+use model::{Expiry, FaultReason, Key, Resource};
 use store::State;
 
 use crate::faults::credentials;
@@ -32,7 +32,7 @@ impl StatusService {
     /// The credentials and trust domains of a mesh. `list` is from [`Self::collect_faults`].
     pub fn report_identity(&self, mesh: &str, mut list: UnappliedList) -> IdentityReport {
         let state = self.store.snapshot();
-        let now = Timestamp::now();
+        let now = clock::now();
         let is_global = self.zones.is_some();
         let dataplanes = || state.in_mesh(DATAPLANE, mesh);
         // A zone that is cut off renews certificates without reporting it.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use call_stats::{StageQuery, StageTraffic};
 use model::kinds::mesh_rollout::{RolloutPhase, find_active, find_stop, name_policies};
 use model::registry::MESH_ROLLOUT;
-use model::{Fault, FaultReason, Key, Resource, Timestamp};
+use model::{Fault, FaultReason, Key, Resource};
 use serde::{Deserialize, Serialize};
 use server::limits::short_reason;
 use store::{Revision, State};
@@ -92,7 +92,7 @@ fn read_stage(
     let traffic = running.traffic().compare_stage(actors::read_traffic_clock(), query);
     let mut report = StageReport { traffic, ..StageReport::default() };
     let view = running.view(&query.mesh);
-    let start = Timestamp::now() - Duration::from_secs(u64::from(query.stage_age_s) + 1);
+    let start = clock::now() - Duration::from_secs(u64::from(query.stage_age_s) + 1);
     let filter = query.proxies.keys().fold(StatusFilter::new(&query.mesh, []), |filter, name| filter.with_proxy(name));
     for proxy in &running.proxies(Some(&filter)) {
         let name = &proxy.id.name;

@@ -15,7 +15,7 @@ use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, Secret
 use model::kinds::zone::Zone;
 use model::labels::Site;
 use model::registry::{CONFIG, GLOBAL_SECRET, HOSTNAME_GENERATOR, MESH, ZONE};
-use model::{Key, Labels, Spec, Timestamp};
+use model::{Key, Labels, Spec};
 use store::{Put, State, StatusChange};
 
 use super::keys::Keys;
@@ -147,7 +147,7 @@ impl<'a> Missing<'a> {
         let key = Key::global(GLOBAL_SECRET, name);
         if self.state.get(&key).is_none() {
             self.keys.push(Box::new(move || {
-                let pair = generate_authority(subject, Timestamp::now())?;
+                let pair = generate_authority(subject, clock::now())?;
                 Ok(vec![put(key, Labels::new(), Spec::from_typed(Secret::new(pair.to_bundle()))?)])
             }));
         }
@@ -231,7 +231,7 @@ fn new_signing_key(secret: Key, ahead: &Keys) -> Result<(Put, SigningKey)> {
 
 fn admin_token(secret: Key, signing_key: &SigningKey) -> Result<Put> {
     let claims = UserClaims { name: ADMIN.to_owned(), groups: Some(vec![ADMIN.to_owned()]) };
-    let token = issue_long_lived(&claims, signing_key, Timestamp::now())?;
+    let token = issue_long_lived(&claims, signing_key, clock::now())?;
     Ok(put(secret, Labels::new(), Spec::from_typed(Secret::new(token))?))
 }
 

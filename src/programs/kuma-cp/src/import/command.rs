@@ -32,7 +32,7 @@ pub(crate) async fn run(Loaded { settings, warnings }: Loaded, flags: &ImportFla
         (None, None) => database::read(&settings).await.context("could not read Kuma's database (store.postgres)")?,
     };
     let read = data.state();
-    let now = Timestamp::now();
+    let now = clock::now();
     let on_kubernetes = data.is_on_kubernetes();
     ensure!(flags.dry_run || !on_kubernetes, ON_KUBERNETES);
     ensure!(

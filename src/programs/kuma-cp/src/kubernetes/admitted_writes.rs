@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use history::{HistoryRecord, WriteOrigin};
 use kubernetes_convert::admission::{AdmissionRequest, Refusal, WriteOperation};
@@ -78,7 +79,7 @@ impl AdmittedWrites {
             stop.cancelled().await;
             let newest = self.waiting().values().flatten().map(|write| write.at).max();
             if let Some(newest) = newest {
-                tokio::time::sleep_until((newest + DRAIN_TIMEOUT).into()).await;
+                tokio::time::sleep_until(newest + DRAIN_TIMEOUT).await;
             }
         };
         let following = async {

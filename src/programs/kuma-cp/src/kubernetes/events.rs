@@ -8,7 +8,7 @@ use api_types::UnappliedList;
 use diagnostics::Inspector;
 use kubernetes_client::{ApiError, KubernetesApi};
 use model::registry::DATAPLANE;
-use model::{FaultReason, Key, Timestamp, crd};
+use model::{FaultReason, Key, crd};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -103,7 +103,7 @@ impl ObjectEvent<'_> {
             "apiVersion": "events.k8s.io/v1",
             "kind": "Event",
             "metadata": {"generateName": "kuma-"},
-            "eventTime": Timestamp::now().strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string(),
+            "eventTime": clock::now().strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string(),
             "type": if is_warning { "Warning" } else { "Normal" },
             "reason": reason,
             "action": "Apply",

@@ -9,9 +9,9 @@ use api_types::checks::CheckSeverity;
 use diagnostics::Inspector;
 use futures::{StreamExt, stream};
 use kubernetes_store::{KubernetesStore, PolicyObject, StatusWriteError};
+use model::Key;
 use model::kinds::conditions::{Condition, ConditionStatus, READY};
 use model::registry::{MESH_FAULT_INJECTION, MESH_RATE_LIMIT};
-use model::{Key, Timestamp};
 use status::{PolicyGeneration, ReadinessTracker};
 use tokio::sync::watch;
 
@@ -106,7 +106,7 @@ impl Drop for PolicyStatusWriter<'_> {
 /// The conditions of the policies whose recent change has made calls fail. Policies that are meant to refuse calls stay ready.
 async fn list_failing(inspector: &Inspector, objects: &[Arc<PolicyObject>]) -> BTreeMap<Key, Condition> {
     let state = inspector.status.store.snapshot();
-    let now = Timestamp::now();
+    let now = clock::now();
     let is_recent = |key: &Key| {
         state.get(key).is_some_and(|it| now.as_second() - it.meta.modification_time.as_second() < WATCHED_S)
     };

@@ -135,7 +135,7 @@ impl TokenReviewer for ClusterReviewer {
             return Err(ReviewError::Refused("the proxy has no service account token".to_owned()));
         }
         let hash: [u8; 32] = Sha256::digest(token).into();
-        let now = Timestamp::now();
+        let now = clock::now();
         let is_fresh = move |answer: &Reviewed| now.duration_since(answer.at).abs() < ANSWER_TTL;
         let known = self.answers().get(&hash).filter(|answer| is_fresh(answer) && answer.at > since).cloned();
         if let Some(known) = known {
@@ -147,7 +147,7 @@ impl TokenReviewer for ClusterReviewer {
         // In a task: if the stream times out meanwhile, the answer is there when the proxy connects again.
         let review = self.runtime.spawn(async move {
             let _turn = turn;
-            let at = Timestamp::now();
+            let at = clock::now();
             let account = reviewer.ask(&token).await?;
             let mut answers = reviewer.answers();
             if answers.len() >= ANSWERS_MAX {

@@ -1,7 +1,7 @@
 //! Measures the operations of any store.
 
 use std::sync::Arc;
-use std::time::Instant;
+use tokio::time::Instant;
 
 use async_trait::async_trait;
 use metrics::{counter, histogram};

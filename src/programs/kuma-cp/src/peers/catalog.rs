@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::Result;
 use model::kinds::config::Config;
 use model::registry::CONFIG;
-use model::{Key, Labels, Resource, Spec, Timestamp};
+use model::{Key, Labels, Resource, Spec};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use store::{Change, State, Store, Txn};
@@ -46,7 +46,7 @@ pub(super) fn entries(state: &State) -> impl Iterator<Item = (Entry, &Resource)>
 
 /// Adds the replica at this address, or renews its entry.
 pub(super) async fn heartbeat(store: &dyn Store, address: &str) -> Result<()> {
-    let entry = Entry { address: address.to_owned(), heartbeat: Timestamp::now().to_string() };
+    let entry = Entry { address: address.to_owned(), heartbeat: clock::now().to_string() };
     let spec = Spec::from_typed(Config { config: serde_json::to_string(&entry)? })?;
     store.commit(Txn::new().put(key(address), Labels::new(), spec)).await?;
     Ok(())

@@ -8,9 +8,9 @@ use identity::client_tls::{Trust, client_config};
 use identity::client_verifier::{client_verifier, forbid_resumption};
 use identity::token::secret_data;
 use identity::x509::{Authority, CertificatePair, Purpose, issue_for_hosts};
+use model::Key;
 use model::kinds::secret::INTER_CP_CA;
 use model::registry::GLOBAL_SECRET;
-use model::{Key, Timestamp};
 use rustls::ServerConfig;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
@@ -35,7 +35,7 @@ pub(super) async fn next_ca(store: &dyn Store, known: &[u8]) -> Vec<u8> {
 /// The server configuration and the client of the replica at `host`. Both accept only certificates of the CA.
 pub(super) fn endpoints(ca: &[u8], host: &str, settings: &Settings) -> Result<(Arc<ServerConfig>, reqwest::Client)> {
     let ca = CertificatePair::from_bundle(std::str::from_utf8(ca)?).context("inter-cp-ca contains no certificate")?;
-    let own = issue_for_hosts(&Authority::load(&ca)?, &[host.to_owned()], Purpose::Both, Timestamp::now())?;
+    let own = issue_for_hosts(&Authority::load(&ca)?, &[host.to_owned()], Purpose::Both, clock::now())?;
     let chain = vec![CertificateDer::from_pem_slice(own.certificate_pem.as_bytes())?];
     let mut server = server_builder(settings, TlsSection::REPLICAS)?
         .with_client_cert_verifier(client_verifier(&ca.certificate_pem)?)

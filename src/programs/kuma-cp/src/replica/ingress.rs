@@ -5,7 +5,8 @@
 
 use std::io::Write;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use actors::{GroupDialer, IngressReplica};
 use anyhow::{Context, Result, anyhow};

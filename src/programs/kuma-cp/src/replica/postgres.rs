@@ -28,7 +28,7 @@ pub(super) async fn open(database: &PostgresSettings, site: Site) -> Result<Arc<
 
 /// The changes that are needed after Kuma has used the database.
 fn adoption(state: &State, site: &Site) -> Result<Vec<Observation>> {
-    let adopted = crate::adoption::adopt(state, site, Timestamp::now())?;
+    let adopted = crate::adoption::adopt(state, site, clock::now())?;
     let written =
         adopted.into_iter().map(|resource| Observation { key: resource.key.clone(), resource: Some(resource) });
     // Kuma may have changed the copies from other control planes, so these must send everything again.
@@ -45,7 +45,7 @@ pub(crate) fn report_to(store: Arc<PostgresStore>, status: &mut StatusService) {
             let message = format!("replica {replica} {why}; writes fail, and its proxies keep their configuration");
             Fault::new(&zone, FaultReason::DatabaseUnavailable, message)
         });
-        let is_recent = |at: &Timestamp| Timestamp::now().as_second() - at.as_second() < LOSS_REPORTED_S;
+        let is_recent = |at: &Timestamp| clock::now().as_second() - at.as_second() < LOSS_REPORTED_S;
         let loss = store.lost_writes().filter(is_recent).map(|at| {
             let message =
                 format!("the database returned to an older state at {at:.0}: repeat the last changes and revocations");

@@ -26,7 +26,7 @@ pub(super) fn start_period(period: ReconnectPeriod) -> Result<Txn> {
 
 /// Starts a period if the store is outdated. Call it before proxies are served. Without a quorum they are served at once.
 pub(crate) async fn detect_outage(store: &dyn Store, idle_timeout: Duration) -> Result<()> {
-    let is_outdated = |state: &State| is_outdated(state, idle_timeout.max(OUTAGE_MIN), Timestamp::now());
+    let is_outdated = |state: &State| is_outdated(state, idle_timeout.max(OUTAGE_MIN), clock::now());
     // This replica may only be behind its group.
     if is_outdated(&store.snapshot()) && store.caught_up().await.is_ok_and(|state| is_outdated(&state)) {
         match store.commit(start_period(ReconnectPeriod::AfterOutage)?).await {
@@ -41,8 +41,8 @@ pub(crate) async fn detect_outage(store: &dyn Store, idle_timeout: Duration) -> 
 pub(crate) async fn write_heartbeats(store: &dyn Store) {
     loop {
         tokio::time::sleep(HEARTBEAT_INTERVAL).await;
-        if is_outdated(&store.snapshot(), HEARTBEAT_INTERVAL, Timestamp::now())
-            && let Ok(spec) = Spec::from_typed(Config { config: Timestamp::now().to_string() })
+        if is_outdated(&store.snapshot(), HEARTBEAT_INTERVAL, clock::now())
+            && let Ok(spec) = Spec::from_typed(Config { config: clock::now().to_string() })
             && let Err(error) = store.commit(Txn::new().put(Key::global(CONFIG, HEARTBEAT), Labels::new(), spec)).await
         {
             tracing::debug!(%error, "could not write the heartbeat of the store");

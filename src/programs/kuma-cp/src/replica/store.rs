@@ -54,7 +54,7 @@ pub(crate) async fn open(
         StoreSettings::Memory => {
             tracing::warn!("store.type is memory: everything is lost when the process ends");
             // Clients may remember revisions of the previous process, so these must not be used again.
-            let first = store::Revision(model::Timestamp::now().as_microsecond().unsigned_abs());
+            let first = store::Revision(clock::now().as_microsecond().unsigned_abs());
             Ok(OpenStore::new(Arc::new(MemoryStore::with_state(store::State::restore(first, []))), settings))
         }
         StoreSettings::Postgres(database) => {

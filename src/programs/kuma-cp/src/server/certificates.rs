@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use identity::x509::{CertificatePair, GeneratedServer, KeyAlgorithm, generate_server};
-use model::Timestamp;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{ConfigBuilder, ServerConfig, SupportedProtocolVersion, WantsVerifier};
 use server::interfaces::interface_addresses;
@@ -103,7 +102,7 @@ pub(crate) fn general(settings: &Settings) -> Result<TlsFiles> {
     let hosts = own_hosts();
     tracing::info!(dir = %dir.display(), ?hosts, "generating a certificate for all servers");
     let server = GeneratedServer { common_name: "kuma-control-plane", hosts: &hosts, algorithm: algorithm(settings) };
-    let pair = generate_server(server, Timestamp::now())?;
+    let pair = generate_server(server, clock::now())?;
     write_pair(settings, &pair)?;
     Ok(files)
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use identity::x509::{CertificatePair, ServerCa, ServingReplica, leading_chain};
-use model::Timestamp;
 use model::registry::{CONFIG, GLOBAL_SECRET};
 use server::tls_files::{ServedCertificate, TlsFiles};
 use status::{ReplicaPeers, control_plane_ca};
@@ -101,7 +100,7 @@ impl GroupCertificate {
                 // Link-local addresses come and go with each container of the machine.
                 hosts.retain(|host| !host.starts_with("fe80:"));
                 hosts.push(self.settings.bootstrap_params().xds_host);
-                ca.certificate(former.as_ref(), &hosts, algorithm(&self.settings), Timestamp::now())?
+                ca.certificate(former.as_ref(), &hosts, algorithm(&self.settings), clock::now())?
             }
         };
         let bundle = ca.bundle(&pair);
@@ -125,7 +124,7 @@ impl GroupCertificate {
     /// Stores what this replica serves, and a new CA if there is none. It stores nothing if another replica was faster.
     async fn record(&self, state: &State) -> Result<()> {
         let before = stored(state)?;
-        let mut ca = before.clone().map_or_else(|| ServerCa::generate(self.pair.as_ref(), Timestamp::now()), Ok)?;
+        let mut ca = before.clone().map_or_else(|| ServerCa::generate(self.pair.as_ref(), clock::now()), Ok)?;
         self.add_own(&mut ca);
         if before.as_ref() == Some(&ca) {
             return Ok(());

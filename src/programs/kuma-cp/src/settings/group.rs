@@ -156,7 +156,7 @@ fn inferred(state: &State) -> Vec<(&'static str, Value)> {
 
 #[cfg(test)]
 mod tests {
-    use model::{Kind, Timestamp};
+    use model::Kind;
     use serde_json::json;
 
     use super::*;
@@ -171,7 +171,7 @@ mod tests {
         let mut state = State::new();
         for (kind, name) in resources {
             let txn = Txn::new().put(Key::global(*kind, name), Labels::new(), Spec::from_typed(json!({})).unwrap());
-            state.apply(&txn, Timestamp::now(), 1).unwrap();
+            state.apply(&txn, clock::now(), 1).unwrap();
         }
         state
     }

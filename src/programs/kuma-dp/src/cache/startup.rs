@@ -81,7 +81,7 @@ impl ConfigCache {
 
 fn load(file: &CacheFile, origin: &CacheOrigin) -> Result<Option<(Bootstrap, CacheUse)>, UnusableCache> {
     let Some(content) = file.read()? else { return Ok(None) };
-    let (bootstrap, expiry) = origin.check(&content, Timestamp::now())?;
+    let (bootstrap, expiry) = origin.check(&content, clock::now())?;
     Ok(Some((bootstrap, CacheUse { replay: CacheReplay::new(content.types), expiry, outage: None })))
 }
 

@@ -129,7 +129,7 @@ fn manifest(origin: CacheOrigin) -> Vec<u8> {
 
 #[test]
 fn a_foreign_or_expired_cache_is_refused() {
-    let now = Timestamp::now();
+    let now = clock::now();
     // Only the first has a SPIFFE ID.
     let [ca, other] = [CertificateSubject::TrustDomain("a"), CertificateSubject::ENVOY_ADMIN]
         .map(|subject| generate_authority(subject, now).unwrap().certificate_pem);

@@ -1,6 +1,6 @@
 //! What the server counts and times.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
-use std::time::Instant;
+use tokio::time::Instant;
 
 use anyhow::{Context, Result};
 use serde::Deserialize;

@@ -75,7 +75,7 @@ impl HotRestartMessage {
     }
 
     pub(crate) fn admin_reply() -> Self {
-        let now = model::Timestamp::now().as_second().unsigned_abs();
+        let now = clock::now().as_second().unsigned_abs();
         let admin = AdminReply { original_start_time_unix_seconds: now, enable_reuse_port_default: true };
         Self { request: None, reply: Some(ParentReply { pass_listen_socket: None, shutdown_admin: Some(admin) }) }
     }

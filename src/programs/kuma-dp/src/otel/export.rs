@@ -1,7 +1,7 @@
 //! Metrics as messages of OpenTelemetry, sent at an interval.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value};
@@ -49,8 +49,7 @@ async fn send(scraper: &Scraper, channel: &Channel) {
 }
 
 fn now() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_nanos()).unwrap_or_default()
+    u64::try_from(clock::now().as_nanosecond()).unwrap_or_default()
 }
 
 /// The families as one request; samples without a time are of `now`, in nanoseconds since 1970.

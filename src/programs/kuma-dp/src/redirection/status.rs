@@ -58,7 +58,8 @@ impl RulesStatus {
     }
 
     pub(crate) fn was_repaired_recently(&self) -> bool {
-        self.last_repair.and_then(|time| time.elapsed().ok()).is_some_and(|elapsed| elapsed < REPAIR_WARNING_TIME)
+        let elapsed = self.last_repair.and_then(|time| SystemTime::from(clock::now()).duration_since(time).ok());
+        elapsed.is_some_and(|elapsed| elapsed < REPAIR_WARNING_TIME)
     }
 
     /// Whether the watcher is gone. The rules for declared ports need one, while other rules work without.

@@ -7,7 +7,6 @@ use background::Backoff;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, unbounded};
-use model::Timestamp;
 use prost::Message;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -215,7 +214,7 @@ impl AdsRelay {
     /// Serves the next stream from the cache, if Envoy needs that. Then it closes the stream, so Envoy is in the same state as
     /// one that has lost its control plane.
     async fn replay(&mut self, why: &str) -> Option<()> {
-        let is_valid = |fallback: &CacheUse| fallback.expiry.is_none_or(|expiry| Timestamp::now() < expiry);
+        let is_valid = |fallback: &CacheUse| fallback.expiry.is_none_or(|expiry| clock::now() < expiry);
         let Some(fallback) = self.fallback.take().filter(is_valid) else { return Some(()) };
         let until = fallback.expiry.map(|at| format!(", whose certificate expires at {at}")).unwrap_or_default();
         let notice = format!("running from the cached configuration{until}");

@@ -7,7 +7,6 @@ use std::path::Path;
 use http::Method;
 use identity::client_tls::{Trust, client_config};
 use identity::x509::{KeyAlgorithm, Purpose, generate_for_hosts};
-use model::Timestamp;
 use serde_json::{Value, json};
 use test_cluster::TestCluster;
 use tokio::process::{Child, Command};
@@ -46,7 +45,7 @@ async fn pods_get_their_sidecar_from_a_program_of_its_own() {
     let Some(cluster) = TestCluster::start_or_skip().await else { return };
     prepare(&cluster).await;
     let hosts = ["localhost".to_owned()];
-    let pair = generate_for_hosts(&hosts, Purpose::Server, KeyAlgorithm::P256, Timestamp::now()).unwrap();
+    let pair = generate_for_hosts(&hosts, Purpose::Server, KeyAlgorithm::P256, clock::now()).unwrap();
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("tls.crt"), &pair.certificate_pem).unwrap();
     std::fs::write(dir.path().join("tls.key"), &pair.key_pem).unwrap();

@@ -179,7 +179,7 @@ fn render(CheckFinding { code, severity, remedy, manual, items, .. }: &CheckFind
 fn format_calls(code: &str, CheckItem { mesh, message, since, details, .. }: &CheckItem) -> String {
     let mesh = if mesh == "default" { String::new() } else { format!(" in mesh {mesh}") };
     let first = clean(&format!("  {code}{mesh}: {message}"));
-    [vec![first], format_details(*since, details, jiff::Timestamp::now())].concat().join("\n  ")
+    [vec![first], format_details(*since, details, clock::now())].concat().join("\n  ")
 }
 
 #[cfg(test)]

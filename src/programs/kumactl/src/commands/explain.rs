@@ -70,7 +70,7 @@ fn format_request(answer: &RequestExplanation) -> String {
     };
     let mut lines = vec![format!("Result:  {}{limit}", variant_name(answer.verdict))];
     lines.extend(answer.observed.as_ref().map(format_observed));
-    lines.extend(problems.iter().flat_map(|problem| format_problem(problem, jiff::Timestamp::now())));
+    lines.extend(problems.iter().flat_map(|problem| format_problem(problem, clock::now())));
     lines.extend(warnings(&answer.caveats));
     lines.push(format!("From:    {}", format_proxy(&answer.from)));
     lines.push(format!("To:      {}, {}", answer.to.name, answer.scope.message));

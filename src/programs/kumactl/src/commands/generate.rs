@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use identity::RsaPrivateKey;
 use identity::token::{Claims, DataplaneClaims, SigningKey, UserClaims, ZoneClaims, issue};
 use identity::x509::{KeyAlgorithm, Purpose, generate_for_hosts};
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 use model::kinds::duration::GoDuration;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -118,7 +118,7 @@ async fn token<C: Claims>(
         (key_path, kid) => {
             let key = SigningKey { id: kid.to_owned(), key: read_signing_key(Path::new(key_path))? };
             let valid_for = SignedDuration::try_from(valid_for).context("--valid-for is too long")?;
-            Ok(issue(claims, valid_for, &key, Timestamp::now())?)
+            Ok(issue(claims, valid_for, &key, clock::now())?)
         }
     }
 }
@@ -152,7 +152,7 @@ fn certificate(kind: &str, hosts: &[String], key_type: &str, key_file: &str, cer
         "ecdsa" => KeyAlgorithm::P256,
         other => bail!("invalid --key-type {other:?}: use rsa or ecdsa"),
     };
-    let pair = generate_for_hosts(hosts, usage, key_type, Timestamp::now())?;
+    let pair = generate_for_hosts(hosts, usage, key_type, clock::now())?;
     write(key_file, 0o400, &pair.key_pem)?;
     write(cert_file, 0o600, &pair.certificate_pem)?;
     if key_file != "-" && cert_file != "-" {

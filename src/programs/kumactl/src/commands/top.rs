@@ -61,7 +61,7 @@ pub(crate) async fn run(flags: &TopFlags, client: &Client) -> Result<()> {
     };
     let tables = Tables { format: flags.output, rows_max: flags.size as usize };
     let show = |body: Json| {
-        let now = Timestamp::now();
+        let now = clock::now();
         let text = format_body(flags.output, &body, |report| render(report, page, &tables, now))?;
         match flags.output {
             Format::Yaml if flags.watch => print!("---\n{text}"),

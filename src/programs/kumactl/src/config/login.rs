@@ -24,11 +24,7 @@ pub(crate) struct Login {
 
 impl From<OidcTokens> for Login {
     fn from(OidcTokens { id_token, refresh_token, renew_in_seconds, .. }: OidcTokens) -> Self {
-        Self {
-            id_token,
-            refresh_token,
-            renew_at: Timestamp::now() + SignedDuration::from_secs(renew_in_seconds.into()),
-        }
+        Self { id_token, refresh_token, renew_at: clock::now() + SignedDuration::from_secs(renew_in_seconds.into()) }
     }
 }
 
@@ -43,7 +39,7 @@ impl Login {
     }
 
     pub(crate) fn is_current(&self) -> bool {
-        Timestamp::now() < self.renew_at
+        clock::now() < self.renew_at
     }
 
     fn write(self, server: &mut ApiServer) {

@@ -7,7 +7,6 @@ use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPai
 use axum::http::{StatusCode, Uri};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
-use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::OidcAuthenticator;
@@ -102,7 +101,7 @@ impl FakeProvider {
     pub(super) async fn identify(&self, token: &str) -> String {
         self.authenticator.fetch_missing_key(token).await;
         self.authenticator
-            .authenticate(token, Timestamp::now())
+            .authenticate(token, clock::now())
             .map_or_else(|error| error.to_string(), |found| found.user.to_string())
     }
 }

@@ -2,7 +2,6 @@
 
 use futures::future::join_all;
 use identity::token::PlatformRequirement;
-use jiff::Timestamp;
 use serde_json::json;
 
 use super::fake_provider::{FakeProvider, Signer, merge};
@@ -15,7 +14,7 @@ const ACCEPTED: &str = "oidc:a@corp/mesh-system:authenticated";
 async fn claims_give_a_prefixed_user_or_a_reason() {
     let signer = Signer::new("1");
     let provider = FakeProvider::start(&signer).await;
-    let now = Timestamp::now().as_second();
+    let now = clock::now().as_second();
     for (changes, expected) in [
         (json!({}), ACCEPTED),
         (json!({"aud": ["other", "kuma"], "email_verified": "true", "nbf": now + 60}), ACCEPTED),
@@ -73,7 +72,7 @@ async fn only_a_signature_of_the_provider_is_accepted() {
             ["", ".", "A", "é"].map(|text| format!("{before}{text}{after}")).into_iter().chain([before.to_owned()])
         {
             assert_eq!(
-                provider.authenticator.authenticate(&changed, Timestamp::now()).is_ok(),
+                provider.authenticator.authenticate(&changed, clock::now()).is_ok(),
                 changed == token,
                 "{changed}"
             );

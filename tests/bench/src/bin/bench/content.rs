@@ -1,7 +1,8 @@
 //! What much content costs: memory, and time to restart.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Context, Result};
 use clap::Args;

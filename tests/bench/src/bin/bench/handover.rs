@@ -1,6 +1,7 @@
 //! How long nobody takes writes when the leader is killed, or hands over.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
 use clap::Args;

@@ -1,7 +1,8 @@
 //! Real Envoys: how long each of them waits until a change is in force, as its workload sees it.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Context, Result};
 use clap::Args;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
+use tokio::time::Instant;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use futures::future::try_join_all;
@@ -170,5 +171,5 @@ impl WorkerProcess {
 
 /// Workers report the system time, because an [`Instant`] cannot leave its process.
 pub(crate) fn to_instant(time: SystemTime) -> Instant {
-    Instant::now() - time.elapsed().unwrap_or_default()
+    Instant::now() - SystemTime::from(clock::now()).duration_since(time).unwrap_or_default()
 }

@@ -1,6 +1,7 @@
 //! Finds the end of the work that an event causes.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
 

@@ -1,7 +1,8 @@
 //! Counts the writes that an event causes, also those that replicas delay.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Context, Result};
 

@@ -2,7 +2,8 @@
 //! and Dataplanes and services that nobody runs.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;

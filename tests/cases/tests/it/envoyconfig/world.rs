@@ -11,7 +11,7 @@ use controllers::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reco
 use http::Request;
 use http_body_util::BodyExt;
 use model::labels::Site;
-use model::{Key, Labels, Spec, Timestamp, registry};
+use model::{Key, Labels, Spec, registry};
 use serde_json::{Value, json};
 use store::{MemoryStore, State, Store, Txn};
 use tower::ServiceExt;
@@ -49,10 +49,9 @@ impl World {
         world.put(mesh).await?;
         for generator in model::defaults::hostname_generators(&world.settings().site) {
             let key = Key::global(registry::HOSTNAME_GENERATOR, generator.name);
-            world.store.commit_at(
-                &Txn::new().put(key, generator.labels, Spec::from_typed(generator.spec)?),
-                Timestamp::now(),
-            )?;
+            world
+                .store
+                .commit_at(&Txn::new().put(key, generator.labels, Spec::from_typed(generator.spec)?), clock::now())?;
         }
         world.put(identity(fleet.identity)).await?;
         let domain = format!("spiffe://{}.{ZONE}.mesh.local", fleet.mesh);
@@ -118,7 +117,7 @@ impl World {
         }
         let spec = registry::DATAPLANE_INSIGHT.codec.admit(json!({"metadata": metadata}))?;
         let key = Key::new(registry::DATAPLANE_INSIGHT, self.mesh, proxy.name);
-        self.store.commit_at(&Txn::new().put(key, Labels::new(), spec), Timestamp::now())?;
+        self.store.commit_at(&Txn::new().put(key, Labels::new(), spec), clock::now())?;
         Ok(())
     }
 
@@ -176,7 +175,7 @@ impl World {
             let state = self.store.snapshot();
             let mut work_set = WorkSet::default();
             let index = Index::from_state(&state, &settings, &mut work_set);
-            let mut pass = Pass::new(state, index, work_set, Timestamp::now());
+            let mut pass = Pass::new(state, index, work_set, clock::now());
             reconcile_all(&mut pass, false, &settings, &mut reconcile_state);
             let term = self.store.leadership().borrow().term;
             let (txn, _, faults) = pass.finish(term);
@@ -186,7 +185,7 @@ impl World {
             if txn.ops.is_empty() {
                 return Ok(());
             }
-            self.store.commit_at(&txn, Timestamp::now())?;
+            self.store.commit_at(&txn, clock::now())?;
         }
         bail!("the duties never rest")
     }

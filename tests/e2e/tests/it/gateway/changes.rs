@@ -1,7 +1,8 @@
 //! Changes of a gateway fail no request, and close no connection.
 
 use std::convert::Infallible;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use sandbox::{free_ports, http_client};

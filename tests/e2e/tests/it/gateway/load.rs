@@ -1,7 +1,8 @@
 //! Slow clients, backends that restart or ignore an upgrade, and a gateway that stops.
 
 use std::convert::Infallible;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use axum::Router;

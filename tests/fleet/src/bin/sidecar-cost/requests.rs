@@ -1,7 +1,8 @@
 //! Compares the CPU time of two versions for a request. They take turns many times a second, so that noise hits both alike.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use fleet::resources::resource;
 use fleet::until;

@@ -1,6 +1,6 @@
 //! Networks that are slow or drop packets, callers that die, and applications that restart.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{inbound, orders_in, resource, to_mesh};
 use fleet::{CallKind, Fleet, seconds, until, within};

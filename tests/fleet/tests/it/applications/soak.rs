@@ -1,6 +1,6 @@
 //! Repeats the daily work of an operator in a mesh that uses many features at once. It takes `SOAK_MINUTES`, or one round.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{resource, to_mesh};
 use fleet::{Fleet, FleetMachine, seconds, until};

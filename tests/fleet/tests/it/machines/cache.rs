@@ -1,6 +1,6 @@
 //! Proxies that start from their cache.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{allow_all, inbound, orders_in};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};

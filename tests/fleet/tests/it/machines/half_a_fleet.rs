@@ -1,6 +1,6 @@
 //! A service moves into the mesh one machine at a time, and `check` says what still prevents strict mTLS.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::resource;
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};

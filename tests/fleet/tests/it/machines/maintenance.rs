@@ -1,6 +1,6 @@
 //! An operator drains an instance under traffic, stops and starts its proxy, and returns it to service.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
 

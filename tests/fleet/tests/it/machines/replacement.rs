@@ -1,6 +1,6 @@
 //! Machines are replaced and cloned, and their proxies restart.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{allow_all, identity};
 use fleet::{CallKind, Fleet, seconds, until};

@@ -1,6 +1,6 @@
 //! A file describes the ports, labels and probes of a machine, and a reload reads it again.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::{CallKind, Fleet, seconds, until};
 

@@ -1,7 +1,7 @@
 //! A stolen machine is cut off with the commands of the manual.
 
 use std::rc::Rc;
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
 use sandbox::manual::code_blocks;

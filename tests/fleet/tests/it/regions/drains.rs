@@ -1,6 +1,7 @@
 //! `kumactl drain zone`, and what a zone can do without its global control plane.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use axum::http::StatusCode;
 use fleet::resources::{orders_in, resource};

@@ -1,6 +1,7 @@
 //! Calls that leave a zone without an operator, and calls that must stay.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use axum::http::StatusCode;
 use fleet::resources::{inbound, orders_in};

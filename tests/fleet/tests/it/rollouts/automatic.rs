@@ -1,6 +1,6 @@
 //! A mesh whose label asks for stages, and clients that keep their connections open.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{allow_all, identity, orders_in};
 use fleet::{Fleet, FleetMachine, seconds, until};

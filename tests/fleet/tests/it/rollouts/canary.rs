@@ -1,6 +1,7 @@
 //! New versions of `orders` get its calls in steps.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use axum::http::StatusCode;
 use fleet::resources::{allow_all, identity, orders_in, resource};

@@ -1,6 +1,6 @@
 //! Ten proxies in two zones, under load.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{allow_all, orders_in, resource};
 use fleet::{CallKind, CallTraffic, Fleet, seconds, until, within};

@@ -1,6 +1,6 @@
 //! One mesh has all outages at the same time, each at its own port.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use fleet::resources::{allow_all, identity, resource};
 use fleet::{CallKind, Fleet, seconds, until};

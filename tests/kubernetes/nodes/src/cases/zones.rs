@@ -99,7 +99,7 @@ fn call_both_ways(fleet: &Fleet, shop: &Namespace, runtime: &Handle) -> Result<(
     shop.cluster.say("HTTPRoutes and MeshHTTPRoutes of the cluster lead to the machine, at a gateway and at a sidecar");
 
     let traffic = teller.traffic(CallKind::Post, WEB);
-    let started = std::time::Instant::now();
+    let started = tokio::time::Instant::now();
     runtime.block_on(shop.kubectl(&["rollout", "restart", "deployment/web"]))?;
     runtime.block_on(shop.rolled_out("deployment/web"))?;
     let tally = traffic.assert_lossless("a rolling update", started, started.elapsed() + seconds(10));

@@ -20,7 +20,7 @@ const OK: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n";
 /// TLS settings of a proxy's admin listener, which requires a client certificate.
 fn admin_tls(authority: &CertificatePair, hosts: &[String]) -> ServerConfig {
     let authority = Authority::load(authority).unwrap();
-    let pair = issue_for_hosts(&authority, hosts, Purpose::Server, Timestamp::now()).unwrap();
+    let pair = issue_for_hosts(&authority, hosts, Purpose::Server, clock::now()).unwrap();
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(authority.certificate_pem().as_bytes()).unwrap()).unwrap();
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
@@ -54,7 +54,7 @@ async fn put(store: &MemoryStore, key: Key, spec: Value) {
 }
 
 fn authority() -> CertificatePair {
-    generate_authority(CertificateSubject::ENVOY_ADMIN, Timestamp::now()).unwrap()
+    generate_authority(CertificateSubject::ENVOY_ADMIN, clock::now()).unwrap()
 }
 
 /// The response of a dataplane's proxy at `address` to a control plane with this CA.

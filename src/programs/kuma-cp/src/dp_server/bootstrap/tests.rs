@@ -38,7 +38,7 @@ fn service_with(authentication: Authentication) -> (tempfile::TempDir, Arc<Boots
     let hosts = ["localhost".to_owned(), "10.0.0.1".to_owned()];
     let pair = generate_server(
         GeneratedServer { common_name: "cp", hosts: &hosts, algorithm: KeyAlgorithm::P256 },
-        Timestamp::now(),
+        clock::now(),
     )
     .unwrap();
     // Some tools keep both in one file.
@@ -50,7 +50,7 @@ fn service_with(authentication: Authentication) -> (tempfile::TempDir, Arc<Boots
     let txn = Txn::new()
         .put(Key::global(MESH, "default"), Labels::new(), Spec::from_typed(Mesh::default()).unwrap())
         .put(Key::new(DATAPLANE, "default", "web-1"), labels, DATAPLANE.codec.admit(dataplane).unwrap());
-    store.commit_at(&txn, Timestamp::now()).unwrap();
+    store.commit_at(&txn, clock::now()).unwrap();
     let variable = |_: &str| None;
     let settings = crate::settings::load(None, &variable).unwrap().settings;
     let actors = ActorSettings { authentication, ..ActorSettings::from_tree(&settings.tree) };
@@ -148,11 +148,10 @@ async fn refusals_are_those_that_kuma_dp_understands() {
 
 #[tokio::test]
 async fn a_certificate_that_is_no_authority_cannot_be_trusted() {
-    let root =
-        identity::x509::generate_authority(identity::x509::CertificateSubject::INTER_CP, Timestamp::now()).unwrap();
+    let root = identity::x509::generate_authority(identity::x509::CertificateSubject::INTER_CP, clock::now()).unwrap();
     let authority = identity::x509::Authority::load(&root).unwrap();
     let purpose = identity::x509::Purpose::Server;
-    let leaf = identity::x509::issue_for_hosts(&authority, &["cp".to_owned()], purpose, Timestamp::now()).unwrap();
+    let leaf = identity::x509::issue_for_hosts(&authority, &["cp".to_owned()], purpose, clock::now()).unwrap();
     let (status, text) = ask("localhost", "*/*", &with("caCert", leaf.certificate_pem)).await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
     assert!(text.starts_with("the certificate with which the proxy verifies the control plane"), "{text}");
@@ -160,8 +159,7 @@ async fn a_certificate_that_is_no_authority_cannot_be_trusted() {
 
 #[tokio::test]
 async fn a_key_in_the_file_of_a_certificate_is_in_no_bootstrap() {
-    let root =
-        identity::x509::generate_authority(identity::x509::CertificateSubject::INTER_CP, Timestamp::now()).unwrap();
+    let root = identity::x509::generate_authority(identity::x509::CertificateSubject::INTER_CP, clock::now()).unwrap();
     for body in [request(), with("caCert", root.to_bundle().to_string())] {
         let (_, yaml) = ask("localhost", "*/*", &body).await;
         let (_, encoded) = yaml.lines().find_map(|line| line.split_once("inlineBytes: ")).unwrap();

@@ -1,7 +1,8 @@
 //! Tells when the rules in the kernel may have changed. Reading all rules is expensive, so the watcher does it only then.
 
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use nix::errno::Errno;
 use nix::libc;

@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::process::Stdio;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
+use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use iptables::{DeclaredTraffic, KernelRules, ProgramsOfFamilies, RuleGuard, SOURCE_PORTS};
@@ -223,7 +224,7 @@ impl<'a> Watcher<'a> {
         if is_damaged {
             tracing::warn!("another program has changed or deleted the iptables rules of the proxy; they are restored");
             self.status.repairs += 1;
-            self.status.last_repair = Some(SystemTime::now());
+            self.status.last_repair = Some(SystemTime::from(clock::now()));
             self.next_connection_scan = Some(Instant::now());
         }
         let is_listening = is_listening?;

@@ -25,7 +25,7 @@ pub(super) async fn run(flags: &PermissionsFlags, client: &Client) -> Result<()>
         eprintln!("Warning: some callers get no permission. The comment \"Left out\" lists them.");
     }
     let policies = Vec::from_iter(report.policies.iter().map(|policy| format_policy(policy, flags)));
-    print!("{}{}", format_summary(&report, Timestamp::now()), policies.join("---\n"));
+    print!("{}{}", format_summary(&report, clock::now()), policies.join("---\n"));
     ensure!(
         !policies.is_empty() || !report.restricted.is_empty(),
         "no allowed call with mTLS was seen in mesh {}: turn on mTLS, and let the services run",

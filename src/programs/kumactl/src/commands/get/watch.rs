@@ -5,7 +5,6 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use jiff::Timestamp;
 use model::Kind;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -168,7 +167,7 @@ impl Watcher<'_> {
         let mut rows = Vec::new();
         for Change { r#type, resource } in changes {
             let resource: ResourceHeader = serde_json::from_value(resource)?;
-            let row = [vec![r#type], resources::cells(&resource, Timestamp::now())].concat();
+            let row = [vec![r#type], resources::cells(&resource, clock::now())].concat();
             for ((header, _), cell) in self.headers.iter_mut().zip(&row) {
                 *header = format!("{header:<0$}", cell.chars().count());
             }

@@ -48,7 +48,7 @@ pub(crate) enum Form<'a> {
 
 pub(crate) fn print_rollout(rollout: &MeshRollout, mesh: &str, form: Form<'_>) {
     let kind = model::registry::MESH_ROLLOUT.name;
-    let name = name_rollout(rollout, jiff::Timestamp::now());
+    let name = name_rollout(rollout, clock::now());
     let document = match form {
         Form::Universal => json!({"type": kind, "mesh": mesh, "name": name, "spec": rollout}),
         Form::Kubernetes(namespace) => {

@@ -1,7 +1,8 @@
 //! `kumactl rotate control-plane-ca`: takes the CA of the server certificates through its stages.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::Result;
 use api_types::{CaAdvance, CaRotationStatus, Unacknowledged};

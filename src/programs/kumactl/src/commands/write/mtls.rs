@@ -184,7 +184,7 @@ async fn check_plaintext_clients(mesh: &str, client: &Client) -> Result<()> {
     let observed = client.fetch(&format!("/meshes/{mesh}/_observed-permissions")).await?;
     let proxies: List<Value> = resources::list_all(Subject::Kind(DATAPLANE), mesh, client).await?.decode()?;
     let addresses = BTreeSet::from_iter(proxies.items.iter().filter_map(|it| it["networking"]["address"].as_str()));
-    let lines = describe_plaintext_clients(&observed, &addresses, Timestamp::now() - RECENT);
+    let lines = describe_plaintext_clients(&observed, &addresses, clock::now() - RECENT);
     ensure!(
         lines.is_empty(),
         "mTLS refuses clients without a proxy, and this mesh may have some:\n  {}\n\

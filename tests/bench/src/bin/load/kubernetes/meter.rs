@@ -1,6 +1,7 @@
 //! Measures what an event costs the control plane, the proxies and the API server.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Context, Result};
 use envoy_model::Type;

@@ -75,7 +75,7 @@ impl Board {
             let mut traffic = lock(&self.traffic);
             traffic.bytes_by_type[ty as usize] += bytes;
             traffic.responses += 1;
-            traffic.last_ack = Some(SystemTime::now());
+            traffic.last_ack = Some(SystemTime::from(clock::now()));
         }
         self.progress().responses += 1;
         lock(&self.affected).insert(pod);
@@ -87,8 +87,8 @@ impl Board {
     }
 
     pub(super) fn record_configured(&self, pod: usize) {
-        lock(&self.configured).insert(pod, SystemTime::now());
-        lock(&self.traffic).last_configured = Some(SystemTime::now());
+        lock(&self.configured).insert(pod, SystemTime::from(clock::now()));
+        lock(&self.traffic).last_configured = Some(SystemTime::from(clock::now()));
         self.progress().configured += 1;
         self.changed.notify_waiters();
     }

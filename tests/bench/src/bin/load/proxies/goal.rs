@@ -106,7 +106,7 @@ impl TrackedGoal {
         self.missing[&pod].store(missing.saturating_sub(count), SeqCst);
         (1..=count).contains(&missing)
             && self.waiting_pods.fetch_sub(1, SeqCst) == 1
-            && self.reached_at.set(SystemTime::now()).is_ok()
+            && self.reached_at.set(SystemTime::from(clock::now())).is_ok()
     }
 }
 

@@ -1,7 +1,8 @@
 //! All proxies report calls.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
 use call_stats::{

@@ -1,6 +1,7 @@
 //! All proxies start, and stay connected.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::Result;
 use envoy_model::Type;

@@ -1,6 +1,7 @@
 //! Replicas stop and start while all proxies keep running.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;

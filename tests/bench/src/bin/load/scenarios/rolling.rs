@@ -1,6 +1,7 @@
 //! A rolling deployment. A fixed number of Pods start on a schedule, however slow the control plane is.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::Result;
 use futures::future::try_join_all;
@@ -24,7 +25,7 @@ pub(crate) async fn rolling(target: &Target, fleet: &Fleet, plan: &Plan) -> Resu
         let old = staying + step as usize;
         let new = old + mesh.pods.next_multiple_of(mesh.services);
         let due = stopwatch.start + Duration::from_secs(step.into()) / u32::from(plan.rate);
-        tokio::time::sleep_until(due.into()).await;
+        tokio::time::sleep_until(due).await;
         let endpoint =
             fleet.track(vec![has_endpoint(mesh, mesh.service(new), &address(new), |pod| pod < staying)]).await?;
         let start = Instant::now();

@@ -1,6 +1,7 @@
 //! Makes changes while the set of proxies stays the same.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::Result;
 use envoy_model::Type;

@@ -1,6 +1,7 @@
 //! Measures everything that an event causes, until the control plane is idle again.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
 

@@ -85,7 +85,7 @@ impl Team<'_> {
         let mut slow = self.ns.load("client", "--keep-alive http://web/sleep?0.1").await?;
         slow.more(50).await?;
         self.sync(&timeout("50ms")).await?;
-        let started = std::time::Instant::now();
+        let started = tokio::time::Instant::now();
         self.until_reason("meshtimeout/test", "CallsFailing").await?;
         self.ns.cluster.say(format!("  the policy is not ready after {:?}", started.elapsed()));
         self.sync(&timeout("7s")).await.map(drop)

@@ -1,6 +1,6 @@
 //! The chart's autoscaler adds and removes replicas of the control plane, under traffic.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;

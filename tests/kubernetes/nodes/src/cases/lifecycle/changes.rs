@@ -1,6 +1,6 @@
 //! What the client notices when Pods come and go.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use anyhow::Result;
 use serde_json::Value;

@@ -1,6 +1,6 @@
 //! Who may call whom, and how they know each other.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 

@@ -1,7 +1,8 @@
 //! The page "Evacuate a region" with the cluster and two zones of machines, which are 80 ms apart.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use fleet::resources::{orders_anywhere, resource, to_mesh};

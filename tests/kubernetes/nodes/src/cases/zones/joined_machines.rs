@@ -1,7 +1,7 @@
 //! Machines join the zone of a cluster, and their service moves into Pods, with the commands of the manual.
 
 use std::path::Path;
-use std::time::Instant;
+use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use fleet::{CallKind, Fleet, FleetMachine, until};

@@ -1,7 +1,8 @@
 //! Types the commands of the tutorial on the machines and in the cluster.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
 use fleet::joining::{join, share_programs};
