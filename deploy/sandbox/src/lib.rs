@@ -39,7 +39,7 @@ pub use control_plane::{ControlPlaneProcess, ControlPlaneSettings, PLAINTEXT_MES
 pub use load_balancer::TcpLoadBalancer;
 pub use ports::{free_port, free_ports};
 pub use postgres::Postgres;
-pub use process::Process;
+pub use process::{Process, send_signal};
 pub use proxy::{HandshakeCounts, INBOUND, JoinRole, Proxy, ProxySettings, Upstream, call};
 pub use replicas::{Place, Replica, ReplicaSettings, Replicas, voters};
 pub use two_zones::TwoZones;

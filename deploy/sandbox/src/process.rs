@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::Pid;
 use test_support::poll;
 use tokio::process::{Child, Command};
@@ -16,6 +17,19 @@ const STOP_GRACE: Duration = Duration::from_secs(15);
 
 /// How many bytes of the end of a log are shown with an error.
 const TAIL_LEN: usize = 4000;
+
+/// Sends a signal to a child. After `SIGSTOP` it waits until all threads have stopped: the kernel wakes only one of them for the
+/// signal, and until that one gets a CPU, the others go on answering requests.
+///
+/// # Errors
+/// When the process is no child of this one.
+pub fn send_signal(child: Pid, signal: Signal) -> nix::Result<()> {
+    kill(child, signal)?;
+    if signal == Signal::SIGSTOP {
+        waitid(Id::Pid(child), WaitPidFlag::WSTOPPED | WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT)?;
+    }
+    Ok(())
+}
 
 /// A running binary. It is killed when it is dropped.
 #[derive(Debug)]
@@ -107,7 +121,7 @@ impl Process {
         waited.map(drop).map_err(|error| anyhow!("{}: {error:#}; the end of its log:\n{}", self.name, self.log_tail()))
     }
 
-    /// Sends a signal.
+    /// Sends a signal, as [`send_signal`] does.
     ///
     /// # Errors
     /// When the process has ended.
@@ -115,7 +129,7 @@ impl Process {
         let Some(pid) = self.child.id().and_then(|id| i32::try_from(id).ok()) else {
             bail!("{} has ended", self.name);
         };
-        kill(Pid::from_raw(pid), signal).with_context(|| format!("could not signal {}", self.name))
+        send_signal(Pid::from_raw(pid), signal).with_context(|| format!("could not signal {}", self.name))
     }
 
     /// Asks the process to end and waits for it; after a while it is killed.

@@ -8,7 +8,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use nix::sys::signal::{Signal, kill};
+use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use sandbox::Sandbox;
 
@@ -165,7 +165,7 @@ impl FleetMachine {
     #[track_caller]
     pub fn signal(&self, daemon: &str, signal: Signal) {
         assert!(self.is_running(daemon), "{}: {daemon} does not run:\n{}", self.name, self.log(daemon));
-        kill(self.pid(daemon), signal).expect("a child can be signalled");
+        sandbox::send_signal(self.pid(daemon), signal).expect("a child can be signalled");
     }
 
     /// The process of a daemon.
