@@ -21,6 +21,7 @@ pub(crate) fn review(data: &[u8]) {
         allows_user_addresses: false,
         skips_mesh_owner: false,
         one_mesh_a_namespace: true,
+        new_mesh_mode: Some(model::kinds::mesh::MeshMode::Encrypted),
         validate: xds::validate_resource,
     };
     let cluster = ClusterState {

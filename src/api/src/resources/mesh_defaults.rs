@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use controllers::mesh_defaults::{DefaultPolicies, ReplacedPolicies, build_signing_key};
+use controllers::mesh_defaults::{DefaultPolicies, ModeChange, ReplacedPolicies, build_signing_key};
 use identity::RsaPrivateKey;
 use model::defaults::IMPORT_NOTICE;
 use model::document::Submission;
@@ -63,17 +63,14 @@ pub(super) async fn add(
         (Some(_), true) => deleted.extend(list_replaced(&mesh.name, state, &mut checked.warnings)),
         (Some(_), false) => {}
     }
-    match (stored.is_some_and(|stored| is_encrypted(&stored.spec)), is_encrypted(spec)) {
-        // The export of an encrypted mesh has its own identities.
-        (false, true) if !is_imported => {
-            puts.extend(defaults.build_security(state, site).map_err(|e| Problem::internal(title, e))?);
-        }
-        (true, false) => {
-            checked.warnings.push(DECRYPTED.to_owned());
-            deleted.extend(defaults.list_unused_security(state));
-        }
-        _ => {}
+    let was_encrypted = stored.is_some_and(|stored| is_encrypted(&stored.spec));
+    let change = ModeChange { was_encrypted, is_encrypted: is_encrypted(spec), brings_identities: is_imported };
+    if change.was_encrypted && !change.is_encrypted {
+        checked.warnings.push(DECRYPTED.to_owned());
     }
+    let writes = defaults.follow_mode(change, state, site).map_err(|e| Problem::internal(title, e))?;
+    puts.extend(writes.puts);
+    deleted.extend(writes.deletions);
     deleted.iter().try_for_each(|key| call.check_write(state, key, None))?;
     let txn = puts.into_iter().fold(checked.txn, Txn::put_with);
     checked.txn = deleted.into_iter().fold(txn, |txn, key| txn.require_as_in(state, key.clone()).delete(key));

@@ -6,6 +6,7 @@ use std::time::Duration;
 use kubernetes_client::{ApiError, KubernetesApi};
 use kubernetes_convert::admission::{AdmissionSettings, ResourceValidator};
 use kubernetes_convert::injector::{InjectorSettings, ProxyDefaults, has_native_sidecars};
+use model::kinds::mesh::MeshMode;
 use model::labels::Site;
 use settings::{SettingsError, SettingsTree, keys};
 
@@ -37,6 +38,8 @@ impl WebhookSettings {
                 trusts_producers: tree.get(keys::POLICIES_TRUST_PRODUCERS),
                 skips_mesh_owner: tree.get(keys::KUBERNETES_SKIP_MESH_OWNER_REFERENCE),
                 one_mesh_a_namespace: tree.get(keys::KUBERNETES_DISALLOW_MULTIPLE_MESHES_PER_NAMESPACE),
+                new_mesh_mode: (!tree.get(keys::DEFAULTS_SKIP_TENANT_RESOURCES))
+                    .then(|| MeshMode::for_new_mesh(tree.get(keys::DEFAULTS_PLAINTEXT_MESHES))),
                 validate,
             },
             injector,

@@ -40,6 +40,7 @@ fn settings(site: Site) -> AdmissionSettings {
         allows_user_addresses: false,
         skips_mesh_owner: false,
         one_mesh_a_namespace: false,
+        new_mesh_mode: None,
         validate: |kind, document| (kind.codec.validate)(document),
     }
 }

@@ -4,8 +4,9 @@ use model::kinds::mesh_traffic_permission::tighten_new_entries;
 use model::kinds::mesh_trust::rollout::keep_rollout_labels;
 use model::labels::{self, LabelSubject, Namespace};
 use model::registry::{MESH, MESH_SERVICE};
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::mesh_mode::fill_mode;
 use super::patch::difference;
 use super::resource_object::{ResourceObject, old_metadata};
 use super::review::{AdmissionRequest, Allowance, Refusal};
@@ -19,18 +20,6 @@ fn keep(field: &str, object: &mut Value, old: &Value) {
             Some(kept) => fields.insert(field.to_owned(), kept.clone()),
             None => fields.remove(field),
         };
-    }
-}
-
-/// Gives a Mesh without a mode the stored one.
-fn keep_mode(mesh: &mut Value, old: &Value) {
-    let stored = &old["spec"]["mode"];
-    if stored.is_null() || !mesh["spec"]["mode"].is_null() {
-        return;
-    }
-    match &mut mesh["spec"] {
-        Value::Object(spec) => drop(spec.insert("mode".to_owned(), stored.clone())),
-        absent => *absent = json!({"mode": stored}),
     }
 }
 
@@ -82,7 +71,7 @@ pub fn with_defaults(
             keep("identities", spec, &request.old_object["spec"]);
         }
         if resource.kind == MESH {
-            keep_mode(&mut object, &request.old_object);
+            fill_mode(&mut object, request, settings.new_mesh_mode.as_ref());
         }
         if let Some(tightened) = tighten_new_entries(&resource.spec, &resource.read_stored_spec(request)) {
             object["spec"] =

@@ -2,6 +2,7 @@
 
 mod defaulter;
 mod fields;
+mod mesh_mode;
 mod metadata_size;
 mod owner_reference;
 mod patch;
@@ -16,6 +17,7 @@ mod validator;
 mod writers;
 
 pub use defaulter::{add_defaults, with_defaults};
+pub use mesh_mode::{DEFAULTS_GENERATED, find_exported_spec};
 pub use owner_reference::add_owner;
 pub use patch::difference;
 pub use pod::check_pod;

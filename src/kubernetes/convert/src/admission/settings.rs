@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::kinds::mesh::MeshMode;
 use model::labels::Site;
 use model::{Document, Kind, Violations};
 
@@ -34,6 +35,8 @@ pub struct AdmissionSettings {
     pub skips_mesh_owner: bool,
     /// Whether a namespace is in one mesh only.
     pub one_mesh_a_namespace: bool,
+    /// The mode of a Mesh that is created without one; `None` if the control plane gives meshes no defaults.
+    pub new_mesh_mode: Option<MeshMode>,
     /// The validation that the REST API and imports use too.
     pub validate: ResourceValidator,
 }

@@ -22,6 +22,7 @@ fn settings(federated: bool) -> AdmissionSettings {
         allows_user_addresses: false,
         skips_mesh_owner: false,
         one_mesh_a_namespace: true,
+        new_mesh_mode: Some(model::kinds::mesh::MeshMode::Encrypted),
         validate: |kind, document| (kind.codec.validate)(document),
     }
 }
@@ -140,6 +141,22 @@ fn a_mesh_without_a_mode_keeps_the_stored_one() {
         let request = AdmissionRequest { old_object, ..request_of("UPDATE", "", mesh(spec)) };
         let allowance = add_defaults(&request, &settings(false)).unwrap();
         assert_eq!(patched(&request.object, &allowance)["spec"]["mode"], expected);
+    }
+}
+
+#[test]
+fn a_new_mesh_is_encrypted_before_it_is_stored_unless_it_is_imported() {
+    let exported = json!({"metadata": {"creationTimestamp": "2026-01-01T00:00:00Z"}}).to_string();
+    for (annotations, spec, expected) in [
+        (json!({}), Value::Null, json!("Encrypted")),
+        (json!({}), json!({"mode": "Plaintext"}), json!("Plaintext")),
+        (json!({DEFAULTS_GENERATED: "true"}), json!({}), Value::Null),
+        (json!({"kubectl.kubernetes.io/last-applied-configuration": exported}), json!({}), Value::Null),
+    ] {
+        let mesh = json!({"kind": "Mesh", "metadata": {"name": "shop", "annotations": annotations}, "spec": spec});
+        let request = request_of("CREATE", "", mesh);
+        let allowance = add_defaults(&request, &settings(false)).unwrap();
+        assert_eq!(patched(&request.object, &allowance)["spec"]["mode"], expected, "{annotations}");
     }
 }
 

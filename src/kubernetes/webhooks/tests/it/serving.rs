@@ -36,6 +36,7 @@ pub(crate) fn settings() -> WebhookSettings {
             allows_user_addresses: false,
             skips_mesh_owner: false,
             one_mesh_a_namespace: true,
+            new_mesh_mode: None,
             validate: |kind, document| (kind.codec.validate)(document),
         },
         injector: InjectorSettings::default(),

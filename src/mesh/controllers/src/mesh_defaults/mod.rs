@@ -8,5 +8,5 @@ mod policies;
 mod signing_key;
 
 pub use contents::{is_user_content, list_user_contents};
-pub use policies::{DefaultPolicies, ReplacedPolicies};
+pub use policies::{DefaultPolicies, ModeChange, ModeWrites, ReplacedPolicies};
 pub use signing_key::{SigningKeySecretError, build_signing_key, lacks_signing_key};

@@ -28,6 +28,22 @@ pub enum ReplacedPolicies {
     InUse(Vec<Key>),
 }
 
+/// What a write does to the mode of a Mesh.
+#[derive(Clone, Copy, Debug)]
+pub struct ModeChange {
+    pub was_encrypted: bool,
+    pub is_encrypted: bool,
+    /// Whether the Mesh comes from the export of an encrypted mesh, which has its own identities.
+    pub brings_identities: bool,
+}
+
+/// The writes that must accompany a [`ModeChange`].
+#[derive(Debug, Default)]
+pub struct ModeWrites {
+    pub puts: Vec<Put>,
+    pub deletions: Vec<Key>,
+}
+
 impl DefaultPolicies<'_> {
     /// The writes that create them, with the labels that a user's write would get.
     ///
@@ -35,6 +51,20 @@ impl DefaultPolicies<'_> {
     /// If the labels of a policy cannot be computed.
     pub fn build(&self, site: &Site) -> Result<Vec<Put>, MixedRoles> {
         self.build_puts(mesh_policies(self.mesh, self.list_skipped()), site)
+    }
+
+    /// Creates or deletes the default permission and identity.
+    ///
+    /// # Errors
+    /// If the labels of the permission cannot be computed.
+    pub fn follow_mode(&self, change: ModeChange, state: &State, site: &Site) -> Result<ModeWrites, MixedRoles> {
+        let mut writes = ModeWrites::default();
+        match (change.was_encrypted, change.is_encrypted) {
+            (false, true) if !change.brings_identities => writes.puts = self.build_security(state, site)?,
+            (true, false) => writes.deletions = self.list_unused_security(state),
+            _ => {}
+        }
+        Ok(writes)
     }
 
     /// The writes for a mesh that becomes `Encrypted`: the default permission and identity, unless it has them, or has an
@@ -54,7 +84,7 @@ impl DefaultPolicies<'_> {
 
     /// The resources to delete from a mesh that stops being `Encrypted`: the unedited default identity and permission. If the
     /// identity was edited, both stay, because its proxies would deny all calls without the permission.
-    pub fn list_unused_security(&self, state: &State) -> Vec<Key> {
+    fn list_unused_security(&self, state: &State) -> Vec<Key> {
         let keys = security::list(self.mesh, &[]).into_iter().map(|(kind, name, _)| self.key(kind, &name));
         let (unedited, edited): (Vec<_>, Vec<_>) =
             keys.filter_map(|key| state.get(&key)).partition(|it| is_default_policy(it));

@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use controllers::mesh_defaults::{DefaultPolicies, ReplacedPolicies, build_signing_key, lacks_signing_key};
+use controllers::mesh_defaults::{DefaultPolicies, ModeChange, ReplacedPolicies, build_signing_key, lacks_signing_key};
 use identity::RsaPrivateKey;
 use kubernetes_client::{API_BACKOFF, Collection, KubernetesApi, WatchEvent, Watched, Watcher};
+use kubernetes_convert::admission::{DEFAULTS_GENERATED, find_exported_spec};
 use kubernetes_store::KubernetesStore;
 use model::defaults::IMPORT_NOTICE;
 use model::kinds::mesh::{Mesh, MeshMode, is_encrypted};
@@ -21,11 +22,8 @@ use store::{Leadership, Store, Txn};
 use crate::settings::Settings;
 
 const MESHES: &str = "/apis/kuma.io/v1alpha1/meshes";
-/// `true` on meshes that have got their defaults.
-const GENERATED: &str = "k8s.kuma.io/mesh-defaults-generated";
 /// `true` on meshes that have got the default identity and permission, because they have the mode `Encrypted`.
 const ENCRYPTED: &str = "k8s.kuma.io/mesh-security-generated";
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// A Mesh, as far as it matters here.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -48,14 +46,6 @@ struct MeshMetadata {
 impl MeshMetadata {
     fn is_marked(&self, annotation: &str) -> bool {
         self.annotations.get(annotation).is_some_and(|value| value == "true")
-    }
-
-    /// The spec that `kubectl apply` was given, if the manifest had the creation time of another object.
-    fn find_exported_spec(&self) -> Option<Mesh> {
-        let applied: Value = serde_json::from_str(self.annotations.get(LAST_APPLIED)?).ok()?;
-        let time = applied["metadata"]["creationTimestamp"].as_str()?;
-        let is_foreign = Some(time) != self.creation_timestamp.as_deref();
-        is_foreign.then(|| Mesh::deserialize(&applied["spec"]).unwrap_or_default())
     }
 }
 
@@ -100,16 +90,16 @@ async fn complete(
     let spec = (MESH.codec.decode)(mesh.spec.clone()).unwrap_or(Spec::from_typed(Mesh::default())?);
     let state = store.snapshot();
     let lacks_key = lacks_signing_key(&state, name);
-    let exported = mesh.metadata.find_exported_spec();
+    let exported = find_exported_spec(&mesh.metadata.annotations, mesh.metadata.creation_timestamp.as_deref());
     // The key is written after the policies, so a mesh with a key has been set up before.
-    let is_new = lacks_key && !mesh.metadata.is_marked(GENERATED) && exported.is_none();
+    let is_new = lacks_key && !mesh.metadata.is_marked(DEFAULTS_GENERATED) && exported.is_none();
     // Our own exports skip all default policies in their spec, so those that they contain are not deleted.
     let defaults = DefaultPolicies { mesh: name, spec: Some(&spec), namespace: settings.own_namespace() };
     let replaced = match exported.as_ref().and_then(|_| defaults.find_replaced(&state)) {
         Some(ReplacedPolicies::Unused(policies)) => policies,
         Some(ReplacedPolicies::InUse(_)) | None => Vec::new(),
     };
-    // A new mode causes another event, with which the work continues.
+    // The webhook gives a new Mesh its mode, except for privileged users. A new mode causes another event, with which the work continues.
     let mode = MeshMode::from_spec(&spec);
     let exported_mode = exported.and_then(|spec| spec.mode);
     if is_new && mode.is_none() {
@@ -128,14 +118,11 @@ async fn complete(
     replaced.iter().for_each(|policy| tracing::warn!(%policy, "deleting a default policy: {IMPORT_NOTICE}"));
     let mut deleted = BTreeSet::from_iter(replaced);
     let was_encrypted = mesh.metadata.is_marked(ENCRYPTED);
-    match (was_encrypted, is_encrypted(&spec)) {
-        // The export of an encrypted mesh has its own identities.
-        (false, true) if exported_mode != Some(MeshMode::Encrypted) => {
-            txn = defaults.build_security(&state, &settings.site())?.into_iter().fold(txn, Txn::put_with);
-        }
-        (true, false) => deleted.extend(defaults.list_unused_security(&state)),
-        _ => {}
-    }
+    let brings_identities = exported_mode == Some(MeshMode::Encrypted);
+    let change = ModeChange { was_encrypted, is_encrypted: is_encrypted(&spec), brings_identities };
+    let writes = defaults.follow_mode(change, &state, &settings.site())?;
+    txn = writes.puts.into_iter().fold(txn, Txn::put_with);
+    deleted.extend(writes.deletions);
     txn = deleted.into_iter().fold(txn, Txn::delete);
     if lacks_key {
         let key = tokio::task::spawn_blocking(RsaPrivateKey::generate).await??;
@@ -144,14 +131,14 @@ async fn complete(
     if !txn.is_empty() {
         store.commit(txn).await?;
     }
-    if mesh.metadata.is_marked(GENERATED) && was_encrypted == is_encrypted(&spec) {
+    if mesh.metadata.is_marked(DEFAULTS_GENERATED) && was_encrypted == is_encrypted(&spec) {
         return Ok(());
     }
-    let marks = json!({GENERATED: "true", ENCRYPTED: is_encrypted(&spec).then_some("true")});
+    let marks = json!({DEFAULTS_GENERATED: "true", ENCRYPTED: is_encrypted(&spec).then_some("true")});
     api.merge::<Value>(&path, &json!({"metadata": {"annotations": marks}})).await?;
     if is_new {
         tracing::info!(mesh = name, "the mesh has its default resources");
-    } else if !mesh.metadata.is_marked(GENERATED) {
+    } else if !mesh.metadata.is_marked(DEFAULTS_GENERATED) {
         tracing::warn!(mesh = name, "{IMPORT_NOTICE}");
     }
     Ok(())
