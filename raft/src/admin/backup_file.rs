@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
+use model::defaults::security::build_generated_identity;
 use model::envoy::quotes::REDACTED;
 use model::kinds::references::{has_private_key, redact_inline_keys};
 use model::{Key, Resource, Spec, registry};
@@ -17,12 +18,6 @@ use crate::format::record::ResourceRecord;
 use crate::format::secret_encryption::{Keyring, is_sealed, is_secret};
 use crate::storage::fs::invalid;
 use crate::storage::snapshot;
-
-/// Stands in for a MeshIdentity that cannot be read, because its mesh would otherwise lose mTLS.
-const GENERATED_IDENTITY: &str = concat!(
-    r#"{"selector":{"dataplane":{"matchLabels":{}}},"#,
-    r#""provider":{"type":"Bundled","bundled":{"insecureAllowSelfSigned":true,"autogenerate":{"enabled":true}}}}"#
-);
 
 /// What a restore without the sealing key could not read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -79,7 +74,8 @@ pub(super) fn read_without_key(path: &Path) -> io::Result<(State, BackupLosses)>
             }
             None if key.kind == registry::MESH_IDENTITY => {
                 losses.replaced_identities.push(key.clone());
-                record.with_spec(GENERATED_IDENTITY)
+                // Without an identity, the mesh would lose mTLS.
+                record.with_spec(&build_generated_identity().to_string())
             }
             None => {
                 losses.missing.push(key);

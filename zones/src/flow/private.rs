@@ -1,6 +1,6 @@
 //! The Secrets and Configs that never leave their control plane.
 
-use model::kinds::config::CA_UPDATE_FOR_ZONES;
+use model::kinds::config::{CA_UPDATE_FOR_ZONES, CLUSTER_ID};
 use model::kinds::mesh_identity::SelectedProxies;
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, is_internal};
 use model::{Key, registry};
@@ -11,7 +11,7 @@ const OWN_SECRETS: [&str; 3] = [ENVOY_ADMIN_CA, ADMIN_USER_TOKEN, INTER_CP_CA];
 /// plane.
 const USER_TOKENS: &str = "user-token-";
 /// The Configs that zones get from the global control plane.
-const SHARED_CONFIGS: [&str; 2] = ["kuma-cluster-id", CA_UPDATE_FOR_ZONES];
+const SHARED_CONFIGS: [&str; 2] = [CLUSTER_ID, CA_UPDATE_FOR_ZONES];
 
 /// Whether this particular resource must stay on its control plane, even though its kind is normally synced.
 pub fn is_private(key: &Key) -> bool {

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::kinds::config::Config;
+use model::kinds::config::{CLUSTER_ID, Config};
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
 use model::registry::CONFIG;
 use model::{Key, Labels, Spec};
@@ -125,9 +125,9 @@ pub enum ConfirmGlobalError {
     Encoding(#[from] serde_json::Error),
 }
 
-/// The key of the Config with the cluster ID. A zone has the ID of its global control plane.
+/// The key of the Config with the cluster ID.
 pub fn cluster_id_key() -> Key {
-    Key::global(CONFIG, "kuma-cluster-id")
+    Key::global(CONFIG, CLUSTER_ID)
 }
 
 fn read_cluster_id(state: &State) -> Option<&str> {

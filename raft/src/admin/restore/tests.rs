@@ -1,5 +1,6 @@
 //! Tests which resources an online restore changes, and which resources it leaves untouched.
 
+use model::Timestamp;
 use model::{Labels, Spec};
 use serde_json::{Value, json};
 use store::Op;

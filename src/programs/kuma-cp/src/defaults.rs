@@ -9,7 +9,6 @@ mod policy_upgrade;
 mod virtual_ranges;
 
 pub(crate) use keys::Keys;
-pub(crate) use missing::CLUSTER_ID;
 pub(crate) use virtual_ranges::recorded as recorded_ranges;
 
 use std::sync::Arc;

@@ -88,7 +88,7 @@ mod tests {
         let subscriptions = connections.iter().map(|(instance, generation)| KdsSubscription {
             id: format!("to-{instance}"),
             global_instance_id: (*instance).to_owned(),
-            connect_time: Some(Timestamp::UNIX_EPOCH.into()),
+            connect_time: Some(model::Timestamp::UNIX_EPOCH.into()),
             generation: *generation,
             ..KdsSubscription::default()
         });

@@ -1,6 +1,6 @@
 //! Which proxies have an identity, which must have one, and the writes that would leave them without.
 
-use model::defaults::security::{IDENTITY_PREFIX, is_default_identity};
+use model::defaults::security::{is_default_identity, is_default_identity_name};
 use model::kinds::mesh::{is_encrypted, is_plaintext};
 use model::kinds::mesh_identity::{self, IdentityRequirement, SelectedProxies};
 use model::kri::display_name;
@@ -22,7 +22,7 @@ pub fn has_identity(state: &State, dataplane: &Resource) -> bool {
     let mesh = &*dataplane.key.mesh;
     let is_in_its_zone = |trust: &Resource| trust.label(ZONE).zip(dataplane.label(ZONE)).is_none_or(|(a, b)| a == b);
     let has_default_ca =
-        || published(state, mesh).any(|it| is_in_its_zone(it) && display_name(it).starts_with(IDENTITY_PREFIX));
+        || published(state, mesh).any(|it| is_in_its_zone(it) && is_default_identity_name(mesh, display_name(it)));
     let identities = state.in_mesh(MESH_IDENTITY, mesh);
     let usable = identities.filter(|it| it.is_local() || !is_default_identity(it) || has_default_ca());
     mesh_identity::has_identity(usable, dataplane)

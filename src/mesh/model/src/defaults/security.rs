@@ -3,9 +3,11 @@
 //! Both stand back for a MeshIdentity of a user. Its proxies get their certificates from that identity, and the default
 //! permission never applies to them again: see [`SelectedProxies`](crate::kinds::mesh_identity::SelectedProxies).
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-pub use crate::kinds::default_names::{IDENTITY_PREFIX, PERMISSION_PREFIX, is_default_identity, is_default_permission};
+pub use crate::kinds::default_names::{
+    IDENTITY_PREFIX, PERMISSION_PREFIX, is_default_identity, is_default_identity_name, is_default_permission,
+};
 
 use super::SKIP_ALL;
 use crate::descriptor::Kind;
@@ -14,18 +16,24 @@ use crate::resource::{Resource, Spec};
 
 /// Kind, name and spec of both defaults, without the kinds in `skip`. [`SKIP_ALL`] stands for policies, so it leaves the identity.
 pub fn list(mesh: &str, skip: &[String]) -> Vec<(Kind, String, Spec)> {
-    let bundled = json!({"autogenerate": {"enabled": true}, "insecureAllowSelfSigned": true});
-    let identity =
-        json!({"selector": {"dataplane": {"matchLabels": {}}}, "provider": {"type": "Bundled", "bundled": bundled}});
     // The default trust domain of each zone starts with the name of the mesh.
     let own_workloads = json!({"spiffeID": {"type": "Prefix", "value": format!("spiffe://{mesh}.")}});
     let permission = json!({"targetRef": {"kind": "Mesh"}, "rules": [{"default": {"allow": [own_workloads]}}]});
     let is_skipped = |kind: Kind| skip.iter().any(|name| name == kind.name || name == SKIP_ALL && kind.is_policy);
-    [(MESH_TRAFFIC_PERMISSION, PERMISSION_PREFIX, permission), (MESH_IDENTITY, IDENTITY_PREFIX, identity)]
-        .into_iter()
-        .filter(|(kind, ..)| !is_skipped(*kind))
-        .filter_map(|(kind, prefix, raw)| Some((kind, format!("{prefix}{mesh}"), (kind.codec.decode)(raw).ok()?)))
-        .collect()
+    [
+        (MESH_TRAFFIC_PERMISSION, PERMISSION_PREFIX, permission),
+        (MESH_IDENTITY, IDENTITY_PREFIX, build_generated_identity()),
+    ]
+    .into_iter()
+    .filter(|(kind, ..)| !is_skipped(*kind))
+    .filter_map(|(kind, prefix, raw)| Some((kind, format!("{prefix}{mesh}"), (kind.codec.decode)(raw).ok()?)))
+    .collect()
+}
+
+/// The spec of a MeshIdentity that selects all proxies, and generates its CA.
+pub fn build_generated_identity() -> Value {
+    let bundled = json!({"autogenerate": {"enabled": true}, "insecureAllowSelfSigned": true});
+    json!({"selector": {"dataplane": {"matchLabels": {}}}, "provider": {"type": "Bundled", "bundled": bundled}})
 }
 
 /// Whether a resource is one of both defaults, edited or not.

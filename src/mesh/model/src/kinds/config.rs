@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 use super::registered::{SpecType, proto};
 use crate::codec::Codec;
 
+/// Name of the Config with the ID of a group of control planes. A zone has the ID of its global control plane.
+pub const CLUSTER_ID: &str = "kuma-cluster-id";
+
 /// Name of the Config with the time at which the resources of Kuma were taken over.
 pub const IMPORTED_AT: &str = "imported-from-kuma";
 

@@ -15,6 +15,12 @@ pub fn is_default_identity(resource: &Resource) -> bool {
     has_default_name(resource, MESH_IDENTITY, IDENTITY_PREFIX)
 }
 
+/// Whether this is the name of the default MeshIdentity of a mesh, or of its MeshTrust. A namespace may follow it.
+pub fn is_default_identity_name(mesh: &str, name: &str) -> bool {
+    let rest = name.strip_prefix(IDENTITY_PREFIX).and_then(|rest| rest.strip_prefix(mesh));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
 /// Whether a resource is the default MeshTrafficPermission of its mesh, edited or not.
 pub fn is_default_permission(resource: &Resource) -> bool {
     has_default_name(resource, MESH_TRAFFIC_PERMISSION, PERMISSION_PREFIX)
@@ -25,4 +31,21 @@ pub(crate) fn has_default_name(resource: &Resource, kind: Kind, prefix: &str) ->
     resource.key.kind == kind
         && crate::kri::display_name(resource).strip_prefix(prefix) == Some(&*resource.key.mesh)
         && matches!(resource.label(labels::POLICY_ROLE), None | Some("system"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_identity_of_a_user_may_start_like_the_default_one() {
+        for (name, is_default) in [
+            ("mesh-identity-all-shop", true),
+            ("mesh-identity-all-shop.kuma-system", true),
+            ("mesh-identity-all-shops", false),
+            ("mesh-identity-all-databases", false),
+        ] {
+            assert_eq!(is_default_identity_name("shop", name), is_default, "{name}");
+        }
+    }
 }

@@ -130,7 +130,7 @@ mod tests {
             let spec = json!({"subscriptions": [{"connectTime": "2020-01-01T00:00:00Z", "generation": generation}]});
             let key = Key::new(DATAPLANE_INSIGHT, "m", name);
             let txn = Txn::new().put(key, Labels::new(), DATAPLANE_INSIGHT.codec.admit(spec).unwrap());
-            state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
+            state.apply(&txn, model::Timestamp::UNIX_EPOCH, 1).unwrap();
         };
         ["connected", "lost", "late"].into_iter().for_each(|name| put(&mut state, name, 0));
         let start = Instant::now();
@@ -148,7 +148,7 @@ mod tests {
             let lost = unclaimed.update(&state, &[names], now, Duration::from_secs(30));
             assert_eq!(Vec::from_iter(lost.iter().map(|key| &*key.name)), expected, "after {second} s");
             if !lost.is_empty() {
-                state.apply(&close_insights(&state, &lost), Timestamp::UNIX_EPOCH, 1).unwrap();
+                state.apply(&close_insights(&state, &lost), model::Timestamp::UNIX_EPOCH, 1).unwrap();
             }
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::document::Submission;
+use model::kinds::config::CLUSTER_ID;
 use model::registry::{self, CONFIG, DATAPLANE, MESH_INSIGHT};
 use model::{DecodeError, Document, Key, Kind, Meta, Resource, Timestamp, Violations, input};
 use serde_json::{Value, json};
@@ -10,7 +11,6 @@ use settings::keys;
 use store::{Revision, State};
 
 use super::report::ImportReport;
-use crate::defaults::CLUSTER_ID;
 
 const REMEDY: &str = "Change or delete the resource where it was created";
 

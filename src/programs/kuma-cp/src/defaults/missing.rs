@@ -9,7 +9,7 @@ use identity::user::ADMIN;
 use identity::x509::{CertificateSubject as Authority, generate_authority};
 use join_server::MemberLedger;
 use model::defaults::hostname_generators;
-use model::kinds::config::{Config, IMPORTED_AT};
+use model::kinds::config::{CLUSTER_ID, Config, IMPORTED_AT};
 use model::kinds::mesh::{Mesh, is_encrypted};
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, Secret};
 use model::kinds::zone::Zone;
@@ -22,8 +22,6 @@ use super::keys::Keys;
 use crate::plaintext_tokens;
 use crate::settings::{Mode, Settings};
 
-/// The resource with the id of the whole control plane.
-pub(crate) const CLUSTER_ID: &str = "kuma-cluster-id";
 const DEFAULT_MESH: &str = "default";
 
 /// How many keys are generated at the same time.
@@ -246,7 +244,7 @@ mod tests {
         let mut state = State::new();
         for (key, expected) in [(Key::global(CONFIG, IMPORTED_AT), true), (Key::global(MESH, "default"), false)] {
             let spec = (key.kind.codec.decode)(serde_json::json!({})).unwrap();
-            state.apply(&Txn::new().put(key, Labels::new(), spec), Timestamp::UNIX_EPOCH, 1).unwrap();
+            state.apply(&Txn::new().put(key, Labels::new(), spec), model::Timestamp::UNIX_EPOCH, 1).unwrap();
             assert_eq!(is_unused(&state), expected);
         }
     }

@@ -8,7 +8,7 @@ use api_types::checks::CheckSeverity;
 use diagnostics::Inspector;
 use findings::Ledger;
 use metric_catalog::MetricScrape;
-use model::kinds::config::Config;
+use model::kinds::config::{CLUSTER_ID, Config};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_rollout::RolloutStatus;
 use model::kinds::zone::Zone;
@@ -17,8 +17,6 @@ use model::version::VERSION;
 use model::{FaultReason, Key};
 use status::StatusService;
 use store::State;
-
-use crate::defaults::CLUSTER_ID;
 
 /// Adds the state of this replica. It also works while the store is unavailable.
 pub(crate) fn add(scrape: &mut MetricScrape, Inspector { status, ledger, .. }: &Inspector) {

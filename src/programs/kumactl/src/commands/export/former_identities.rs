@@ -6,28 +6,36 @@
 use anyhow::Result;
 use api_types::IdentityReport;
 use model::Kind;
-use model::defaults::security::IDENTITY_PREFIX;
+use model::defaults::security::is_default_identity_name;
 use model::labels::MESH;
 use model::registry::MESH_IDENTITY;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::resource_name;
 use crate::cli::ExportFlags;
 use crate::client::{Client, escaped};
 use crate::output::resource_yaml;
 
+/// A MeshIdentity as the REST API lists it.
+#[derive(Deserialize)]
+struct ExportedIdentity {
+    mesh: String,
+    name: String,
+    spec: Value,
+}
+
 /// The YAML documents of these copies, in the format of the export.
 pub(super) async fn build(flags: &ExportFlags, exported: &[(Kind, Value)], client: &Client) -> Result<Vec<String>> {
     let identities = exported.iter().filter(|(kind, _)| *kind == MESH_IDENTITY).map(|(_, document)| document);
-    let mut defaults = Vec::from_iter(identities.filter(|it| resource_name(it).starts_with(IDENTITY_PREFIX)));
-    defaults.dedup_by_key(|it| it["mesh"].clone());
+    let mut identities = identities.map(ExportedIdentity::deserialize).collect::<Result<Vec<_>, _>>()?;
+    identities.retain(|it| is_default_identity_name(&it.mesh, &it.name));
+    identities.dedup_by_key(|it| it.mesh.clone());
     let mut documents = Vec::new();
-    for default in defaults {
-        let mesh = default["mesh"].as_str().unwrap_or_default();
+    for ExportedIdentity { mesh, spec, .. } in &identities {
         let report: IdentityReport = client.fetch(&format!("/meshes/{}/_identity", escaped(mesh))).await?;
         for (number, labels) in (1..).zip(report.former_selectors) {
             let name = format!("former-identity-{mesh}-{number}");
-            let mut spec = default["spec"].clone();
+            let mut spec = spec.clone();
             spec["selector"] = json!({"dataplane": {"matchLabels": labels}});
             documents.push(if flags.format == "universal" {
                 resource_yaml(&json!({"type": MESH_IDENTITY.name, "mesh": mesh, "name": name, "spec": spec}), false)

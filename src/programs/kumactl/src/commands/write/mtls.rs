@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use api_types::{BrokenCalls, ObservedPermissions, PreviewReport, WriteAction, WriteRequest};
 use call_stats::ANONYMOUS_CALLERS_MAX;
-use model::defaults::security::IDENTITY_PREFIX;
+use model::defaults::security::{build_generated_identity, is_default_identity_name};
 use model::kinds::mesh::{Mesh, MeshMode};
 use model::kinds::mesh_trust::rollout::TRUST_ZONES;
 use model::registry::{DATAPLANE, MESH, MESH_GATEWAY, MESH_IDENTITY, MESH_TRAFFIC_PERMISSION, ZONE};
@@ -45,7 +45,7 @@ pub(crate) async fn run(flags: &MtlsFlags, client: &Client) -> Result<()> {
     let is_refused = preview.resources.iter().any(|it| it.action == WriteAction::Refused);
     ensure!(!is_refused, "{}", preview_text::describe(&preview));
     let mut identities = list_names(MESH_IDENTITY, mesh, client).await?;
-    identities.retain(|name| !name.starts_with(IDENTITY_PREFIX));
+    identities.retain(|name| !is_default_identity_name(mesh, name));
     check_replacements(&preview, &identities)?;
     diff::print_warnings(&preview);
     if !flags.force && !flags.dry_run {
@@ -104,10 +104,7 @@ async fn build_documents(flags: &MtlsFlags, settings: &ServerSettings, client: &
             json!({"rules": [{"default": {"allow": allow}}]}),
         ));
     }
-    let bundled = json!({"autogenerate": {"enabled": true}, "insecureAllowSelfSigned": true});
-    let spec =
-        json!({"selector": {"dataplane": {"matchLabels": {}}}, "provider": {"type": "Bundled", "bundled": bundled}});
-    documents.push(build(MESH_IDENTITY, &qualify(IDENTITY), spec));
+    documents.push(build(MESH_IDENTITY, &qualify(IDENTITY), build_generated_identity()));
     documents.extend(update_mesh(mesh, settings, client).await?);
     Ok(documents)
 }
