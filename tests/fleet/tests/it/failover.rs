@@ -179,10 +179,13 @@ fn errors_and_denials_eject_nothing_and_an_only_instance_is_called_while_ejected
     let caller = fleet.client("east", "caller", &[orders_in("east")]);
     let traffic = caller.traffic(CallKind::Post, 20001);
     let stat = |name: &str| caller.admin(&format!("/stats?filter=orders.*outlier_detection.{name}"));
+    let concurrency = caller.admin("/stats?filter=^server.concurrency$");
+    let workers: usize = concurrency.trim().trim_start_matches("server.concurrency: ").parse().unwrap();
     let fails_with = |status: &str| {
         until(status, || caller.call(20001).is_err_and(|error| error.starts_with(status)));
-        // Each open connection can serve one more request with the previous filters.
-        within(seconds(15), "all calls fail", || traffic.tally(Instant::now(), seconds(3)).answered.is_empty());
+        // Each worker of the caller has one connection to the server, which serves one more request with the previous filters.
+        let tally = traffic.tally(Instant::now(), seconds(3));
+        assert!(tally.answered.values().sum::<usize>() <= workers && !tally.failed.is_empty(), "{status}: {tally:?}");
         assert!(stat("ejections_enforced_total").ends_with(": 0\n"), "{status}");
     };
     let abort = json!({"rules": [{"default": {"http": [{"abort": {"httpStatus": 503, "percentage": 100}}]}}]});

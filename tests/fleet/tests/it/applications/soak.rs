@@ -36,20 +36,8 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
         start_holder(caller);
         start_load(caller, &format!("new={address}/sleep/0.3 kept={address}/sleep/0.3"));
     }
-    let open_connections = || {
-        let targets = LONG_LIVED.map(|it| (&client, it)).into_iter().chain([(&visitor, "websocket/edge.example:8080")]);
-        Vec::from_iter(targets.map(|(caller, it)| (it, HeldConnection::open(caller, it, "open"))))
-    };
-    open_connections();
-    until("all callers were seen", || {
-        global.run("kumactl generate permissions").stdout.matches("type: Exact").count() == 4
-    });
-    global.sh("kumactl generate permissions | kumactl apply --wait -f -");
-    // Connections that are older than their narrow permission are closed with the wide one, also those between proxies.
-    for proxy in ["client", "edge"].map(|name| fleet.machine(name)) {
-        proxy.sh(&format!("kuma-dp reload --pid {}", proxy.pid("dp")));
-    }
-    let connections = open_connections();
+    let targets = LONG_LIVED.map(|it| (&client, it)).into_iter().chain([(&visitor, "websocket/edge.example:8080")]);
+    let connections = Vec::from_iter(targets.map(|(caller, it)| (it, HeldConnection::open(caller, it, "open"))));
     until("the gateway has a certificate", || visitor.run(HTTPS_CALL).code == 0);
     let check = |step: &str| {
         visitor.sh(HTTPS_CALL);
@@ -64,7 +52,12 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
         global.sh(script);
         check(script);
     };
-    operate("kumactl delete meshtrafficpermission allow-all --wait");
+    until("all callers were seen", || {
+        global.run("kumactl generate permissions").stdout.matches("type: Exact").count() == 4
+    });
+    operate(
+        "kumactl generate permissions | kumactl apply --wait -f -; kumactl delete meshtrafficpermission allow-all --wait",
+    );
     // Up to "Move the mesh to Vault".
     operate(&code_blocks(VAULT_PAGE, "sh")[..4].join("\n"));
 
