@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use axum::http::{StatusCode, Uri};
@@ -177,8 +176,9 @@ async fn alertmanager_gets_quiet_outages_and_their_end_across_a_change_of_leader
     replicas.get(follower)?.control_plane.until("/check", 2 * PAGE_TIME, is_reported).await.map(drop)
 }
 
+/// The crate `simulation` repeats these phases for half an hour.
 #[tokio::test(flavor = "multi_thread")]
-async fn half_an_hour_of_deployments_cancelled_requests_and_idle_pools_pages_nobody() -> Result<()> {
+async fn deployments_cancelled_requests_and_idle_pools_page_nobody() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
     let (webhook, messages) = start_webhook().await?;
     let variables = vec![("KUMA_NOTIFICATIONS_WEBHOOK_URLS", webhook)];
@@ -192,12 +192,10 @@ async fn half_an_hour_of_deployments_cancelled_requests_and_idle_pools_pages_nob
     let pool_port = client.outbound_port(1).context("no outbound")?;
     let _pool = futures::future::try_join_all((0..5).map(|_| TcpStream::connect(("127.0.0.1", pool_port)))).await?;
 
-    let started = Instant::now();
     // Requests per second that succeed, are cancelled, get 404, and open a connection to the database.
     let phases = [[20, 0, 0, 5], [20, 10, 1, 0], [1, 0, 2, 0], [0, 0, 0, 0], [50, 5, 0, 10], [2, 4, 0, 1]];
     let mut changes = tokio::time::interval(Duration::from_secs(75));
-    for (number, rates) in (1..).zip(phases.iter().cycle()).take_while(|_| started.elapsed() < Duration::from_mins(30))
-    {
+    for (number, rates) in (1..).zip(&phases) {
         let mut load = Load::default();
         let calls = [(0, "/slow"), (0, "/slow/cancelled"), (0, "/404"), (1, "/")].into_iter().zip(rates);
         for ((outbound, path), rate) in calls.filter(|(_, rate)| **rate > 0) {

@@ -114,6 +114,10 @@ impl Clusters {
         self.by_name.get(name).and_then(Cluster::newest).map(|newest| newest.version)
     }
 
+    pub(crate) fn active_version(&self, name: &str) -> Option<u64> {
+        Some(self.by_name.get(name)?.active.as_ref()?.version)
+    }
+
     pub(crate) fn versions(&self) -> BTreeMap<Arc<str>, u64> {
         let newest = self.by_name.values().filter_map(Cluster::newest);
         newest.map(|resource| (Arc::clone(&resource.name), resource.version)).collect()

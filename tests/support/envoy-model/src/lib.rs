@@ -13,8 +13,8 @@
 //! - A listener is rejected while another listener has its address. The removals in a response are applied first.
 //!
 //! `clusters`, `listeners` and `parts` (filters, routes and the runtime layer) hold the resources, and `references` counts
-//! the references between them. `subscriptions` tracks the sent and pending requests, and `message` has the messages without
-//! protobuf.
+//! the references between them. `subscriptions` tracks the sent and pending requests, `message` has the messages without
+//! protobuf, and `wire` converts them.
 
 mod clusters;
 mod listeners;
@@ -22,6 +22,7 @@ mod message;
 mod parts;
 mod references;
 mod subscriptions;
+mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,6 +33,7 @@ pub use message::{Content, RefusalReason, Request, Response, Type, XdsResource};
 use parts::Parts;
 use references::References;
 use subscriptions::Subscriptions;
+pub use wire::list_parts;
 
 /// One Envoy; it outlives its streams.
 #[derive(Debug, Default)]
@@ -131,6 +133,20 @@ impl Envoy {
             Type::Secret => self.secrets.get(name).copied(),
             Type::Filter | Type::Route | Type::Runtime => self.parts.get(ty, name).map(|part| part.version),
         }
+    }
+
+    /// The version of a resource that calls use. That of a cluster or listener is not the newest while that warms.
+    pub fn version_in_use(&self, ty: Type, name: &str) -> Option<u64> {
+        match ty {
+            Type::Cluster => self.clusters.active_version(name),
+            Type::Listener => self.listeners.active().find(|it| *it.name == *name).map(|it| it.version),
+            Type::Endpoint | Type::Secret | Type::Filter | Type::Route | Type::Runtime => self.version(ty, name),
+        }
+    }
+
+    /// The names of the listeners that accept connections.
+    pub fn list_active_listeners(&self) -> impl Iterator<Item = &str> {
+        self.listeners.active().map(|listener| &*listener.name)
     }
 
     /// Whether it has listeners, and all that they and its clusters need.

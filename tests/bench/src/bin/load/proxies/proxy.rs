@@ -21,7 +21,7 @@ use super::goal::TrackedGoal;
 use super::messages::Role;
 use super::node::{build_bootstrap_request, build_proxy_query, node};
 use super::stream::{Dialer, StreamEnd, check_service, encode};
-use super::wire::{self, Decoder, Received};
+use super::wire::{Decoder, Received};
 use crate::mesh::{Mesh, service_of};
 
 /// That of `kuma-dp`.
@@ -118,7 +118,7 @@ impl Proxy {
         let first = || {
             let mut node = Some(node(self.mesh, self.pod, self.role));
             let requests = self.envoy.connect().into_iter();
-            encode(requests.map(|request| DeltaDiscoveryRequest { node: node.take(), ..wire::request(request) }))
+            encode(requests.map(|request| DeltaDiscoveryRequest { node: node.take(), ..request.into() }))
         };
         let mut stream = Box::pin(dialer.open(self.pod, attempt, target, token, first)).await?;
         self.backoff.reset();
@@ -171,7 +171,7 @@ impl Proxy {
                 self.board.record_ack(self.pod, answered.ty, answered.bytes, &answered.matches);
             }
         }
-        encode(requests.into_iter().map(wire::request))
+        encode(requests.into_iter().map(DeltaDiscoveryRequest::from))
     }
 
     fn update_progress(&mut self, received: &Received) {

@@ -1,4 +1,4 @@
-//! Converts between xDS messages and those of the model of Envoy. Resources are neither copied nor fully decoded.
+//! Converts xDS responses for the model of Envoy. Resources are neither copied nor fully decoded.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher};
@@ -6,8 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use envoy_model::{Content, Request, Response, Type, XdsResource};
-use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
+use envoy_model::{Content, Response, Type, XdsResource};
 use prost::Message;
 
 use crate::mesh::check::INBOUND;
@@ -56,7 +55,7 @@ impl Decoder {
 
     pub(super) fn decode(&self, message: Bytes) -> Result<Received> {
         let ResponseFields { resources, type_url, nonce, removed } = ResponseFields::decode(message)?;
-        let ty = Type::ALL.into_iter().find(|ty| url(*ty) == type_url).context("a response has an unknown type")?;
+        let ty = Type::from_url(str::from_utf8(&type_url)?).context("a response has an unknown type")?;
         let removed = removed.into_iter().map(Arc::from).collect();
         let mut response = Response { ty, nonce, resources: Vec::with_capacity(resources.len()), removed };
         let mut bodies = Vec::with_capacity(resources.len());
@@ -95,7 +94,7 @@ impl Decoder {
         })
     }
 
-    /// The names of routes and of accepted identities follow from those of filters.
+    /// The names of accepted identities follow from those of filters.
     fn listener(&self, name: &str, fields: &ListenerFields) -> Content {
         let mut address = DefaultHasher::new();
         address.write(&fields.address);
@@ -108,37 +107,10 @@ impl Decoder {
             .chain(&fields.filters)
             .filter(|it| it.discovery.is_some())
         {
-            parts.push((Type::Filter, filter.name.as_str().into()));
-            parts.extend(filter.name.strip_suffix("/http").map(|chain| (Type::Route, chain.into())));
+            parts.extend(envoy_model::list_parts(&filter.name));
             secrets.extend(filter.name.strip_suffix("/revocation").map(|chain| format!("{chain}/identities").into()));
         }
         Content { address: Some(address.finish()), secrets, parts, ..Content::default() }
-    }
-}
-
-/// A request that is no NACK.
-pub(super) fn request(request: Request) -> DeltaDiscoveryRequest {
-    let names = |names: Vec<Arc<str>>| names.iter().map(|name| String::from(&**name)).collect();
-    let versions = request.initial_versions.into_iter();
-    DeltaDiscoveryRequest {
-        type_url: url(request.ty).to_owned(),
-        resource_names_subscribe: names(request.subscribe),
-        resource_names_unsubscribe: names(request.unsubscribe),
-        initial_resource_versions: versions.map(|(name, v)| (name.to_string(), format!("{v:016x}"))).collect(),
-        response_nonce: request.nonce.unwrap_or_default(),
-        ..DeltaDiscoveryRequest::default()
-    }
-}
-
-fn url(ty: Type) -> &'static str {
-    match ty {
-        Type::Cluster => "type.googleapis.com/envoy.config.cluster.v3.Cluster",
-        Type::Endpoint => "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment",
-        Type::Listener => "type.googleapis.com/envoy.config.listener.v3.Listener",
-        Type::Secret => "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret",
-        Type::Filter => "type.googleapis.com/envoy.config.core.v3.TypedExtensionConfig",
-        Type::Route => "type.googleapis.com/envoy.config.route.v3.RouteConfiguration",
-        Type::Runtime => "type.googleapis.com/envoy.service.runtime.v3.Runtime",
     }
 }
 

@@ -1,0 +1,57 @@
+//! A control plane without sockets and threads of its own, which can therefore run in simulated time.
+
+use std::sync::{Arc, OnceLock};
+
+use actors::ControlPlane;
+use anyhow::Result;
+use tokio::sync::watch;
+use zones::zone::GlobalStatus;
+
+use crate::defaults::Keys;
+use crate::replica::store;
+use crate::server::client_limits::{SharedLimits, raise_descriptors};
+use crate::server::context::ServerContext;
+use crate::tasks::{self, TaskInputs};
+use crate::{services, settings};
+
+/// The services that `kuma-cp run` puts behind its ports.
+#[derive(Debug)]
+pub struct InProcessControlPlane {
+    pub api: axum::Router,
+    pub proxies: ControlPlane,
+}
+
+/// Starts a standalone zone with default settings, the memory store and all background tasks. They run until the current runtime
+/// ends, which must be a [`tokio::runtime::LocalRuntime`].
+///
+/// # Errors
+/// If a part cannot start.
+pub async fn start_in_process() -> Result<InProcessControlPlane> {
+    let loaded = settings::load(None, &|name| (name == "KUMA_STORE_TYPE").then(|| "memory".to_owned()))?;
+    let limits = SharedLimits::new(loaded.settings.client_limits, raise_descriptors());
+    let open = Box::pin(store::open(Arc::new(loaded.settings), &limits, &OnceLock::new())).await?;
+    let mut context = ServerContext::new("in-process".to_owned(), limits, None);
+    let proxies =
+        ControlPlane::start_local(Arc::clone(&open.store), open.settings.proxies(&context.instance_id, None)?);
+    let (global_status, global) = watch::channel(GlobalStatus::default());
+    let (vault_health, vault) = watch::channel(vault::VaultHealth::default());
+    let (local_token, _) = api::LocalToken::generate(None);
+    let api = Arc::new(services::connect(&open, Some(&proxies), &mut context, global, vault, local_token)?);
+    let default_resources = context.readiness.register("default resources");
+    let inputs = TaskInputs {
+        status: Arc::clone(&api.status),
+        inspector: Arc::new(api.inspector.clone()),
+        oidc: Arc::clone(&api.settings.oidc),
+        joining: Arc::clone(&api.joining),
+        proxies: Some(proxies.clone()),
+        mover: None,
+        readiness: Arc::new(std::mem::take(&mut context.readiness)),
+        default_resources,
+        keys: Keys::default(),
+        global_status,
+        vault_health,
+        admitted_writes: None,
+    };
+    tasks::start(&open, context, inputs)?;
+    Ok(InProcessControlPlane { api: api::router(api), proxies })
+}

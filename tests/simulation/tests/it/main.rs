@@ -1,0 +1,6 @@
+//! Scenarios that mostly wait, in simulated time.
+
+mod certificates;
+mod changes;
+mod findings;
+mod shop;
