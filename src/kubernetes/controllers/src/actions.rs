@@ -10,7 +10,7 @@ use kubernetes_convert::objects::ObjectMeta;
 use model::Resource;
 use serde_json::{Map, Value, json};
 
-use crate::task::TaskContext;
+use crate::runner::task::TaskContext;
 
 /// Reaches the proxies of Pods.
 #[async_trait]

@@ -4,21 +4,19 @@
 //! The pure functions of the crate `kubernetes-convert` decide which resources should exist. This crate watches the cluster,
 //! compares their result with the store, and writes the difference.
 //!
-//! - `runner` is the main loop, which follows the cluster and the store.
+//! - `runner` is the main loop, which follows the cluster and the store, and runs the tasks that wait for the API server.
 //! - `objects` lists the watched kinds, and `view` holds their objects by namespace.
 //! - `work` decides what must be reconciled when an object changes.
 //! - `plan` computes the writes for one piece of work, with `compare` to find the differences. `write` applies the plan.
-//! - `task` has the steps that must wait for the API server.
 //! - `actions` has the effects other than writing resources, such as marking objects and stopping sidecars.
-//! - `addresses` finds stored resources that still have an address which Kubernetes has released.
-//! - `events` writes the Events that `kubectl describe` shows.
+//! - `events` writes the Events that `kubectl describe` shows, and `errors` collects what `kumactl check` reports.
 //! - `gateway_api` reconciles the Gateways and routes of the Gateway API.
 //! - `staged_namespaces` stores the labels with which namespaces ask for stages.
 //! - `network_definitions` maintains the NetworkAttachmentDefinitions through which Multus calls the CNI plugin.
 
 mod actions;
-mod addresses;
 mod compare;
+mod errors;
 mod events;
 mod gateway_api;
 mod network_definitions;
@@ -26,11 +24,10 @@ mod objects;
 mod plan;
 mod runner;
 mod staged_namespaces;
-mod task;
 mod view;
 mod work;
 mod write;
 
 pub use actions::{SidecarAway, Sidecars};
-pub use runner::errors::GenerationErrors;
+pub use errors::GenerationErrors;
 pub use runner::{KubernetesControllerSettings, run};

@@ -1,7 +1,7 @@
 //! Follows the cluster and the store, and does the work that their changes cause, while this control plane leads.
 
-pub(crate) mod errors;
 mod port_names;
+pub(crate) mod task;
 mod watches;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -29,12 +29,12 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use self::task::{Outcome, TaskContext, measured};
 use self::watches::{COLLECTIONS, watches};
 use crate::actions::Sidecars;
 use crate::events::SentWarnings;
 use crate::objects::ClusterNews;
 use crate::plan::{Plan, Planner, is_generated};
-use crate::task::{Outcome, TaskContext, measured};
 use crate::view::ClusterView;
 use crate::work::{Work, follow_protocol_change, source_of};
 use crate::{gateway_api, network_definitions, staged_namespaces};
@@ -68,7 +68,7 @@ pub struct KubernetesControllerSettings {
     /// How Gateways are run.
     pub gateway_pods: GatewayPodSettings,
     /// Where errors are reported.
-    pub errors: errors::GenerationErrors,
+    pub errors: crate::errors::GenerationErrors,
 }
 
 /// Runs the controllers during one term of the leader. Returns when the store is closed.

@@ -1,5 +1,6 @@
 //! The objects of the cluster, by namespace.
 
+mod addresses;
 mod callers;
 pub(crate) mod gateway_backends;
 mod indexed;
@@ -15,11 +16,11 @@ use kubernetes_convert::objects::{EndpointSliceView, MetadataView, NodeView, Obj
 use model::Change;
 use model::kinds::mesh_service::ServiceEndpoints;
 
+use self::addresses::Addresses;
 use self::callers::Callers;
 use self::gateway_backends::GatewayBackends;
 use self::indexed::{HasTerms, Indexed};
 use self::members::StoredMembers;
-use crate::addresses::Addresses;
 use crate::objects::{Arriving, ClusterNews};
 use crate::work::{self, Unsearched, Work};
 

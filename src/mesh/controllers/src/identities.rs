@@ -4,7 +4,6 @@
 pub mod ca_expiry;
 pub mod coverage;
 pub mod intermediate_age;
-pub mod local_sources;
 pub mod mesh_ca;
 pub mod rotation;
 pub mod rotation_request;

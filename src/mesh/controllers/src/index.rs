@@ -1,5 +1,8 @@
 //! Indexes for the controllers. They also tell which resources a change can affect.
 
+pub(crate) mod hostname_claims;
+pub(crate) mod work_set;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -18,13 +21,13 @@ use model::{Change, Key, Labels, Resource};
 use policy::label_index::{LabelIndex, SelectorIndex, remove_from, replace_names};
 use store::State;
 
+use self::hostname_claims::{Generators, HostnameClaims};
+use self::work_set::WorkSet;
 use super::backend_refs::REFERRING;
-use super::hostname_claims::{Generators, HostnameClaims};
 use super::selectors::workload;
 use super::settings::ControllerSettings;
 use super::stale_insights::has_left;
 use super::vips::AllocatedVips;
-use super::work_set::WorkSet;
 
 /// Indexes over a state. Clones share the data.
 #[derive(Clone, Debug)]

@@ -21,10 +21,10 @@ use store::{CommitError, Event, KindFilter, MonotonicClock, ReconnectPeriod, Rev
 use self::commit::RefusedResources;
 use self::forecast::IndexCache;
 use super::index::Index;
+use super::index::work_set::WorkSet;
 use super::pass::Pass;
 use super::reconcile::{ReconcileState, reconcile_all};
 use super::settings::ControllerSettings;
-use super::work_set::WorkSet;
 
 /// The kinds that controllers read.
 const KINDS: &[Kind] = &[

@@ -12,8 +12,7 @@
 //!
 //! The controllers are in these modules:
 //!
-//! - `services` generates MeshServices and hostnames, and computes the status of services. `hostname_claims` decides who gets
-//!   a hostname that several destinations claim.
+//! - `services` generates MeshServices and hostnames, and computes the status of services.
 //! - `vips` assigns virtual IP addresses, and `workloads` generates Workloads.
 //! - `identities` creates the CAs and MeshTrusts of MeshIdentities.
 //! - `mesh_defaults` creates the default policies and the signing key of a new mesh, and lists what users have added.
@@ -21,13 +20,14 @@
 //! - `stale_insights` and `revoked_tokens` delete the dataplanes that are long offline, or were registered with a revoked
 //!   token.
 //!
-//! `reconcile` runs the controllers in order. `pass`, `work_set`, `index` and `selectors` provide their input.
+//! `reconcile` runs the controllers in order. `pass`, `index`, `selectors` and `local_sources` provide their input.
+//! `index` also fills the work set, and decides who gets a hostname that several destinations claim.
 
 pub mod backend_refs;
-mod hostname_claims;
 pub mod identities;
 mod index;
 pub mod leader_loop;
+mod local_sources;
 pub mod mesh_defaults;
 pub mod pass;
 mod reconcile;
@@ -37,17 +37,16 @@ pub mod services;
 pub mod settings;
 pub mod stale_insights;
 pub mod vips;
-pub mod work_set;
 pub mod workloads;
 
-pub use identities::local_sources::LocalSources;
 pub use index::Index;
+pub use index::work_set::WorkSet;
 pub use leader_loop::forecast::{IndexCache, forecast};
 pub use leader_loop::run;
+pub use local_sources::LocalSources;
 pub use pass::Pass;
 pub use reconcile::{ReconcileState, reconcile_all};
 pub use settings::ControllerSettings;
-pub use work_set::WorkSet;
 
 #[cfg(test)]
 mod tests;

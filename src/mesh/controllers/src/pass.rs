@@ -8,7 +8,7 @@ use serde::Serialize;
 use store::{ChangeBatch, Guard, GuardFailure, Op, Put, Snapshot, State, StatusChange, Txn};
 
 use super::index::Index;
-use super::work_set::WorkSet;
+use super::index::work_set::WorkSet;
 
 /// One pass of the controllers. Writes are visible in [`Pass::state`] immediately, so that a later
 /// controller builds on an earlier one. They are committed as one transaction, which fails when a

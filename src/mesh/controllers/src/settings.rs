@@ -8,7 +8,7 @@ use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVI
 use model::{Kind, Labels, Resource};
 use settings::{Setting, SettingsError, SettingsTree, keys};
 
-use crate::identities::local_sources::LocalSources;
+use crate::local_sources::LocalSources;
 
 #[derive(Clone, Debug)]
 pub struct ControllerSettings {

@@ -20,7 +20,7 @@ use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
 use model::{Key, Kri, Resource};
 use store::State;
 
-use crate::identities::local_sources::{FILE_LEN_MAX, LocalSources};
+use crate::local_sources::{FILE_LEN_MAX, LocalSources};
 
 /// Why a CA cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -8,10 +8,10 @@ use model::{Fault, FaultReason, Key, Resource, Spec, Timestamp};
 use store::{State, Txn};
 
 use super::intermediate_age::IntermediateAge;
-use super::local_sources::LocalSources;
 use super::mesh_ca::{self, MeshCaError, next_authority, next_secret, trust_of};
 use super::rotation::{self, MeshRotationError};
 use super::zone_trust::{authorities, find_manual_copies};
+use crate::local_sources::LocalSources;
 
 /// Whether a MeshIdentity would take a new CA from Vault.
 #[derive(Clone, Debug, PartialEq, Eq)]

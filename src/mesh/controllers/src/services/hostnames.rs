@@ -11,7 +11,7 @@ use model::kinds::mesh_service::MeshServiceStatus;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_SERVICE};
 use model::{Key, Resource};
 
-use crate::hostname_claims::HostnameError;
+use crate::index::hostname_claims::HostnameError;
 use crate::pass::Pass;
 
 /// Results for one destination, by name of the generator.

@@ -3,8 +3,6 @@
 
 mod flags;
 mod install;
-#[cfg(test)]
-mod kuma_cases;
 mod machine;
 mod node_network;
 #[cfg(test)]

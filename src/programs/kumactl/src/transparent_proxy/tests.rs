@@ -1,5 +1,7 @@
 //! Settings and rules.
 
+mod kuma_cases;
+
 use std::collections::BTreeMap;
 
 use clap::Parser;

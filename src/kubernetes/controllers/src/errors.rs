@@ -39,21 +39,21 @@ impl GenerationErrors {
     }
 
     /// Sets or clears the error of some work.
-    pub(super) fn set(&self, work: &Work, error: Option<&str>) {
+    pub(crate) fn set(&self, work: &Work, error: Option<&str>) {
         if let Some(key) = key_of(work, "") {
             set_message(&mut self.lock().not_generated, key, error);
         }
     }
 
     /// Sets or clears why the sidecar of a Pod does not run.
-    pub(super) fn set_sidecar_failure(&self, work: &Work, failure: Option<&str>) {
+    pub(crate) fn set_sidecar_failure(&self, work: &Work, failure: Option<&str>) {
         if let Some(key) = key_of(work, "") {
             set_message(&mut self.lock().sidecar_failures, key, failure);
         }
     }
 
     /// Replaces the refused callers of a Pod or Service, and its other warnings.
-    pub(super) fn set_findings(
+    pub(crate) fn set_findings(
         &self,
         work: &Work,
         Refusals { mesh, callers }: &Refusals,
@@ -71,7 +71,7 @@ impl GenerationErrors {
     }
 
     /// Records whether the control plane of `zone` lacks the right to read a kind.
-    pub(super) fn set_forbidden(&self, zone: &str, kind: CallerKind, is_forbidden: bool) {
+    pub(crate) fn set_forbidden(&self, zone: &str, kind: CallerKind, is_forbidden: bool) {
         if !is_forbidden {
             self.lock().forbidden.remove(&kind);
         } else if self.lock().forbidden.insert(kind, Key::global(ZONE, zone)).is_none() {
@@ -101,7 +101,7 @@ impl GenerationErrors {
         self.lock().not_generated.retain(|key, _| ![MESH_HTTP_ROUTE, MESH_GATEWAY].contains(&key.kind));
     }
 
-    pub(super) fn clear(&self) {
+    pub(crate) fn clear(&self) {
         *self.lock() = Reported::default();
     }
 

@@ -15,8 +15,8 @@ use model::registry::{HOSTNAME_GENERATOR, MESH_EXTERNAL_SERVICE, MESH_SERVICE};
 use model::{Change, Key, Kind, Resource, Timestamp};
 use store::State;
 
-use super::settings::ControllerSettings;
 use super::work_set::WorkSet;
+use crate::settings::ControllerSettings;
 
 /// All HostnameGenerators in order of precedence: those of this zone first, then by age and name.
 #[derive(Debug)]
