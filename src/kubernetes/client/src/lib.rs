@@ -4,7 +4,7 @@
 //!
 //! - `connection` holds the connection that all requests and watches share, and `server_verifier` verifies the server's
 //!   certificate.
-//! - `api` sends requests, and `retries` decides when one is repeated.
+//! - `api` sends requests, `error` says why one failed, and `retries` decides when one is repeated.
 //! - `collection` describes the objects of one kind. `watcher` lists them, and then reports every change.
 //! - `json_parts` splits a JSON text without parsing it. `lenient` parses objects so that an invalid one does not hide the
 //!   others.
@@ -14,6 +14,7 @@
 mod api;
 mod collection;
 mod connection;
+mod error;
 mod json_parts;
 mod lenient;
 mod outage;
@@ -22,9 +23,10 @@ mod retries;
 mod server_verifier;
 mod watcher;
 
-pub use api::{ApiError, KubernetesApi};
+pub use api::KubernetesApi;
 pub use collection::{Collection, ObjectList, is_object_name};
 pub use connection::{ConnectError, connect};
+pub use error::ApiError;
 pub use kube::core::Status;
 pub use lenient::SmallObject;
 pub use port_forward::{PortForwarder, current_context};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::api::ApiError;
+use crate::error::ApiError;
 
 /// An outage or interruption has ended after this time without an error. An overloaded server answers some requests.
 const STABLE_AFTER: Duration = Duration::from_secs(5);

@@ -5,8 +5,9 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config};
 use tokio::io::DuplexStream;
 
-use crate::api::{ApiError, KubernetesApi, classify};
+use crate::api::KubernetesApi;
 use crate::connection::ConnectError;
+use crate::error::{ApiError, classify};
 
 /// The current context of the kubeconfig, if it has one.
 ///

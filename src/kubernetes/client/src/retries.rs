@@ -5,7 +5,7 @@ use std::time::Duration;
 use background::Backoff;
 use tokio::time::Instant;
 
-use crate::api::ApiError;
+use crate::error::ApiError;
 
 /// The first pause.
 const SHORTEST: Duration = Duration::from_millis(200);

@@ -14,8 +14,9 @@ use http::header::ACCEPT_ENCODING;
 use kube::core::WatchEvent as RawEvent;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-use crate::api::{ApiError, KubernetesApi};
+use crate::api::KubernetesApi;
 use crate::collection::{Collection, ObjectList};
+use crate::error::ApiError;
 use crate::json_parts::field;
 use crate::lenient::Lenient::{self, Read, Unreadable};
 use crate::lenient::text_of;
