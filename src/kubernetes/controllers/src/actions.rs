@@ -1,16 +1,14 @@
-//! What has to be done beside writing resources: objects of users are marked, and sidecars end.
+//! The effects of controllers other than writing resources: objects of users are marked, and sidecars end.
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use kubernetes_client::ApiError;
+use kubernetes_client::{ApiError, KubernetesApi};
 use kubernetes_convert::objects::ObjectMeta;
 use model::Resource;
 use serde_json::{Map, Value, json};
-
-use crate::runner::task::TaskContext;
 
 /// Reaches the proxies of Pods.
 #[async_trait]
@@ -52,7 +50,7 @@ impl fmt::Display for Action {
     }
 }
 
-/// Why it was not done.
+/// Why an action failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ActionError {
     #[error(transparent)]
@@ -68,35 +66,35 @@ impl ActionError {
     }
 }
 
-impl TaskContext {
-    pub(crate) async fn do_action(&self, action: &Action) -> Result<(), ActionError> {
-        match action {
-            Action::Annotate { namespace, name, keys } => {
+impl Action {
+    pub(crate) async fn perform(&self, api: &KubernetesApi, sidecars: &dyn Sidecars) -> Result<(), ActionError> {
+        match self {
+            Self::Annotate { namespace, name, keys } => {
                 let annotations: Map<_, _> = keys.iter().map(|key| ((*key).to_owned(), "true".into())).collect();
                 let path = format!("/api/v1/namespaces/{namespace}/services/{name}");
-                self.mark(&path, &json!({"metadata": {"annotations": annotations}})).await?;
+                mark(api, &path, &json!({"metadata": {"annotations": annotations}})).await?;
             }
-            Action::EndSidecar(dataplane) => {
-                self.sidecars.end(dataplane).await?;
+            Self::EndSidecar(dataplane) => {
+                sidecars.end(dataplane).await?;
                 tracing::info!(name = %dataplane.key.name, "ended the sidecar of a finished Pod");
             }
-            Action::DeletePod(ObjectMeta { namespace, name, uid, .. }) => {
+            Self::DeletePod(ObjectMeta { namespace, name, uid, .. }) => {
                 let path = format!("/api/v1/namespaces/{namespace}/pods/{name}");
-                ignore_unwritable(&path, self.api.delete(&path, json!({"uid": uid})).await)?;
+                ignore_unwritable(&path, api.delete(&path, json!({"uid": uid})).await)?;
             }
-            Action::Taint { node, version, taints } => {
+            Self::Taint { node, version, taints } => {
                 let changes = json!({"metadata": {"resourceVersion": version}, "spec": {"taints": taints}});
-                self.mark(&format!("/api/v1/nodes/{node}"), &changes).await?;
+                mark(api, &format!("/api/v1/nodes/{node}"), &changes).await?;
                 tracing::info!(node, "changed the taint that keeps Pods away from nodes without the CNI plugin");
             }
         }
         Ok(())
     }
+}
 
-    /// Changes an object of somebody else.
-    async fn mark(&self, path: &str, changes: &Value) -> Result<(), ApiError> {
-        ignore_unwritable(path, self.api.merge::<serde::de::IgnoredAny>(path, changes).await)
-    }
+/// Changes an object of somebody else.
+async fn mark(api: &KubernetesApi, path: &str, changes: &Value) -> Result<(), ApiError> {
+    ignore_unwritable(path, api.merge::<serde::de::IgnoredAny>(path, changes).await)
 }
 
 /// Accepts that an object was deleted, or is in a namespace where the control plane may not write.

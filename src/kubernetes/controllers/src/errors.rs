@@ -1,4 +1,5 @@
-//! What the controllers report to `kumactl check`: resources that cannot be generated, sidecars that fail, and callers that sidecars refuse.
+//! The problems that the controllers report to `kumactl check`: resources that cannot be generated, sidecars that fail, and
+//! callers that sidecars refuse.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

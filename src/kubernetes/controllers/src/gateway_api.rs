@@ -12,6 +12,7 @@ mod sources;
 
 use std::collections::BTreeSet;
 
+use futures::future::OptionFuture;
 use futures::{StreamExt, stream};
 use kubernetes_client::{API_BACKOFF, KubernetesApi};
 use kubernetes_convert::controllers::gateway_api::DESTINATION_KINDS;
@@ -19,9 +20,9 @@ use kubernetes_store::KubernetesStore;
 use model::registry::{MESH, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_ROLLOUT, MESH_TCP_ROUTE, SECRET};
 use server::limits::FairQueue;
 use store::{KindFilter, Store};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
-use crate::runner::{KubernetesControllerSettings, until};
+use crate::settings::KubernetesControllerSettings;
 use cluster::{Cluster, RouteNews};
 use discovery::ServedKinds;
 use queue::Subject;
@@ -68,7 +69,7 @@ async fn follow(
     let mut reconciler = Reconciler { api, store, settings, served, sources, applied };
     let mut failed = BTreeSet::new();
     let mut backoff = API_BACKOFF;
-    let mut retry_at = None;
+    let mut retry_at: Option<Instant> = None;
     loop {
         let has_work = cluster.is_known(served) && !queue.is_empty();
         let ready = tokio::select! {
@@ -76,7 +77,7 @@ async fn follow(
             ready = news.next() => ready,
             () = reconciler.sources.wait_for_change(api, &mut queue) => None,
             () = std::future::ready(()), if has_work => None,
-            () = until(retry_at) => None,
+            Some(()) = OptionFuture::from(retry_at.map(sleep_until)) => None,
         };
         for change in ready.into_iter().flatten() {
             let Some(change) = change else { return };

@@ -5,8 +5,8 @@
 //! compares their result with the store, and writes the difference.
 //!
 //! - `runner` is the main loop, which follows the cluster and the store, and runs the tasks that wait for the API server.
-//! - `objects` lists the watched kinds, and `view` holds their objects by namespace.
-//! - `work` decides what must be reconciled when an object changes.
+//! - `work` names what can be reconciled, and finds the work that has generated a resource.
+//! - `objects` lists the watched kinds. `view` holds their objects by namespace, and queues the work that their changes cause.
 //! - `plan` computes the writes for one piece of work, with `compare` to find the differences. `write` applies the plan.
 //! - `actions` has the effects other than writing resources, such as marking objects and stopping sidecars.
 //! - `events` writes the Events that `kubectl describe` shows, and `errors` collects what `kumactl check` reports.
@@ -23,6 +23,7 @@ mod network_definitions;
 mod objects;
 mod plan;
 mod runner;
+mod settings;
 mod staged_namespaces;
 mod view;
 mod work;
@@ -30,4 +31,5 @@ mod write;
 
 pub use actions::{SidecarAway, Sidecars};
 pub use errors::GenerationErrors;
-pub use runner::{KubernetesControllerSettings, run};
+pub use runner::run;
+pub use settings::KubernetesControllerSettings;

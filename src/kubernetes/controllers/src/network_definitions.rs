@@ -1,14 +1,14 @@
 //! NetworkAttachmentDefinitions: by them Multus calls the CNI plugin for Pods, where it is no part of the cluster's network.
 
 use futures::StreamExt;
+use futures::future::OptionFuture;
 use kubernetes_client::{API_BACKOFF, ApiError, Collection, KubernetesApi};
 use kubernetes_convert::annotations::SIDECAR_INJECTION;
 use kubernetes_convert::objects::MetadataView;
 use serde_json::{Value, json};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use crate::objects::{Known, watch};
-use crate::runner::until;
 
 const API: &str = "/apis/k8s.cni.cncf.io/v1";
 const PLURAL: &str = "network-attachment-definitions";
@@ -38,12 +38,12 @@ async fn follow(api: &KubernetesApi) {
     let mut there = Known::<MetadataView>::default();
     let mut spaces = Known::<MetadataView>::default();
     let mut backoff = API_BACKOFF;
-    let mut retry_at = None;
+    let mut retry_at: Option<Instant> = None;
     loop {
         tokio::select! {
             Some(event) = definitions.next() => drop(there.take(event)),
             Some(event) = namespaces.next() => drop(spaces.take(event)),
-            () = until(retry_at), if retry_at.is_some() => {}
+            Some(()) = OptionFuture::from(retry_at.map(sleep_until)) => {}
         }
         if !there.is_listed() || !spaces.is_listed() {
             continue;

@@ -15,7 +15,6 @@ use kubernetes_convert::controllers::{
 use kubernetes_convert::objects::{ObjectMeta, PodView};
 use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_service::{MeshServiceStatus, ServiceEndpoints};
-use model::labels::{MANAGED_BY, SERVICE_ACCOUNT};
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_TLS, MESH_ZONE_ADDRESS, WORKLOAD};
 use model::{FaultReason, Key, Kind, Resource};
 use policy::PolicySet;
@@ -26,8 +25,9 @@ use self::refusals::Refusals;
 use crate::actions::Action;
 use crate::compare::Wanted;
 use crate::events::Report;
-use crate::view::{ClusterView, NamespaceView};
-use crate::work::Work;
+use crate::view::ClusterView;
+use crate::view::namespace::NamespaceView;
+use crate::work::{Work, is_managed};
 
 /// A task has so many writes at most. Then other work has its turn.
 const CHANGES_MAX: usize = 4;
@@ -434,15 +434,4 @@ impl Planner<'_> {
 /// The name of a resource without its namespace.
 fn short_name(key: &Key) -> &str {
     key.name.rsplit_once('.').map_or(&key.name, |(name, _)| name)
-}
-
-/// Whether the controllers of this cluster made it of a Service or a workload. Copies from other zones have the same label.
-fn is_managed(resource: &Resource) -> bool {
-    resource.label(MANAGED_BY) == Some("k8s-controller") && resource.is_local()
-}
-
-/// The same, or of a Pod: only the Dataplanes of Pods have a service account.
-pub(crate) fn is_generated(resource: &Resource) -> bool {
-    let is_of_pod = resource.key.kind == DATAPLANE && resource.label(SERVICE_ACCOUNT).is_some() && resource.is_local();
-    is_of_pod || is_managed(resource)
 }

@@ -1,7 +1,7 @@
 //! Follows the cluster and the store, and does the work that their changes cause, while this control plane leads.
 
 mod port_names;
-pub(crate) mod task;
+mod task;
 mod watches;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -10,11 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use background::Backoff;
-use futures::future::{AbortHandle, abortable};
+use futures::future::{AbortHandle, OptionFuture, abortable};
 use futures::stream::{FuturesUnordered, StreamExt};
 use kubernetes_client::{API_BACKOFF, KubernetesApi};
-use kubernetes_convert::controllers::gateway_api::gateways::GatewayPodSettings;
-use kubernetes_convert::controllers::{CniPods, DataplaneSettings};
 use kubernetes_store::KubernetesStore;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_service::ServiceEndpoints;
@@ -27,16 +25,17 @@ use server::limits::{FairQueue, Priority};
 use store::{Event, KindFilter, Store};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::mpsc;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use self::task::{Outcome, TaskContext, measured};
 use self::watches::{COLLECTIONS, watches};
 use crate::actions::Sidecars;
 use crate::events::SentWarnings;
 use crate::objects::ClusterNews;
-use crate::plan::{Plan, Planner, is_generated};
+use crate::plan::{Plan, Planner};
+use crate::settings::KubernetesControllerSettings;
 use crate::view::ClusterView;
-use crate::work::{Work, follow_protocol_change, source_of};
+use crate::work::{Work, follow_protocol_change, is_generated, source_of};
 use crate::{gateway_api, network_definitions, staged_namespaces};
 
 /// At most this many changes of the cluster wait; then the API server waits with others.
@@ -45,31 +44,6 @@ const NEWS_MAX: usize = 256;
 const OVERFLOW: usize = 4;
 /// Longer than any write takes.
 const FAR: Duration = Duration::from_secs(3600);
-
-/// What controllers have to know.
-#[derive(Clone, Debug)]
-pub struct KubernetesControllerSettings {
-    /// How Dataplanes are made.
-    pub dataplane: DataplaneSettings,
-    /// The only namespaces whose Pods and Services get resources, beside that of the control plane. Empty means all.
-    pub allowed_namespaces: Vec<String>,
-    /// `runtime.kubernetes.protocolFromPortName`, if it is set.
-    pub protocol_from_port_name: Option<bool>,
-    /// Name of the zone.
-    pub zone: String,
-    /// At most this many objects are written at the same time, and one more for each namespace that would have to wait.
-    pub concurrency: usize,
-    /// Names this process in events.
-    pub instance: String,
-    /// Whether a CNI plugin redirects the traffic of Pods.
-    pub has_cni_plugin: bool,
-    /// The Pods without which a node takes no others. `None` leaves nodes alone.
-    pub cni_pods: Option<CniPods>,
-    /// How Gateways are run.
-    pub gateway_pods: GatewayPodSettings,
-    /// Where errors are reported.
-    pub errors: crate::errors::GenerationErrors,
-}
 
 /// Runs the controllers during one term of the leader. Returns when the store is closed.
 pub async fn run(
@@ -190,7 +164,7 @@ impl Runner<'_> {
                 },
                 Some((work, outcome)) = tasks.next(), if !tasks.is_empty() => self.finish(work, outcome),
                 _ = events_expire.tick() => self.work.extend(self.warnings.expire()),
-                () = until(due), if due.is_some() => self.repeat(),
+                Some(()) = OptionFuture::from(due.map(sleep_until)) => self.repeat(),
                 () = tokio::task::yield_now(), if has_next => {}
             }
             if known.len() == COLLECTIONS {
@@ -404,14 +378,6 @@ fn without_blocking_others<T>(work: impl FnOnce() -> T) -> T {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
         _ => work(),
-    }
-}
-
-/// Waits for a time; for ever without one.
-pub(crate) async fn until(at: Option<Instant>) {
-    match at {
-        Some(at) => tokio::time::sleep_until(at).await,
-        None => std::future::pending().await,
     }
 }
 

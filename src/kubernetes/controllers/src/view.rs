@@ -1,10 +1,12 @@
 //! The objects of the cluster, by namespace.
 
 mod addresses;
+mod affected;
 mod callers;
 pub(crate) mod gateway_backends;
 mod indexed;
 mod members;
+pub(crate) mod namespace;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,17 +14,17 @@ use kubernetes_client::{ObjectList, WatchEvent};
 use kubernetes_convert::annotations::ALLOWED_MACHINE_WORKLOADS;
 use kubernetes_convert::annotations::mesh_of;
 use kubernetes_convert::controllers::{CniPods, is_scraped};
-use kubernetes_convert::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, PodView, ServiceView};
+use kubernetes_convert::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, ServiceView};
 use model::Change;
-use model::kinds::mesh_service::ServiceEndpoints;
 
 use self::addresses::Addresses;
 use self::callers::Callers;
 use self::gateway_backends::GatewayBackends;
 use self::indexed::{HasTerms, Indexed};
 use self::members::StoredMembers;
+use self::namespace::NamespaceView;
 use crate::objects::{Arriving, ClusterNews};
-use crate::work::{self, Unsearched, Work};
+use crate::work::Work;
 
 /// What the names of ports mean.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,43 +36,6 @@ pub(crate) enum PortNames {
     Ignored,
     /// The names are ignored, and `kumactl check` lists the ports that would change.
     Undecided,
-}
-
-/// The objects of a namespace.
-#[derive(Debug, Default)]
-pub(crate) struct NamespaceView {
-    /// `None` when it does not exist. Its objects can outlast it, if somebody removes its finalizers.
-    pub(crate) metadata: Option<ObjectMeta>,
-    pub(crate) pods: Indexed<PodView>,
-    pub(crate) services: Indexed<ServiceView>,
-    pub(crate) slices: Indexed<EndpointSliceView>,
-    pub(crate) unsearched: Unsearched,
-}
-
-impl NamespaceView {
-    /// The work for all its Pods and Services.
-    pub(crate) fn everything<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = Work> + 'a {
-        let pods = self.pods.iter().map(|pod| Work::pod(namespace, &pod.metadata.name));
-        pods.chain(self.services.iter().map(|service| Work::service(namespace, &service.metadata.name)))
-    }
-
-    pub(crate) fn find_slices(&self, service: &str) -> Vec<&EndpointSliceView> {
-        self.slices.find([service]).into_iter().filter(|slice| slice.is_of(service)).collect()
-    }
-
-    /// The Pods that can be endpoints of a Service: those in its slices, and the stored ones, which may hand their calls over.
-    pub(crate) fn find_endpoint_pods(
-        &self,
-        slices: &[&EndpointSliceView],
-        stored: Option<&ServiceEndpoints>,
-    ) -> Vec<&PodView> {
-        let stored = stored.iter().flat_map(|it| &it.pods).filter_map(|pod| Some(pod.name.rsplit_once('.')?.0));
-        self.pods.find(slices.iter().flat_map(|slice| slice.terms()).chain(stored))
-    }
-
-    fn is_empty(&self) -> bool {
-        self.metadata.is_none() && self.pods.is_empty() && self.services.is_empty() && self.slices.is_empty()
-    }
 }
 
 /// All objects that controllers read.
@@ -127,7 +92,7 @@ impl ClusterView {
         {
             if let Some(pod) = space.pods.named(name) {
                 work.extend(is_scraped(&pod.metadata).then(|| Work::pod(namespace, name)));
-                work::queue_for_pod_address(&mut space.unsearched, pod, work);
+                affected::queue_for_pod_address(&mut space.unsearched, pod, work);
             }
             let versions = || change.before.iter().chain(&change.after);
             let selects = |service: &&ServiceView| versions().any(|it| service.selects(&it.meta.labels, &[]));
@@ -158,7 +123,7 @@ impl ClusterView {
     /// Does a [`Work::Search`].
     pub(crate) fn search(&mut self, namespace: &str, work: &mut BTreeSet<Work>) {
         if let Some(space) = self.namespaces.get_mut(namespace) {
-            work::search(namespace, space, &self.ignored_selector_labels, work);
+            affected::search(namespace, space, &self.ignored_selector_labels, work);
         }
     }
 
@@ -171,10 +136,10 @@ impl ClusterView {
                 let cni_pods = self.cni_pods.take();
                 let mut is_cni_changed = false;
                 let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
-                    work::queue_for_pod(space, old, new, work);
+                    affected::queue_for_pod(space, old, new, work);
                     rivals.extend(addresses.take_pod(old, new));
                     if let Some(cni_pods) = &cni_pods {
-                        work::queue_for_cni_pod(cni_pods, old, new, work);
+                        affected::queue_for_cni_pod(cni_pods, old, new, work);
                         is_cni_changed |= [old, new].into_iter().flatten().any(|pod| cni_pods.contain(pod));
                     }
                 };
@@ -194,7 +159,7 @@ impl ClusterView {
                     port.takes_protocol_from_name = self.port_names == PortNames::Used;
                 }
                 let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
-                    work::queue_for_service(space, old, new, work);
+                    affected::queue_for_service(space, old, new, work);
                     addresses.take_service(old, new);
                 };
                 self.take_objects(event, |space| &mut space.services, concerns, work);
@@ -204,8 +169,8 @@ impl ClusterView {
                 let concerns =
                     |space: &mut NamespaceView, old: Option<&EndpointSliceView>, new: Option<&_>, work: &mut _| {
                         match new.or(old).filter(|_| is_list) {
-                            Some(slice) => work::queue_for_listed_slice(space, slice, work),
-                            None => work::queue_for_slice(space, old, new, work),
+                            Some(slice) => affected::queue_for_listed_slice(space, slice, work),
+                            None => affected::queue_for_slice(space, old, new, work),
                         }
                     };
                 self.take_objects(event, |space| &mut space.slices, concerns, work);
@@ -227,7 +192,7 @@ impl ClusterView {
                 && let Some(space) = self.namespaces.get_mut(namespace)
                 && let Some(pod) = space.pods.named(name)
             {
-                work::queue_for_pod_address(&mut space.unsearched, pod, work);
+                affected::queue_for_pod_address(&mut space.unsearched, pod, work);
             }
             work.insert(rival);
         }
@@ -345,7 +310,7 @@ impl ClusterView {
         for (namespace, space) in &self.namespaces {
             let waiting = space.pods.iter().filter(|pod| appeared.contains(&pod.spec.node_name));
             work.extend(waiting.map(|pod| Work::pod(namespace, &pod.metadata.name)));
-            let reached = space.services.iter().filter(|service| is_moved && work::has_address_of_node(service));
+            let reached = space.services.iter().filter(|service| is_moved && affected::has_address_of_node(service));
             work.extend(reached.map(|service| Work::service(namespace, &service.metadata.name)));
         }
     }
@@ -365,6 +330,7 @@ impl ClusterView {
 
 #[cfg(test)]
 mod tests {
+    use kubernetes_convert::objects::PodView;
     use serde_json::{from_value, json};
 
     use super::*;
@@ -400,25 +366,6 @@ mod tests {
             ["old", "new"].map(|name| view.addresses.current_holders(view.namespaces[name].pods.find(["web"])).len()),
             [0, 1]
         );
-    }
-
-    #[test]
-    fn plans_get_only_the_objects_of_their_service_or_pod() {
-        let pod = |n| json!({"metadata": {"name": format!("pod-{n}")}, "status": {"podIP": format!("fd00::{n}")}});
-        let slice = |n| {
-            let by_name = json!({"targetRef": {"kind": "Pod", "name": format!("pod-{}", n + 100)}});
-            json!({"metadata": {"name": format!("slice-{n}"), "labels": {"kubernetes.io/service-name": format!("web-{n}")}},
-                "endpoints": [{"addresses": [format!("fd00::{n}")]}, by_name]})
-        };
-        let space = NamespaceView {
-            pods: from_value::<Vec<_>>((0..200).map(pod).collect()).unwrap().into(),
-            slices: from_value::<Vec<_>>((0..100).map(slice).collect()).unwrap().into(),
-            ..NamespaceView::default()
-        };
-        let slices = space.find_slices("web-1");
-        let pods = space.find_endpoint_pods(&slices, None);
-        assert_eq!(Vec::from_iter(pods.iter().map(|pod| &pod.metadata.name)), ["pod-1", "pod-101"]);
-        assert_eq!((slices.len(), space.slices.find(pods[0].status.addresses()).len()), (1, 1));
     }
 
     #[test]

@@ -28,7 +28,7 @@ use super::gateway_objects::{GatewayNews, GatewayObjects, find_gateway_name, que
 use super::inputs::{RouteInputs, owner_of};
 use super::queue::{Subject, SubjectQueue};
 use crate::objects::{Arriving, HasMetadata, Known, ObjectId, Replaced, watch};
-use crate::runner::KubernetesControllerSettings;
+use crate::settings::KubernetesControllerSettings;
 
 /// The kinds that are made of routes and Gateways.
 const GENERATED: [Kind; 4] = [MESH_HTTP_ROUTE, MESH_TCP_ROUTE, MESH_GATEWAY, SECRET];

@@ -16,8 +16,8 @@ use model::{Labels, Resource};
 use super::discovery::{GATEWAYS, LISTENER_SETS, ServedKinds, TLS_POLICIES};
 use super::queue::{Subject, SubjectQueue};
 use crate::objects::{Arriving, HasMetadata, Known, ObjectId, Replaced};
-use crate::plan::is_generated;
-use crate::runner::KubernetesControllerSettings;
+use crate::settings::KubernetesControllerSettings;
+use crate::work::is_generated;
 
 /// An event of one of the watches.
 pub(super) enum GatewayNews {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::discovery::ServedKinds;
 use super::sources::SourceCache;
-use crate::runner::KubernetesControllerSettings;
+use crate::settings::KubernetesControllerSettings;
 use crate::write::WriteError;
 
 pub(super) struct Reconciler<'a> {

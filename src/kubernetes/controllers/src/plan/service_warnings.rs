@@ -11,7 +11,8 @@ use model::registry::DATAPLANE;
 use model::{FaultReason, Resource};
 
 use super::Planner;
-use crate::view::{NamespaceView, PortNames};
+use crate::view::PortNames;
+use crate::view::namespace::{NamespaceView, targets};
 
 /// A Pod with its Dataplane.
 pub(super) type MeshedPod<'a> = (&'a PodView, &'a Arc<Resource>);
@@ -23,7 +24,7 @@ impl Planner<'_> {
         space: &'a NamespaceView,
         slices: &[&EndpointSliceView],
     ) -> Option<MeshedPod<'a>> {
-        let pods = slices.iter().copied().flat_map(crate::work::targets).filter_map(|name| space.pods.named(name));
+        let pods = slices.iter().copied().flat_map(targets).filter_map(|name| space.pods.named(name));
         let meshed = pods.filter_map(|pod| Some((pod, self.dataplane_of(pod)?)));
         meshed.max_by_key(|(pod, _)| (&pod.metadata.creation_timestamp, &pod.metadata.name))
     }

@@ -8,8 +8,8 @@ use model::registry::{CONFIG, DATAPLANE, MESH_SERVICE};
 use model::{Key, Labels, Spec};
 use store::{Store, Txn};
 
-use crate::plan::is_generated;
 use crate::view::PortNames;
+use crate::work::is_generated;
 
 /// The Config that exists if the installation was new when a control plane first asked.
 const MARKER: &str = "kuma-protocol-from-port-name";

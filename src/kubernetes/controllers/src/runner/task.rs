@@ -1,4 +1,4 @@
-//! What has to wait for the API server.
+//! The steps of a plan that wait for the API server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,15 +15,15 @@ use crate::events::Report;
 use crate::plan::{Change, Plan};
 use crate::write::{WriteError, Written, write};
 
-/// What came out of a task.
+/// The result of a task.
 #[derive(Debug)]
 pub(crate) enum Outcome {
     Done,
-    /// It has to be done again, not before the time that the API server asks for.
+    /// The task has to be done again, not before the time that the API server asks for.
     Failed(Option<Duration>),
 }
 
-/// What tasks need.
+/// The clients through which tasks take effect.
 #[derive(Clone)]
 pub(crate) struct TaskContext {
     pub(crate) api: KubernetesApi,
@@ -83,7 +83,7 @@ impl TaskContext {
             }
         }
         for action in &plan.actions {
-            if let Err(error) = self.do_action(action).await {
+            if let Err(error) = action.perform(&self.api, &*self.sidecars).await {
                 tracing::warn!(%action, reason = %error, "could not do what an object needs, will retry");
                 outcome = Outcome::Failed(error.retry_after());
             }

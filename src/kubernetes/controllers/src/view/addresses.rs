@@ -12,8 +12,7 @@ use model::registry::DATAPLANE;
 use model::{Key, Resource};
 use server::limits::Priority;
 
-use crate::plan::is_generated;
-use crate::work::{Work, source_of};
+use crate::work::{Work, is_generated, source_of};
 
 /// A Pod or Service is named by its [`Work`].
 #[derive(Debug, Default)]
