@@ -24,9 +24,8 @@ use store::State;
 use self::hostname_claims::{Generators, HostnameClaims};
 use self::work_set::WorkSet;
 use super::backend_refs::REFERRING;
-use super::selectors::workload;
+use super::selectors::{has_left, workload};
 use super::settings::ControllerSettings;
-use super::stale_insights::has_left;
 use super::vips::AllocatedVips;
 
 /// Indexes over a state. Clones share the data.

@@ -12,17 +12,18 @@
 //!
 //! The controllers are in these modules:
 //!
-//! - `services` generates MeshServices and hostnames, and computes the status of services.
-//! - `vips` assigns virtual IP addresses, and `workloads` generates Workloads.
+//! - `services` generates MeshServices, assigns virtual addresses and hostnames, and computes the status of services.
+//! - `workloads` generates Workloads.
 //! - `identities` creates the CAs and MeshTrusts of MeshIdentities.
 //! - `mesh_defaults` creates the default policies and the signing key of a new mesh, and lists what users have added.
-//! - `backend_refs` sets the conditions about OpenTelemetry backends.
+//! - `backend_conditions` sets the conditions about OpenTelemetry backends.
 //! - `stale_insights` and `revoked_tokens` delete the dataplanes that are long offline, or were registered with a revoked
 //!   token.
 //!
-//! `reconcile` runs the controllers in order. `pass`, `index`, `selectors` and `local_sources` provide their input.
-//! `index` also fills the work set, and decides who gets a hostname that several destinations claim.
+//! `reconcile` runs the controllers in order. `pass`, `index`, `selectors`, `vips`, `backend_refs` and `local_sources` provide
+//! their input. `index` also fills the work set, and decides who gets a hostname that several destinations claim.
 
+mod backend_conditions;
 pub mod backend_refs;
 pub mod identities;
 mod index;

@@ -44,7 +44,7 @@ struct Files {
 enum File {
     /// A thread has been reading it since this time.
     Reading(Instant),
-    /// It was read at this time; `None` if it cannot be used.
+    /// The file was read at this time; `None` if it cannot be used.
     Read(Instant, Option<Arc<[u8]>>),
 }
 

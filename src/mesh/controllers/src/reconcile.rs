@@ -12,11 +12,12 @@ use super::pass::Pass;
 use super::services::capacity::CapacityTimers;
 use super::services::count_pacer::CountPacer;
 use super::services::{
-    hostnames, mesh_services, multi_zone_services, offline_instances, reconnects, service_status, zone_addresses,
+    hostnames, mesh_services, multi_zone_services, offline_instances, reconnects, service_status, vip_allocator,
+    zone_addresses,
 };
 use super::settings::ControllerSettings;
 use super::stale_insights::{after, collect_garbage};
-use super::{backend_refs, identities, revoked_tokens, vips, workloads};
+use super::{backend_conditions, identities, revoked_tokens, workloads};
 
 /// What controllers remember between passes.
 #[derive(Clone, Debug, Default)]
@@ -71,13 +72,13 @@ pub fn reconcile_all(
     if !settings.kubernetes {
         zone_addresses::reconcile(pass, settings);
     }
-    measure("component_vip_allocator", || vips::reconcile(pass, settings));
+    measure("component_vip_allocator", || vip_allocator::reconcile(pass, settings));
     measure("component_mzms_status_updater", || multi_zone_services::reconcile(pass));
     measure("component_hostname_generator", || hostnames::reconcile(pass));
     let ReconcileState { counts, capacities, .. } = reconcile_state;
     measure("component_ms_status_updater", || service_status::reconcile(pass, settings, counts, capacities));
     measure("component_workload_status_updater", || workloads::reconcile_status(pass, counts));
-    measure("component_motb_status_updater", || backend_refs::reconcile(pass));
+    measure("component_motb_status_updater", || backend_conditions::reconcile(pass));
 }
 
 /// Deletes the MeshSuspensions whose time is over. If the clock is wrong, a policy returns too early, which loses no data.

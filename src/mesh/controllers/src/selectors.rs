@@ -1,7 +1,8 @@
-//! Selection of dataplanes and services by labels.
+//! Selection of dataplanes and services by their labels and their state.
 
 use model::Resource;
 use model::kinds::dataplane::Dataplane;
+use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_service::MeshService;
 use model::labels::WORKLOAD;
 use model::names::dns_1035_label;
@@ -22,6 +23,12 @@ pub fn selects(service: &MeshService, dataplane: &Resource) -> bool {
 /// Whether a stored Dataplane is out of service for maintenance. Such a Dataplane is kept while its proxy is offline.
 pub fn is_drained(dataplane: &Resource) -> bool {
     dataplane.spec::<Dataplane>().is_some_and(|spec| spec.drain().is_some())
+}
+
+/// Whether the proxy of an insight was connected, and no longer is.
+pub(crate) fn has_left(insight: &Resource) -> bool {
+    let insight = insight.spec::<DataplaneInsight>().filter(|insight| !insight.is_online());
+    insight.and_then(|insight| insight.last_subscription()?.disconnect_time).is_some()
 }
 
 /// Whether a dataplane has a ready inbound for every port of the service.

@@ -10,14 +10,8 @@ use model::{Key, Resource, Spec, Timestamp};
 use store::ResourceTimers;
 
 use super::pass::Pass;
-use super::selectors::is_drained;
+use super::selectors::{has_left, is_drained};
 use super::settings::ControllerSettings;
-
-/// Whether the proxy was connected, and no longer is.
-pub(crate) fn has_left(insight: &Resource) -> bool {
-    let insight = insight.spec::<DataplaneInsight>().filter(|insight| !insight.is_online());
-    insight.and_then(|insight| insight.last_subscription()?.disconnect_time).is_some()
-}
 
 /// The spec of an insight after its proxy has disconnected at `time`; `None` if no subscription is open.
 pub fn close_subscriptions(insight: &Resource, time: Timestamp) -> Option<Spec> {
