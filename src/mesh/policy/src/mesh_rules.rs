@@ -1,5 +1,6 @@
 //! The rules of one kind of policy for all dataplanes of a mesh.
 
+mod resolved_set;
 mod tls_mode;
 
 use std::collections::BTreeMap;
@@ -8,11 +9,12 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use model::{Kind, Resource};
 
+use self::resolved_set::{BuiltRules, ResolvedSet};
 use crate::conf::Conf;
 use crate::destinations::PolicyTargets;
 use crate::inbound::{InboundRule, InboundRules};
 use crate::merge::{merge, strategy};
-use crate::outbound::{BuiltRules, ResolvedSet, ResourceRules};
+use crate::outbound::ResourceRules;
 use crate::policy::{InvalidPolicy, Policy};
 use crate::selection::{ByInbound, InboundKey, ProxySubject};
 use crate::set::{PolicySet, Shadow};

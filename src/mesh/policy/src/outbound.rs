@@ -8,18 +8,18 @@ pub mod targets;
 
 pub use memo::Memo;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
 use model::{Kri, Resource, registry};
 
 use self::merged::MergedItems;
-use self::targets::{Resolved, resolve};
-use crate::destinations::{PolicyTarget, PolicyTargets};
-use crate::merge::{Strategy, strategy};
+use crate::merge::Strategy;
 use crate::policy::RuleOrigin;
-use crate::set::{PolicySet, ToEntry};
+
+/// The position of an item of `to` in the order of precedence.
+pub(crate) type Rank = usize;
 
 /// The merged configuration for one destination, or for one of its ports.
 #[derive(Debug)]
@@ -42,6 +42,10 @@ impl Deref for ResourceRule {
 }
 
 impl ResourceRule {
+    pub(crate) fn new(resource: Arc<Resource>, section: Arc<str>, merged: Arc<MergedItems>, ranks: Vec<Rank>) -> Self {
+        Self { resource, section, merged, ranks }
+    }
+
     /// The rule without what the owner of the services in a namespace has written; `None` if he has written nothing.
     pub fn without_producer(&self, namespace: &str) -> Option<Self> {
         let is_his = |item: &RuleOrigin| item.policy.producer().is_some_and(|(_, own)| own == namespace);
@@ -79,6 +83,10 @@ pub struct ResourceRules {
 }
 
 impl ResourceRules {
+    pub(crate) fn new(rules: BTreeMap<Kri, Arc<ResourceRule>>, own_memory: usize) -> Self {
+        Self { rules, own_memory, ..Self::default() }
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = (&Kri, &Arc<ResourceRule>)> {
         self.rules.iter()
     }
@@ -154,109 +162,5 @@ impl ResourceRules {
     fn own(&self, kri: &Kri) -> Option<&Arc<ResourceRule>> {
         let set = |rule: &&Arc<ResourceRule>| !rule.conf.is_empty();
         self.rules.get(kri).filter(set).or_else(|| self.rules.get(&kri.with_section("")).filter(set))
-    }
-}
-
-/// All `to` items of a policy set with their destinations, lowest precedence first. Computed once for all
-/// dataplanes.
-#[derive(Debug)]
-pub(crate) struct ResolvedSet(Vec<(ToEntry, Resolved)>);
-
-impl ResolvedSet {
-    pub(crate) fn new(set: &PolicySet, destinations: &PolicyTargets) -> Self {
-        let entries = set.to_entries().iter().filter_map(|entry| {
-            let policy = set.policies().get(entry.policy as usize)?;
-            let target = &policy.spec.to.get(entry.item as usize)?.target_ref;
-            Some((*entry, resolve(policy, target, destinations)))
-        });
-        Self(entries.collect())
-    }
-
-    /// The rules from the policies that select a dataplane. Those that are in `built` are shared, and others are added to it.
-    pub(crate) fn rules(
-        &self,
-        set: &PolicySet,
-        mesh: Option<&Arc<Resource>>,
-        policies: &[u32],
-        built: &mut BuiltRules,
-    ) -> ResourceRules {
-        let mut named = Named::default();
-        for (rank, (entry, resolved)) in self.0.iter().enumerate() {
-            if policies.binary_search(&entry.policy).is_err() {
-                continue;
-            }
-            named.add(rank, *entry, resolved);
-        }
-        let mut made = ResourceRules::default();
-        let items = |entries: &mut dyn Iterator<Item = (Rank, ToEntry)>| -> Vec<_> {
-            let item = |(rank, entry): (Rank, ToEntry)| {
-                let policy = Arc::clone(set.policies().get(entry.policy as usize)?);
-                Some((rank, RuleOrigin { policy, rule_index: entry.item as usize }))
-            };
-            entries.filter_map(item).collect()
-        };
-        let mut add = |kri: Kri, resource: &Arc<Resource>, items: Vec<(Rank, RuleOrigin)>| {
-            if !items.is_empty() {
-                let (ranks, origin): (Vec<_>, _) = items.into_iter().unzip();
-                let rule = built.entry((kri.clone(), ranks.clone())).or_insert_with(|| {
-                    let merged = set.merges.get_or_merge(strategy(set.kind()), origin);
-                    made.own_memory += merged.conf.memory() + ranks.len() * ITEM_BYTES;
-                    let resource = Arc::clone(resource);
-                    let section = Arc::clone(&kri.section);
-                    Arc::new(ResourceRule { resource, section, merged, ranks })
-                });
-                made.rules.insert(kri, Arc::clone(rule));
-            }
-        };
-        let mut for_mesh = Vec::new();
-        if let Some(mesh) = mesh {
-            for_mesh = items(&mut named.mesh.iter().copied());
-            add(Kri::mesh(&mesh.key.name), mesh, for_mesh.clone());
-        }
-        for (destination, entries) in named.destinations.values() {
-            let mut all = items(&mut entries.iter().map(|(rank, _, entry)| (*rank, *entry)));
-            let sections: BTreeMap<_, _> = entries.iter().map(|(rank, section, _)| (rank, section)).collect();
-            all.extend(for_mesh.iter().cloned());
-            all.sort_by_key(|(rank, _)| *rank);
-            for section in sections.values().collect::<BTreeSet<_>>() {
-                let own =
-                    all.iter().filter(|(rank, _)| sections.get(rank).is_none_or(|s| s.is_empty() || s == section));
-                add(destination.kri.with_section(section), &destination.resource, own.cloned().collect());
-            }
-        }
-        made
-    }
-}
-
-/// The memory with which a rule remembers one of its items.
-const ITEM_BYTES: usize = size_of::<RuleOrigin>() + 2 * size_of::<Rank>();
-
-/// The position in the order of precedence.
-type Rank = usize;
-
-/// Rules by their destination and their items. Most are the same for dataplanes with different policies.
-pub(crate) type BuiltRules = BTreeMap<(Kri, Vec<Rank>), Arc<ResourceRule>>;
-
-/// The entries that refer to each destination.
-#[derive(Default)]
-struct Named<'a> {
-    mesh: Vec<(Rank, ToEntry)>,
-    destinations: BTreeMap<&'a Kri, (&'a Arc<PolicyTarget>, Vec<SectionEntry>)>,
-}
-
-/// An entry and the section that it refers to.
-type SectionEntry = (Rank, Arc<str>, ToEntry);
-
-impl<'a> Named<'a> {
-    fn add(&mut self, rank: Rank, entry: ToEntry, resolved: &'a Resolved) {
-        match resolved {
-            Resolved::Mesh => self.mesh.push((rank, entry)),
-            Resolved::Destinations(found, section) => {
-                for destination in found {
-                    let (_, entries) = self.destinations.entry(&destination.kri).or_insert((destination, Vec::new()));
-                    entries.push((rank, Arc::clone(section), entry));
-                }
-            }
-        }
     }
 }

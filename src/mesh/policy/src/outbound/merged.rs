@@ -51,7 +51,7 @@ impl MergedItems {
 pub(crate) struct SharedMerges(Memo<Vec<(usize, usize)>, MergedItems>);
 
 impl SharedMerges {
-    pub(super) fn get_or_merge(&self, strategy: Strategy, origin: Vec<RuleOrigin>) -> Arc<MergedItems> {
+    pub(crate) fn get_or_merge(&self, strategy: Strategy, origin: Vec<RuleOrigin>) -> Arc<MergedItems> {
         let key = origin.iter().map(|item| (Arc::as_ptr(&item.policy).addr(), item.rule_index)).collect();
         self.0.get_or_make(key, || MergedItems::new(strategy, origin))
     }

@@ -11,7 +11,7 @@ use crate::target_ref::service_kind;
 
 /// What an item of `to` refers to.
 #[derive(Debug)]
-pub(super) enum Resolved {
+pub(crate) enum Resolved {
     /// All destinations of the mesh.
     Mesh,
     /// These destinations, or of each the port with this section name.
@@ -31,7 +31,7 @@ pub(crate) fn selects_nothing(policy: &Policy, target: &TargetRef, destinations:
     targets_of(policy, target, destinations).is_some_and(|found| found.is_empty())
 }
 
-pub(super) fn resolve(policy: &Policy, target: &TargetRef, destinations: &PolicyTargets) -> Resolved {
+pub(crate) fn resolve(policy: &Policy, target: &TargetRef, destinations: &PolicyTargets) -> Resolved {
     let section: Arc<str> = target.section().unwrap_or_default().into();
     let kind = match &target.kind {
         RefKind::Mesh => return Resolved::Mesh,
