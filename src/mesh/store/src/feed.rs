@@ -2,19 +2,11 @@
 
 use std::sync::Arc;
 
-use model::{Change, Kind, Timestamp};
+use model::Kind;
 use tokio::sync::watch;
 
-use crate::state::{Revision, Snapshot, State};
-
-/// The changes of one committed transaction. Each resource occurs once, ordered by key.
-#[derive(Debug, PartialEq, Eq)]
-pub struct ChangeBatch {
-    pub revision: Revision,
-    /// When it was proposed.
-    pub at: Timestamp,
-    pub changes: Vec<Change>,
-}
+use crate::batch::{ChangeBatch, Revision};
+use crate::state::{Snapshot, State};
 
 /// What a reader of the feed receives.
 #[derive(Clone, Debug)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::Vector;
 use model::{Labels, Spec};
 
-use crate::feed::ChangeBatch;
+use crate::batch::ChangeBatch;
 use crate::fingerprint::Fingerprint;
 
 const BATCHES_MAX: usize = 4096;

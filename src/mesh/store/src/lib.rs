@@ -8,13 +8,15 @@
 //! - `txn` defines transactions, with their guards and operations. `draft` applies them to a copy of a state without
 //!   committing.
 //! - `state` has the state, including the policies that rollouts hold back. `query` lists resources with filters and pages.
-//! - `feed` publishes changes to readers, and `history` keeps the latest ones for readers that are behind.
+//! - `batch` has the changes of one revision. `feed` publishes them to readers, and `history` keeps the latest ones for readers
+//!   that are behind.
 //! - `fingerprint` tells apart states that have the same revision, as they can after a rollback.
 //! - `leadership` tells which replica is the leader, and runs tasks only there.
 //! - `quota` limits how much a tenant may store, and `timers` measures the time until the leader deletes something.
 //! - `reconnect_period` marks the time after a restore, in which a control plane sends no possibly outdated state.
 //! - `memory` is the backend in memory, and `span` is the tracing span of a commit.
 
+mod batch;
 mod draft;
 mod feed;
 mod fingerprint;
@@ -31,8 +33,9 @@ mod txn;
 
 use async_trait::async_trait;
 
+pub use batch::{ChangeBatch, Revision};
 pub use draft::DraftState;
-pub use feed::{ChangeBatch, Event, Feed, KindFilter, Watch};
+pub use feed::{Event, Feed, KindFilter, Watch};
 pub use fingerprint::Fingerprint;
 pub use history::memory_of;
 pub use leadership::{Leadership, while_leading};
@@ -42,7 +45,7 @@ pub use query::{Page, Query};
 pub use quota::{Quota, QuotaExceeded, QuotaTracker, QuotaUsage, Tenant};
 pub use reconnect_period::ReconnectPeriod;
 pub use span::in_commit_span;
-pub use state::{HeldPolicy, Observation, Revision, Snapshot, State};
+pub use state::{HeldPolicy, Observation, Snapshot, State};
 pub use timers::{ExpiredRecords, MonotonicClock, ResourceTimers};
 pub use txn::{Guard, GuardFailure, Op, Put, StatusChange, Txn};
 

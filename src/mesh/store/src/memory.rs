@@ -6,8 +6,9 @@ use async_trait::async_trait;
 use model::Timestamp;
 use tokio::sync::watch;
 
+use crate::batch::Revision;
 use crate::feed::{Feed, KindFilter, Watch};
-use crate::state::{Revision, Snapshot, State};
+use crate::state::{Snapshot, State};
 use crate::txn::Txn;
 use crate::{CommitError, Committed, Leadership, ReadError, Store};
 

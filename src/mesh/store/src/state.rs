@@ -12,20 +12,10 @@ use model::registry::DATAPLANE_INSIGHT;
 use model::{Change, Key, Kind, Meta, Resource, Timestamp};
 
 pub use self::held::HeldPolicy;
-use crate::feed::ChangeBatch;
+use crate::batch::{ChangeBatch, Revision};
 use crate::fingerprint::Fingerprint;
 use crate::history::History;
 use crate::txn::{Guard, GuardFailure, Op, Put, StatusChange, Txn};
-
-/// The position of a committed transaction. It is the same on every replica; 0 is the empty store.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Revision(pub u64);
-
-impl fmt::Display for Revision {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
 
 /// The store at one revision. Clones share their data.
 #[derive(Clone, Default)]
