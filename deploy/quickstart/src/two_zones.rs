@@ -9,8 +9,8 @@ use crate::{evacuation, two_zones_steps};
 
 /// The running control planes and proxies.
 pub(crate) struct Federation {
-    pub(crate) global: ControlPlaneProcess,
-    pub(crate) zones: TwoZones,
+    global: ControlPlaneProcess,
+    zones: TwoZones,
     _bank: RunningWorkload,
 }
 
@@ -25,13 +25,14 @@ impl Demo for Federation {
     }
 
     async fn show(&mut self, sandbox: &Sandbox, steps: &Steps) -> Result<()> {
-        two_zones_steps::policy_reaches_both(self, steps).await?;
-        two_zones_steps::request_crosses(self, steps).await?;
-        two_zones_steps::service_fails_over(self, sandbox, steps).await?;
-        evacuation::show(sandbox, &self.global, &self.zones, steps).await?;
-        two_zones_steps::ingress_restarts_from_its_replica(self, sandbox, steps).await?;
-        two_zones_steps::zones_live_without_global(self, sandbox, steps).await?;
-        two_zones_steps::global_returns(self, steps).await
+        let Self { global, zones, .. } = self;
+        two_zones_steps::policy_reaches_both(global, zones, steps).await?;
+        two_zones_steps::request_crosses(zones, steps).await?;
+        two_zones_steps::service_fails_over(zones, sandbox, steps).await?;
+        evacuation::show(sandbox, global, zones, steps).await?;
+        two_zones_steps::ingress_restarts_from_its_replica(zones, sandbox, steps).await?;
+        two_zones_steps::zones_live_without_global(global, zones, sandbox, steps).await?;
+        two_zones_steps::global_returns(global, steps).await
     }
 
     fn running(&mut self) -> RunningMesh<'_> {

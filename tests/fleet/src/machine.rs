@@ -13,7 +13,6 @@ use nix::unistd::Pid;
 use sandbox::Sandbox;
 
 use crate::namespace::Namespace;
-use crate::network::ROUTER;
 use crate::wait::until;
 
 /// Gives the machine its own `/etc`, `/run`, `/dev/shm` and `/var/lib`, so that programs cannot change those of the host, or find
@@ -54,7 +53,13 @@ struct Daemon {
 }
 
 impl FleetMachine {
-    pub(crate) fn new(sandbox: &Sandbox, namespace: Namespace, name: &str, ip: Ipv4Addr) -> Self {
+    pub(crate) fn new(
+        sandbox: &Sandbox,
+        namespace: Namespace,
+        name: &str,
+        ip: Ipv4Addr,
+        name_server: Ipv4Addr,
+    ) -> Self {
         let home = sandbox.dir().join(name);
         std::fs::create_dir_all(home.join("bin")).expect("the sandbox is writable");
         let programs = ["kuma-cp", "kuma-dp", "kumactl"].map(|program| (program, sandbox.bin(program)));
@@ -73,7 +78,7 @@ impl FleetMachine {
         machine.sh(&format!(
             "{PRIVATE_DIRECTORIES}
             rm -f /etc/resolv.conf /etc/hosts
-            echo nameserver {ROUTER} >/etc/resolv.conf
+            echo nameserver {name_server} >/etc/resolv.conf
             echo 127.0.0.1 localhost >/etc/hosts
             hostname {name}.example
             ip link set lo up"

@@ -17,7 +17,7 @@ use crate::namespace::Namespace;
 use crate::wait::until;
 
 /// The gateway and DNS server of all machines.
-pub(crate) const ROUTER: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
+const ROUTER: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 
 /// Machines behind one router. Their processes are killed when it is dropped.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ impl Fleet {
         };
         let runtime = tokio::runtime::Runtime::new().expect("a runtime can be created");
         let sandbox = runtime.block_on(Sandbox::new()).expect("the programs and Envoy are available");
-        let router = FleetMachine::new(&sandbox, namespace, "router", ROUTER);
+        let router = FleetMachine::new(&sandbox, namespace, "router", ROUTER, ROUTER);
         router.sh(&format!("ip address add {ROUTER}/32 dev lo; echo 1 >/proc/sys/net/ipv4/ip_forward"));
         let names = watch::Sender::default();
         let socket = router.namespace.enter(UdpSocket::bind((ROUTER, 53))).expect("the DNS port is free");
@@ -57,7 +57,7 @@ impl Fleet {
             "ip link add v{number} up type veth peer name eth0 netns {}; ip route add {ip} dev v{number}",
             namespace.thread_id
         ));
-        let machine = Rc::new(FleetMachine::new(&self.sandbox, namespace, name, ip));
+        let machine = Rc::new(FleetMachine::new(&self.sandbox, namespace, name, ip, ROUTER));
         machine.sh(&format!(
             "ip link set eth0 up; ip address add {ip}/32 dev eth0; ip route add default via {ROUTER} dev eth0 onlink"
         ));
