@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use cases::{Tally, family_dir};
-use clap::Parser;
 use iptables::{Family, Machine, rules};
 
-use crate::cli::{Cli, Command, InstallCommand};
+use super::settled;
 
 /// The comments of additional rules. They stop other machines from using the identity and the DNS server of the proxy.
 const ADDED_RULES: [&str; 4] = [
@@ -46,14 +45,7 @@ fn made(params: &str, family: Family) -> Vec<String> {
         "with-multiple-config-flags" => "--config /1.yaml --config /2.yaml --config -",
         _ => "",
     };
-    let line = format!("kumactl install transparent-proxy {flags}");
-    let Command::Install { command: InstallCommand::TransparentProxy(flags) } =
-        Cli::parse_from(line.split_whitespace()).command
-    else {
-        panic!("another command")
-    };
-    let file = |name: &str| FILES.iter().find(|(file, _)| *file == name).map(|(_, text)| (*text).to_owned());
-    let config = flags.settle(|name| file(name).ok_or_else(|| std::io::ErrorKind::NotFound.into()), |_| None).unwrap();
+    let config = settled(flags, &FILES, &[]).unwrap();
     let machine = Machine {
         uid: "5678".to_owned(),
         loopback: "ifPlaceholder".to_owned(),
