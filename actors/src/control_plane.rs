@@ -200,11 +200,6 @@ impl ControlPlane {
         self.shared.insights.replicas.get_or_init(|| Box::new(replicas));
     }
 
-    /// Records whether another replica runs release 0.2. Insights are then written as that release expects.
-    pub fn set_earlier_release(&self, is_present: bool) {
-        self.shared.insights.set_earlier_release(is_present);
-    }
-
     /// Returns the connected proxies in `mesh` whose names are in `names`.
     pub fn find_proxies(&self, mesh: &str, names: &BTreeSet<String>) -> Vec<ConnectedProxy> {
         self.shared.existing_publisher(mesh).map(|publisher| publisher.list_connected(Some(names))).unwrap_or_default()

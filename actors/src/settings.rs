@@ -49,8 +49,6 @@ pub struct ActorSettings {
     pub expired_token_grace_period: Option<Duration>,
     /// How long an inline Dataplane is kept after its proxy has stopped.
     pub deregistration_delay: Duration,
-    /// After this time without a heartbeat, a leader of release 0.2 stores the proxies of a replica as disconnected.
-    pub idle_timeout: Duration,
     /// Back-off after the first failure to issue an identity; it doubles up to `backoff_max`.
     pub backoff_base: Duration,
     /// Maximum back-off after failures to issue an identity.
@@ -101,7 +99,6 @@ impl ActorSettings {
             expired_token_grace_period: Some(tree.get(keys::DP_AUTHN_EXPIRED_TOKEN_GRACE_PERIOD))
                 .filter(|period| !period.is_zero()),
             deregistration_delay: tree.get(keys::XDS_DATAPLANE_DEREGISTRATION_DELAY),
-            idle_timeout: tree.dataplane_idle_timeout(),
             backoff_base: tree.get(keys::GENERAL_CERT_GENERATION_BASE_BACKOFF),
             backoff_max: tree.get(keys::GENERAL_CERT_GENERATION_MAX_BACKOFF),
             health: tree.get(keys::HDS_ENABLED).then(|| HealthSettings::from_tree(tree)),

@@ -27,7 +27,7 @@ use tonic::service::Routes;
 use crate::global::{
     self, ConnectedZones, GlobalContext, GlobalInstances, GlobalSettings, LiveInstances, ZoneAuthentication,
 };
-use crate::zone::{GlobalStatus, GlobalTrust, LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts, ZoneSettings};
+use crate::zone::{DispatchError, GlobalStatus, GlobalTrust, LinkQuestion, ZoneAnswers, ZoneFacts, ZoneSettings};
 
 /// The timeout for every wait in these tests.
 const SOON: Duration = Duration::from_secs(60);
@@ -43,11 +43,11 @@ enum Protocol {
 struct Answers;
 
 impl ZoneAnswers for Answers {
-    fn answer(&self, question: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+    fn answer(&self, question: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, DispatchError>> {
         let answer = match question {
             LinkQuestion::Admin(asked) if asked.dataplane == "web" => Ok(format!("{}/web", asked.mesh).into_bytes()),
-            LinkQuestion::Admin(_) => Err("no".into()),
-            _ => Err("not asked".into()),
+            LinkQuestion::Admin(_) => Err(DispatchError::Failed("no".into())),
+            _ => Err(DispatchError::Failed("not asked".into())),
         };
         async { answer }.boxed()
     }

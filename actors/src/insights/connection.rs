@@ -82,7 +82,7 @@ pub(crate) struct StreamInsight {
     pub(super) is_configured: bool,
     /// Whether the writer has compared the stream with the store once, and has stored what a new stream changes in its Dataplane.
     pub(super) is_registered: bool,
-    /// Whether something has happened that is stored whatever the insight says: a NACK, a renewed certificate, or a heartbeat.
+    /// Whether something has happened that is stored whatever the insight says: a NACK, or a renewed certificate.
     pub(super) must_write: bool,
 }
 

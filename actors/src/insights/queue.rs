@@ -9,10 +9,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::StreamInsight;
 use crate::proxy_id::ProxyId;
 
-/// The number of streams whose insights carry the heartbeat for replicas of release 0.2. One stream would be enough, but the
-/// heartbeat would be lost if that stream's Dataplane were deleted.
-const HEARTBEAT_STREAMS_MAX: usize = 4;
-
 /// All streams of this process with their current state, by stream number.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
@@ -121,17 +117,6 @@ impl Queue {
         Vec::from_iter(self.open.values().copied()).into_iter().for_each(|number| self.mark_due(number));
     }
 
-    /// Increments the `generation` counter of a few open streams, which replicas of release 0.2 take for a heartbeat.
-    pub(super) fn send_heartbeat(&mut self) {
-        for number in Vec::from_iter(self.open.values().copied().take(HEARTBEAT_STREAMS_MAX)) {
-            self.note(number, |connection| {
-                connection.generation = connection.generation.wrapping_add(1);
-                connection.must_write = true;
-                true
-            });
-        }
-    }
-
     pub(super) fn next_timer(&self) -> Option<Instant> {
         self.timers.first().map(|(at, _)| *at)
     }
@@ -232,9 +217,11 @@ mod tests {
     #[test]
     fn a_forced_write_survives_a_failure() {
         let mut queue = queue(1..100);
-        queue.send_heartbeat();
+        for number in [1, 2] {
+            queue.note(number, |connection| !std::mem::replace(&mut connection.must_write, true));
+        }
         let taken = queue.take(1000);
-        assert_eq!((taken.len(), taken[0].generation), (HEARTBEAT_STREAMS_MAX, 1));
+        assert_eq!(numbers(&taken), [1, 2]);
         queue.retry(&taken[0]);
         queue.recheck(&taken[1].id);
         assert_eq!(Vec::from_iter(queue.take(9).iter().map(|it| it.must_write)), [true, false]);

@@ -1,7 +1,6 @@
 //! Records the changes that dataplane actors report, and wakes the insight writer.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -31,7 +30,6 @@ pub(crate) struct InsightRecorder {
     queue: Mutex<Queue>,
     /// Not set in a process that cannot have replicas.
     pub(crate) replicas: OnceLock<Box<dyn OtherReplicas>>,
-    has_earlier_release: AtomicBool,
     /// Notified when a stream becomes due, and no other one was.
     pub(super) wake: Notify,
     /// Notified when a stream ends.
@@ -102,17 +100,6 @@ impl InsightRecorder {
     /// The proxies whose streams have just ended.
     pub(crate) fn list_reconnecting(&self) -> Vec<ProxyId> {
         self.queue().list_reconnecting().cloned().collect()
-    }
-
-    /// Records whether a replica runs release 0.2. That release closes insights that get no heartbeats.
-    pub(crate) fn set_earlier_release(&self, is_present: bool) {
-        if !self.has_earlier_release.swap(is_present, Ordering::Relaxed) && is_present {
-            self.change(Queue::recheck_all);
-        }
-    }
-
-    pub(super) fn has_earlier_release(&self) -> bool {
-        self.has_earlier_release.load(Ordering::Relaxed)
     }
 
     /// Waits at most `deadline` until the insights of ended streams are written.

@@ -28,8 +28,6 @@ pub(super) struct GroupFacts {
     pub(super) now: Timestamp,
     /// The revision at which the current [`store::ReconnectPeriod`] began. Only a later write shows that a proxy has reconnected.
     pub(super) reconnect_period: Option<u64>,
-    /// Whether a replica runs release 0.2. That release takes the replica of a proxy from the stored insight.
-    pub(super) has_earlier_release: bool,
     /// Whether this replica is admitting many proxies.
     pub(super) is_busy: bool,
 }
@@ -48,9 +46,8 @@ pub(super) fn compare(stream: &StreamInsight, stored: Option<&Resource>, group: 
     if !own.is_online() {
         return Staleness::Current;
     }
-    let has_moved = own.control_plane_instance_id != stream.opened.control_plane_instance_id;
     let is_awaited = group.reconnect_period.is_some_and(|start| stored.meta.version <= start);
-    if stream.must_write || is_awaited || has_moved && group.has_earlier_release {
+    if stream.must_write || is_awaited {
         return Staleness::Stale;
     }
     compare_certificates(stream.mtls.as_ref(), insight.mtls.as_ref(), group.now)
@@ -85,8 +82,7 @@ mod tests {
     use super::super::connection::tests::connection;
     use super::*;
 
-    const GROUP: GroupFacts =
-        GroupFacts { now: Timestamp::UNIX_EPOCH, reconnect_period: None, has_earlier_release: false, is_busy: false };
+    const GROUP: GroupFacts = GroupFacts { now: Timestamp::UNIX_EPOCH, reconnect_period: None, is_busy: false };
 
     fn store(streams: &[&StreamInsight]) -> Resource {
         let mut insight = DataplaneInsight::default();
@@ -105,14 +101,12 @@ mod tests {
         let rejecting = StreamInsight { must_write: true, ..first.clone() };
         let mut moved = StreamInsight { is_resumed: true, ..first.clone() };
         Arc::make_mut(&mut moved.opened).control_plane_instance_id = "other".to_owned();
-        let mixed = GroupFacts { has_earlier_release: true, ..GROUP };
         let restored_at = |revision| GroupFacts { reconnect_period: Some(revision), ..GROUP };
         for (case, stream, stored, group, expected) in [
             ("it starts", &first, None, GROUP, CurrentFor(FIRST_WRITE_DELAY_MAX)),
             ("it serves", &serving, None, GROUP, Stale),
             ("it has restarted", &second, Some(store(&[&first])), GROUP, Stale),
             ("it has moved", &moved, Some(store(&[&first])), GROUP, Current),
-            ("it has moved, in a mixed group", &moved, Some(store(&[&first])), mixed, Stale),
             ("it is back after a restore", &moved, Some(store(&[&first])), restored_at(6), Stale),
             ("its return is stored", &moved, Some(store(&[&first])), restored_at(4), Current),
             ("it is wrongly offline", &moved, Some(store(&[&ended])), GROUP, Stale),

@@ -59,8 +59,6 @@ impl InsightWriter<'_> {
     }
 
     async fn write_until(&self, mut stop: impl Future + Unpin) {
-        let heartbeat_interval = self.settings.idle_timeout / 3;
-        let mut heartbeat_at = Instant::now() + heartbeat_interval;
         let mut write_at: Option<Instant> = None;
         let mut recent_writes = RecentWrites { since: Instant::now(), written: 0 };
         let mut changes =
@@ -79,12 +77,6 @@ impl InsightWriter<'_> {
                 }
                 () = at(timer) => self.insights.change(|queue| queue.expire_timers(Instant::now())),
                 Some(event) = changes.next() => self.insights.change(|queue| recheck_affected(queue, &event)),
-                () = sleep_until(heartbeat_at) => {
-                    heartbeat_at = Instant::now() + heartbeat_interval;
-                    if self.insights.has_earlier_release() {
-                        self.insights.change(Queue::send_heartbeat);
-                    }
-                }
                 _ = &mut stop => return,
             }
         }
@@ -118,7 +110,6 @@ impl InsightWriter<'_> {
         GroupFacts {
             now: clock::now(),
             reconnect_period: state.get(&ReconnectPeriod::key()).map(|marker| marker.meta.version),
-            has_earlier_release: self.insights.has_earlier_release(),
             is_busy: self.admission_rate.is_busy(),
         }
     }

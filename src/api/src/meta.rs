@@ -38,7 +38,7 @@ pub(crate) struct Versions<'a> {
     control_plane: &'a str,
 }
 
-/// `GET /versions`: used by clients of older releases.
+/// `GET /versions`: used by clients of older versions of Kuma.
 pub(crate) async fn versions(_: Call) -> Answer {
     Ok(json::response(&Versions { control_plane: model::version::KUMA_VERSION }))
 }

@@ -1,5 +1,4 @@
-//! Recognizes gateway resources, which only control planes with gateway support can read. Kuma and release 0.1 of this
-//! project would either reject these resources or apply them to the wrong proxies.
+//! Recognizes gateway resources. Kuma would either reject these resources or apply them to the wrong proxies.
 
 use model::Resource;
 use model::registry::{MESH_GATEWAY, MESH_ROLLOUT};
@@ -19,7 +18,7 @@ pub(super) fn is_for_gateway(resource: &Resource) -> bool {
 #[cfg(test)]
 mod tests {
     use model::labels::{ORIGIN, ORIGIN_GLOBAL};
-    use model::registry::features::FeatureSet;
+    use model::registry::peer_schema::PeerSchema;
     use model::registry::{MESH_TIMEOUT, SECRET};
     use model::{Key, Kind, Meta, Timestamp};
     use serde_json::json;
@@ -47,10 +46,10 @@ mod tests {
                 resource(SECRET, json!({"data": "YQ=="})),
             ];
             all.iter_mut().for_each(|it| it.meta.labels.extend([(ORIGIN.to_owned(), ORIGIN_GLOBAL.to_owned())]));
-            let features = if is_current { FeatureSet::current() } else { FeatureSet::default() };
-            let mut peer = ZonePeer { features, ..ZonePeer::new("east") };
+            let schema = if is_current { PeerSchema::Current } else { PeerSchema::Kuma };
+            let mut peer = ZonePeer { schema, ..ZonePeer::new("east") };
             peer.secrets =
-                SecretReferences::from_resources(all.iter().filter(|it| peer.features.knows_kind(it.key.kind)));
+                SecretReferences::from_resources(all.iter().filter(|it| peer.schema.knows_kind(it.key.kind)));
             assert_eq!(all.map(|it| to_zone(&it, &peer).is_some()), [is_current; 3]);
         }
     }

@@ -12,7 +12,7 @@ pub(crate) fn is_of_global(resource: &Resource) -> bool {
 }
 
 /// The zone in which a resource was created, taken from the resource's zone label. Without that label, the zone is taken from
-/// the resource's name, which older releases prefixed with `<zone>.`.
+/// the resource's name, which older versions of Kuma prefixed with `<zone>.`.
 pub fn zone_of(resource: &Resource) -> &str {
     let of_name = || resource.key.name.split('.').next().unwrap_or_default();
     resource.label(ZONE).unwrap_or_else(of_name)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::labels::{DISPLAY_NAME, ENABLED, KDS_SYNC, NAMESPACE, ORIGIN, POLICY_ROLE, ZONE};
 use model::names::synced_name;
-use model::registry::features::FeatureSet;
+use model::registry::peer_schema::PeerSchema;
 use model::{Change, KdsFlags, Key, Kind, Labels, Meta, Resource, Spec, Timestamp, registry};
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -46,7 +46,7 @@ fn only_zones_that_let_them_stand_back_get_the_default_identity_and_permission()
     let defaults = defaults.map(|(kind, name, spec)| Resource { spec, ..resource(kind, &name, &[], json!({})) });
     let record = resource(registry::CONFIG, "kuma-global-identity-selectors-default", &[], json!({}));
     for resource in defaults.chain([record]) {
-        let earlier = ZonePeer { features: FeatureSet::for_release(model::Since::Release0_3), ..ZonePeer::new("east") };
+        let earlier = ZonePeer { schema: PeerSchema::Previous, ..ZonePeer::new("east") };
         assert!(sent(&resource, "east") && to_zone(&resource, &earlier).is_none(), "{}", resource.key);
     }
 }
@@ -126,7 +126,7 @@ fn services_of_a_zone_reach_the_other_zones() {
     let disabled = ZonePeer { disabled: ["east".into()].into(), ..ZonePeer::new("west") };
     let address = resource(registry::MESH_ZONE_ADDRESS, "in", &east, json!({"address": "10.0.0.1", "port": 1}));
     assert!(to_zone(&service, &disabled).is_some() && to_zone(&address, &disabled).is_none());
-    assert_eq!(to_zone(&service, &ZonePeer { features: FeatureSet::default(), ..disabled }), None);
+    assert_eq!(to_zone(&service, &ZonePeer { schema: PeerSchema::Kuma, ..disabled }), None);
     assert!(!sent(&resource(registry::MESH_TRUST, "t", &east, json!({})), "west"), "trusts of a zone stop at global");
     assert!(!sent(&resource(registry::MESH_TRUST, "t", &[(KDS_SYNC, "disabled")], json!({})), "west"));
 }

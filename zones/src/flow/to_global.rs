@@ -49,7 +49,7 @@ pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCop
     labels.insert(ZONE.to_owned(), zone.name.to_string());
     let name = copy_name(&key.mesh, &key.name, &mut labels);
     let spec = match resource.spec::<MeshService>().filter(|service| !service.instances_without_sidecar.is_empty()) {
-        // Only callers in this zone reach these instances, and Kuma and older releases do not know the field.
+        // Only callers in this zone reach these instances, and Kuma does not know the field.
         Some(service) => {
             Spec::from_typed(MeshService { instances_without_sidecar: Vec::new(), ..service.clone() }).ok()?
         }

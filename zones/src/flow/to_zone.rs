@@ -14,7 +14,7 @@ use model::kinds::mesh_identity::SelectedProxies;
 use model::kinds::mesh_rollout::{RolloutPhase, RolloutStatus, RolloutStrategy, StagedPolicy, find_active};
 use model::kinds::secret::Secret;
 use model::labels::{DISPLAY_NAME, GENERATED_AUTHORITY_ONLY, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, ZONE};
-use model::registry::features::FeatureSet;
+use model::registry::peer_schema::PeerSchema;
 use model::{KdsFlags, Key, Kind, Labels, Resource, Spec, registry};
 
 use super::copy_name::{PUBLIC_KEY_RENAME, copy_name};
@@ -55,8 +55,8 @@ pub struct ZonePeer {
     pub takes_multi_zone_generators: bool,
     /// Whether the zone accepts a prefix of SPIFFE IDs that ends in a slash. Kuma does not.
     pub takes_trailing_slashes: bool,
-    /// The kinds and fields of recent releases that the zone understands.
-    pub features: FeatureSet,
+    /// The kinds and fields that the zone understands.
+    pub schema: PeerSchema,
     /// Which part of the signing keys for dataplane tokens the zone gets.
     pub signing_keys: SigningKeys,
     /// The Secrets to which resources of the global control plane refer.
@@ -79,7 +79,7 @@ impl ZonePeer {
             takes_producer_policies: true,
             takes_multi_zone_generators: true,
             takes_trailing_slashes: true,
-            features: FeatureSet::current(),
+            schema: PeerSchema::Current,
             signing_keys: SigningKeys::Public,
             secrets: SecretReferences::default(),
             gets_all_secrets: false,
@@ -108,19 +108,23 @@ impl ZonePeer {
 
     /// Whether the callers of the zone leave a zone that has services but no address. Those of Kuma would get errors.
     fn avoids_unreachable_zones(&self) -> bool {
-        self.features.knows_kind(registry::MESH_DRAIN)
+        self.schema.knows_kind(registry::MESH_DRAIN)
     }
 
     /// Whether the zone may get a copy of the resource.
     pub(crate) fn admits(&self, resource: &Resource) -> bool {
         let kind = resource.key.kind;
         let is_for_zone_tokens = kind == registry::GLOBAL_SECRET && resource.key.name.starts_with(ZONE_TOKENS);
-        if is_sync_disabled(resource) || is_private(&resource.key) || is_for_zone_tokens {
+        if !self.schema.knows_kind(kind)
+            || is_sync_disabled(resource)
+            || is_private(&resource.key)
+            || is_for_zone_tokens
+        {
             return false;
         }
         // Such a zone would keep applying the default permission to the proxies that an identity of a user selects.
         if (security::includes(resource) || SelectedProxies::is_global_record(&resource.key))
-            && !self.features.knows_encrypted_meshes()
+            && !self.schema.knows_own_field(registry::MESH, "mode")
         {
             return false;
         }
@@ -160,7 +164,7 @@ pub(crate) fn name_in_zone(resource: &Resource, zone: &ZonePeer) -> Option<(Stri
 /// Builds the copy of a resource for a zone. Returns `None` if the resource is not sent to that zone.
 pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     let (name, mut labels) = name_in_zone(resource, zone)?;
-    if !zone.features.knows_kind(registry::MESH_GATEWAY) && is_for_gateway(resource) {
+    if !zone.schema.knows_kind(registry::MESH_GATEWAY) && is_for_gateway(resource) {
         return None;
     }
     let key = &resource.key;
@@ -170,14 +174,14 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     if is_signing_key(key, zone.signing_keys) {
         spec = to_public_key(&spec)?;
     }
-    if has_unsupported_rules(resource, &zone.features) {
+    if has_unsupported_rules(resource, zone.schema) {
         spec = remove_conditions(&spec)?;
     }
     if !zone.takes_trailing_slashes {
         spec = id_prefixes::avoid_trailing_slashes(&spec).unwrap_or(spec);
     }
     if let Some((rollout, status)) = find_active(resource) {
-        // Zones of release 0.2 know no weights, so the copy has the routes of the current stage.
+        // The copy lacks the progress of the rollout, so it has the routes of the current stage instead of the weights.
         let mut current = rollout.for_current_stage(status).into_owned();
         current.strategy = RolloutStrategy::default();
         spec = Spec::from_typed(current).ok()?;

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use actors::Lockouts;
 use model::kinds::zone_insight::ZoneInsight;
-use model::registry::features::FeatureSet;
+use model::registry::peer_schema::PeerSchema;
 use model::{Expiry, Fault};
 use serde::{Deserialize, Serialize};
 use store::State;
@@ -44,9 +44,9 @@ pub struct ZoneStatus {
     pub refused_by_zone: Vec<RefusedResource>,
     /// The resources of the zone that this control plane has rejected.
     pub refused_by_global: Vec<RefusedResource>,
-    /// See [`crate::flow::ZonePeer::features`].
+    /// See [`crate::flow::ZonePeer::schema`].
     #[serde(skip)]
-    pub features: FeatureSet,
+    pub schema: PeerSchema,
     /// The expiry of the zone token. Set only for zones that run Kuma: all other zones report the expiry themselves, because
     /// they know whether their token was renewed.
     #[serde(skip)]

@@ -105,7 +105,7 @@ async fn ask<Q: AdminRequest, R: AdminResponse>(
                 let (id, page) = response.read();
                 // Drop answers that match no query, or that nobody waits for any more.
                 let Ok(id) = id.parse() else { continue };
-                let say = |outcome| Answer { id, outcome: Some(outcome) };
+                let say = |outcome| Answer { id, outcome: Some(outcome), ..Answer::default() };
                 match page {
                     AdminAnswer::Page(page) => {
                         open.answer(say(answer::Outcome::Body(page.into())));

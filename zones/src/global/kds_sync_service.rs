@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use model::kinds::zone_insight::{KdsStream, KdsStreams, ZoneInsight};
-use model::registry::features::FeatureSet;
+use model::registry::peer_schema::PeerSchema;
 use prost::Message;
 use server::limits::Client;
 use tokio::sync::mpsc;
@@ -153,7 +153,7 @@ impl SyncService {
             takes_producer_policies: features.contains(PRODUCER_POLICIES),
             takes_multi_zone_generators: features.contains(MULTI_ZONE_GENERATORS),
             takes_trailing_slashes: false,
-            features: FeatureSet::default(),
+            schema: PeerSchema::Kuma,
             signing_keys: self.signing_keys(zone),
             ..self.context.settings.peer(zone)
         }

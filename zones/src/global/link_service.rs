@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use model::Since;
 use model::kinds::zone_insight::KumaCpVersion;
-use model::registry::features::FeatureSet;
+use model::registry::peer_schema::PeerSchema;
 use prost::Message;
 use server::limits::Client;
 use tonic::{Request, Response, Status, Streaming};
@@ -63,7 +62,7 @@ impl ZoneLink for LinkService {
             context.connected.register(&zone, Some(&hello.store)).ok_or_else(|| context.refuse_name(&zone))?;
         slot.status.send_modify(|status| {
             status.version = server::limits::short_reason(&hello.version);
-            status.features = read_features(&hello);
+            status.schema = PeerSchema::from_names(&hello.features);
         });
         let opened = self.open(&credential, hello).await.map_err(|error| {
             tracing::warn!(zone, %error, "could not open the link of a zone");
@@ -109,7 +108,7 @@ impl LinkService {
         let zone = credential.zone.as_str();
         let has_token = credential.token.is_some();
         let GlobalContext { store, settings, .. } = &*self.context;
-        let peer = ZonePeer { features: read_features(&zone_hello), ..settings.peer(zone) };
+        let peer = ZonePeer { schema: PeerSchema::from_names(&zone_hello.features), ..settings.peer(zone) };
         let introduction = ZoneIntroduction {
             instance: zone_hello.instance,
             version: KumaCpVersion { version: zone_hello.version, ..KumaCpVersion::default() },
@@ -136,13 +135,4 @@ impl LinkService {
         entry.keep();
         Ok(Opened { hello, inbox, outbox, subscription })
     }
-}
-
-/// Returns the features that both the zone and this release support. Zones of release 0.2.0 send only the flag
-/// `checks_requests` instead of a list of feature names.
-fn read_features(hello: &ZoneHello) -> FeatureSet {
-    if hello.features.is_empty() && hello.checks_requests {
-        return FeatureSet::for_release(Since::Release0_2);
-    }
-    FeatureSet::current().names().into_iter().filter(|name| hello.features.contains(name)).collect()
 }

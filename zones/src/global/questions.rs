@@ -22,7 +22,7 @@ pub enum QuestionError {
     /// The zone answered with this error.
     #[error("{0}")]
     Refused(String),
-    /// The zone runs Kuma, whose protocol cannot carry this query.
+    /// The zone does not know the question, or runs Kuma, whose protocol cannot carry it.
     #[error("{0}")]
     Unsupported(String),
 }
@@ -86,11 +86,11 @@ impl Questions {
 
     /// Fails a query that could not be sent to the zone.
     pub(super) fn refuse(&mut self, id: u64, why: &str) {
-        self.answer(Answer { id, outcome: Some(answer::Outcome::Error(why.to_owned())) });
+        self.answer(Answer { id, outcome: Some(answer::Outcome::Error(why.to_owned())), ..Answer::default() });
     }
 
     /// Handles a piece of an answer; an empty piece is the last. Pieces that nobody waits for any more are dropped.
-    pub(super) fn answer(&mut self, Answer { id, outcome }: Answer) {
+    pub(super) fn answer(&mut self, Answer { id, outcome, is_unknown_question }: Answer) {
         let Some(mut question) = self.open.remove(&id).filter(|question| !question.reply.is_closed()) else { return };
         let outcome = match outcome {
             Some(answer::Outcome::Body(piece)) if !piece.is_empty() => {
@@ -101,7 +101,8 @@ impl Questions {
                 Err(QuestionError::Refused(format!("the pending answers of the zone exceed {ANSWERS_LEN_MAX} bytes")))
             }
             Some(answer::Outcome::Error(why)) => {
-                Err(QuestionError::Refused(why.chars().take(REASON_LEN_MAX).collect()))
+                let why = why.chars().take(REASON_LEN_MAX).collect();
+                Err(if is_unknown_question { QuestionError::Unsupported(why) } else { QuestionError::Refused(why) })
             }
             Some(answer::Outcome::Body(_)) | None => Ok(question.answer),
         };
@@ -115,13 +116,31 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_an_unknown_question_is_unsupported() {
+        let why = || "no".to_owned();
+        for (is_unknown_question, expected) in
+            [(true, QuestionError::Unsupported(why())), (false, QuestionError::Refused(why()))]
+        {
+            let mut questions = Questions::default();
+            let (reply, mut answer) = oneshot::channel();
+            let id = questions.ask(request::Question::Query(String::new()), reply).id;
+            questions.answer(Answer { id, outcome: Some(answer::Outcome::Error(why())), is_unknown_question });
+            assert_eq!(answer.try_recv().unwrap().unwrap_err(), expected);
+        }
+    }
+
+    #[test]
     fn an_answer_counts_until_it_is_taken() {
         let mut questions = Questions::default();
         let mut answered = || {
             let (reply, answer) = oneshot::channel();
             let id = questions.ask(request::Question::Faults(Default::default()), reply).id;
             for len in [ANSWERS_LEN_MAX / 2 + 1, 0] {
-                questions.answer(Answer { id, outcome: Some(answer::Outcome::Body(vec![0; len].into())) });
+                questions.answer(Answer {
+                    id,
+                    outcome: Some(answer::Outcome::Body(vec![0; len].into())),
+                    ..Answer::default()
+                });
             }
             answer
         };

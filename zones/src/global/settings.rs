@@ -3,9 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::Since;
-use model::registry::features::FeatureSet;
-
 use super::admission::{ZoneAuthentication, ZoneTokenKeys};
 use crate::flow::ZonePeer;
 
@@ -47,12 +44,8 @@ impl GlobalSettings {
     /// includes the settings and capabilities that decide which resources the zone gets. If one of these changes, the saved
     /// identifier no longer matches, so the zone gets all resources again.
     pub(super) fn feed_id(&self, store_id: &str, zone: &ZonePeer) -> String {
-        // Zones persist this identifier, so its format must stay the same as in release 0.2.0.
-        let features = if zone.features == FeatureSet::for_release(Since::Release0_2) {
-            " requests".to_owned()
-        } else {
-            zone.features.names().iter().flat_map(|name| [" ", name]).collect()
-        };
-        format!("{store_id} {} {}{features}", self.sends_all_secrets, self.skipped_labels.join(","))
+        // Zones persist this identifier, so a change of its format causes a resync.
+        let schema: String = zone.schema.list_names().iter().flat_map(|name| [" ", name]).collect();
+        format!("{store_id} {} {}{schema}", self.sends_all_secrets, self.skipped_labels.join(","))
     }
 }

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use envoy_types::pb::google::protobuf::Any;
 use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH, SECRET};
-use model::{Form, Key, Kind, Since, Spec};
+use model::{DefinedBy, Form, Key, Kind, Spec};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor};
 use serde_json::Value;
@@ -62,7 +62,7 @@ fn malformed(error: impl std::fmt::Display) -> CodecError {
 
 /// Whether KDS can carry resources of this kind. Only kinds that also exist in Kuma qualify.
 pub(super) fn is_exchanged(kind: Kind) -> bool {
-    kind.since == Since::Kuma && (kind.form == Form::Spec || message(kind).is_some())
+    kind.defined_by == DefinedBy::Kuma && (kind.form == Form::Spec || message(kind).is_some())
 }
 
 /// The descriptor of the protobuf message for this kind's spec; `None` if the kind has none.

@@ -55,7 +55,7 @@ impl Receiver {
         peer.disabled = disabled.map(|zone| Arc::clone(&zone.key.name)).collect();
         let referring = REFERRING_KINDS
             .into_iter()
-            .filter(|kind| peer.features.knows_kind(*kind))
+            .filter(|kind| peer.schema.knows_kind(*kind))
             .flat_map(|kind| state.list_kind(kind));
         peer.secrets = SecretReferences::from_resources(referring.map(Arc::as_ref));
         let kinds = registry::KINDS.iter().copied().filter(|kind| kind.kds.has(KdsFlags::SYNCED_ACROSS_ZONES));
@@ -67,7 +67,7 @@ impl Receiver {
     pub(crate) fn follow(&mut self, batch: &ChangeBatch) {
         let Self::Zone(peer) = self else { return };
         for change in &batch.changes {
-            if peer.features.knows_kind(change.key.kind) {
+            if peer.schema.knows_kind(change.key.kind) {
                 peer.secrets.follow(change);
             }
             let [before, after] =
@@ -89,7 +89,7 @@ impl Receiver {
     pub(super) fn rewind<'a>(&mut self, batches: impl Iterator<Item = &'a Arc<ChangeBatch>>) {
         let Self::Zone(peer) = self else { return };
         for change in batches.flat_map(|batch| &batch.changes) {
-            if peer.features.knows_kind(change.key.kind) {
+            if peer.schema.knows_kind(change.key.kind) {
                 peer.secrets.undo(change);
             }
         }

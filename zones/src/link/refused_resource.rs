@@ -1,9 +1,8 @@
 //! The record of a resource that one control plane sent and the other rejected.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
-use model::registry::features::FeatureSet;
+use model::registry::peer_schema::PeerSchema;
 use model::{Key, Kind, registry};
 use serde::{Deserialize, Serialize};
 use server::limits::LogLimit;
@@ -64,13 +63,11 @@ impl RefusedResource {
         Self { name: name.unwrap_or(self.name), ..self }
     }
 
-    /// Lists the global control plane's resources that a zone cannot fully apply. These resources have rules for individual
-    /// requests, and the zone lacks the features to enforce such rules. The zone receives these resources only partially or not
-    /// at all.
-    pub fn list_unsupported(state: &State, zone: &str, features: &FeatureSet) -> Vec<Self> {
-        let kinds = BTreeSet::from_iter(features.list_missing().map(|feature| feature.kind));
-        let own = kinds.into_iter().flat_map(|kind| state.list_kind(kind)).filter(|it| is_of_global(it));
-        own.filter_map(|it| Some(Self::new(&super::message::id(&it.key), &explain_unsupported(it, zone, features)?)))
+    /// Lists the global control plane's resources that a zone with this schema cannot fully apply. The zone receives these
+    /// resources only partially or not at all.
+    pub fn list_unsupported(state: &State, zone: &str, schema: PeerSchema) -> Vec<Self> {
+        let own = schema.list_incomplete_kinds().flat_map(|kind| state.list_kind(kind)).filter(|it| is_of_global(it));
+        own.filter_map(|it| Some(Self::new(&super::message::id(&it.key), &explain_unsupported(it, zone, schema)?)))
             .collect()
     }
 

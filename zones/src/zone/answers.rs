@@ -12,14 +12,25 @@ pub struct ZoneFacts {
     pub proxies: u32,
 }
 
-/// An error from an implementation of [`ZoneAnswers`]. The global control plane receives only the error message.
+/// The error of the handler of a question. The global control plane receives only the error message.
 pub type ZoneAnswerError = Box<dyn std::error::Error + Send + Sync>;
+
+/// Why a received question is not answered. The texts are shown to the user who asked.
+#[derive(Debug, thiserror::Error)]
+pub enum DispatchError {
+    /// No handler takes the question, because the sender has a newer release.
+    #[error("this zone does not know the question: upgrade it")]
+    UnknownQuestion,
+    /// The handler has failed.
+    #[error("{0}")]
+    Failed(ZoneAnswerError),
+}
 
 /// Provides information about the zone's proxies and resources to the global control plane.
 pub trait ZoneAnswers: Send + Sync + 'static {
     /// Answers a request from the global control plane, as described in `zone_link.proto`. A `Propagation` request asks which
     /// proxies run a given revision. The caller has already translated that revision from the global store to the zone's store.
-    fn answer(&self, question: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>>;
+    fn answer(&self, question: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, DispatchError>>;
 
     /// Completes when all proxies of the zone have the configuration for the current state of the zone's store, or when a proxy
     /// has rejected its configuration.

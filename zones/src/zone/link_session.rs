@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::stream::{self, StreamExt};
 use model::Key;
-use model::registry::features::FeatureSet;
+use model::registry::peer_schema::PeerSchema;
 use store::{Event, KindFilter, Store, Watch};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
@@ -124,8 +124,7 @@ async fn open(
         version: settings.version.clone(),
         instance: settings.instance_id.clone(),
         config: settings.config.clone(),
-        checks_requests: true,
-        features: FeatureSet::current().names(),
+        features: PeerSchema::Current.list_names(),
         received: inbox.resumes_at().map(Into::into),
     };
     let dialed = dial(&**store, settings, attempt, PING).await?;

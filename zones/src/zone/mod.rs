@@ -19,7 +19,7 @@ mod settings;
 mod status;
 mod unencrypted;
 
-pub use answers::{LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
+pub use answers::{DispatchError, LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
 pub use credential_files::CredentialFile;
 pub use dial::grpc_channel;
 pub use global_connection::run;

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use wire::zone_link::request::Question;
 use wire::zone_link::{AdminQuestion, Answer, PropagationQuestion, Request, ZoneMessage, answer, zone_message};
 
-use super::answers::{ZoneAnswerError, ZoneAnswers};
+use super::answers::{DispatchError, ZoneAnswers};
 use super::reports::ReceivedRevisions;
 
 /// The chunk size of a response, in bytes. Responses are sent in chunks so that a long response does not delay resource changes.
@@ -37,8 +37,6 @@ pub(super) enum ReplyError {
     TooManyQuestions,
     #[error("revision {0} has not arrived in the zone")]
     RevisionMissing(u64),
-    #[error("this zone runs an older release, which does not support the request")]
-    UnknownQuestion,
     #[error("the question is empty")]
     EmptyQuestion,
     #[error("the admin page has {len} bytes, but Kuma accepts at most {max}")]
@@ -46,7 +44,7 @@ pub(super) enum ReplyError {
     #[error(transparent)]
     Pool(#[from] PoolError),
     #[error(transparent)]
-    Failed(#[from] ZoneAnswerError),
+    Dispatch(#[from] DispatchError),
 }
 
 /// Waits for a permit to build and send an Envoy admin response (a page) or a proxy's configuration. Only a few permits exist.
@@ -64,10 +62,9 @@ pub(super) async fn reply(
     revisions: watch::Receiver<ReceivedRevisions>,
     outgoing: mpsc::Sender<ZoneMessage>,
 ) {
-    let send = async |outcome| {
-        let message = zone_message::Message::Answer(Answer { id, outcome: Some(outcome) });
-        outgoing.send(ZoneMessage { message: Some(message) }).await
-    };
+    let send = async |answer| outgoing.send(ZoneMessage { message: Some(zone_message::Message::Answer(answer)) }).await;
+    let to_piece =
+        |bytes: &[u8]| Answer { id, outcome: Some(answer::Outcome::Body(bytes.to_vec().into())), ..Answer::default() };
     let found = async {
         let place = |open: &'static Semaphore| open.try_acquire().map_err(|_| ReplyError::TooManyQuestions);
         let (key, permit) = match &question {
@@ -82,15 +79,19 @@ pub(super) async fn reply(
     };
     let (body, _permit) = match found.await {
         Ok(found) => found,
-        // A send error is ignored, because a closed connection needs no answer.
-        Err(error) => return drop(send(answer::Outcome::Error(error.to_string())).await),
+        Err(error) => {
+            let is_unknown_question = matches!(error, ReplyError::Dispatch(DispatchError::UnknownQuestion));
+            let outcome = Some(answer::Outcome::Error(error.to_string()));
+            // A send error is ignored, because a closed connection needs no answer.
+            return drop(send(Answer { id, outcome, is_unknown_question }).await);
+        }
     };
     for piece in body.chunks(PIECE_LEN) {
-        if send(answer::Outcome::Body(piece.to_vec().into())).await.is_err() {
+        if send(to_piece(piece)).await.is_err() {
             return;
         }
     }
-    drop(send(answer::Outcome::Body(Vec::new().into())).await);
+    drop(send(to_piece(&[])).await);
 }
 
 async fn compute_answer(
@@ -116,7 +117,9 @@ async fn compute_answer(
                 wait_ms: u64::try_from(left.as_millis()).unwrap_or(u64::MAX),
             })
         }
-        Some(Question::Admin(AdminQuestion { page: None, .. })) | None => return Err(ReplyError::UnknownQuestion),
+        Some(Question::Admin(AdminQuestion { page: None, .. })) | None => {
+            return Err(DispatchError::UnknownQuestion.into());
+        }
         Some(question) => question,
     };
     Ok(answers.answer(question).await?)

@@ -118,7 +118,7 @@ fn render(template: &str, service: &Resource, labels: &Labels) -> Option<String>
     template.render(&Data { fields: &fields, label: &label }).ok()
 }
 
-/// The zone of a resource: from its label, or from the prefix that older releases put in its name.
+/// The zone of a resource: from its label, or from the prefix that older versions of Kuma put in its name.
 fn zone_of(service: &Resource) -> String {
     let name = &service.key.name;
     let of_name = || name.split('.').next().unwrap_or_default();

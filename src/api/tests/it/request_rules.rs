@@ -7,6 +7,7 @@ use api::{ApiState, Settings};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use model::FaultReason;
+use model::registry::peer_schema::PeerSchema;
 use serde_json::{Value, json};
 use status::{PeerReplica, ReplicaPeers, ReplicaReply, StatusService};
 use store::{MemoryStore, Store};
@@ -14,14 +15,19 @@ use store::{MemoryStore, Store};
 use crate::raft_routes::Noted;
 use crate::server::{Answer, Server};
 
-/// Answers as release 0.1.0 does.
-pub(crate) struct EarlierReplica(pub(crate) Arc<StatusService>);
+/// A replica that reports this schema. With that of Kuma, its answer about the schema is not usable.
+struct EarlierReplica(Arc<StatusService>, PeerSchema);
 
 impl ReplicaPeers for EarlierReplica {
     fn ask(&self, question: &Value, _: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>> {
-        let mut faults = self.0.own_faults();
-        faults.replicas[0].features.clear();
-        let answer = Ok(json!((question == "unapplied").then_some(faults)));
+        let Self(status, schema) = self;
+        let mut faults = status.own_faults();
+        faults.replicas[0].features = schema.list_names();
+        let answer = Ok(match question.as_str() {
+            Some("unapplied") => json!(faults),
+            Some("features") if *schema != PeerSchema::Kuma => json!(schema.list_names()),
+            _ => Value::Null,
+        });
         vec![std::future::ready(ReplicaReply { id: 8, address: "b:1".to_owned(), answer }).boxed()]
     }
 
@@ -43,8 +49,8 @@ fn prefix(value: &str) -> Value {
     json!({"type": "Prefix", "value": value})
 }
 
-#[tokio::test]
-async fn conditions_are_refused_while_a_replica_would_ignore_them() {
+/// A replica with `schema` gets the first entry, but not the second one, of which it would ignore `part`.
+async fn check_refusal(schema: PeerSchema, list: &str, [known, unknown]: [Value; 2], part: &str) {
     let store = Arc::new(MemoryStore::new());
     let replica = |peers: Option<Arc<dyn ReplicaPeers>>| {
         let mut status = Settings::default().new_status(Arc::clone(&store) as Arc<dyn Store>);
@@ -52,23 +58,37 @@ async fn conditions_are_refused_while_a_replica_would_ignore_them() {
         Arc::new(status)
     };
     let groups = [
-        replica(Some(Arc::new(EarlierReplica(replica(None))))),
+        replica(Some(Arc::new(EarlierReplica(replica(None), schema)))),
         replica(Some(Arc::new(Noted::with(vec![replica(None)])))),
     ];
     let [mixed, upgraded] =
         groups.clone().map(|it| Server::with_state(Arc::clone(&store), ApiState::with_status(it, Settings::default())));
     mixed.mesh("m").await;
-    assert_eq!(allow(&mixed, "all", json!({"spiffeID": prefix("spiffe://td/")})).await.status, 201);
-    let refused = allow(&mixed, "reads", json!({"method": "GET"})).await;
-    assert!(refused.status == 400 && refused.text.contains("replica 8 at b:1"), "{}", refused.text);
-    assert_eq!(allow(&upgraded, "reads", json!({"method": "GET"})).await.status, 201);
+    let write = async |server, name, entry| put(server, "MeshTrafficPermission", name, json!({list: [entry]})).await;
+    assert_eq!(write(&mixed, "known", &known).await.status, 201);
+    let refused = write(&mixed, "unknown", &unknown).await;
+    let message = format!("replica 8 at b:1 runs an earlier release that ignores {part}: upgrade all replicas first");
+    assert!(refused.status == 400 && refused.text.contains(&message), "{}", refused.text);
+    assert_eq!(write(&upgraded, "unknown", &unknown).await.status, 201);
     for (status, expected) in groups.iter().zip([&[FaultReason::OutdatedReplica][..], &[]]) {
         assert_eq!(Vec::from_iter(status.collect_replica_faults().await.items.iter().map(|it| it.reason)), expected);
     }
 }
 
 #[tokio::test]
-async fn the_path_type_of_routes_is_stored_as_the_word_that_release_0_2_knows() {
+async fn conditions_are_refused_while_a_replica_reports_no_usable_schema() {
+    let entries = [json!({"spiffeID": prefix("spiffe://td/")}), json!({"method": "GET"})];
+    check_refusal(PeerSchema::Kuma, "allow", entries, "conditions of permissions").await;
+}
+
+#[tokio::test]
+async fn a_new_field_is_refused_while_a_replica_runs_the_previous_release() {
+    let entries = [json!({"method": "GET", "includePlaintext": false}), json!({"method": "GET"})];
+    check_refusal(PeerSchema::Previous, "deny", entries, "the field spec.rules.default.deny.includePlaintext").await;
+}
+
+#[tokio::test]
+async fn the_path_type_of_routes_is_stored_as_prefix() {
     let server = Server::new();
     server.mesh("m").await;
     assert_eq!(allow(&server, "p", json!({"path": {"type": "PathPrefix", "value": "/orders"}})).await.status, 201);

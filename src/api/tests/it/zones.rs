@@ -17,7 +17,6 @@ use status::{
 use store::{MemoryStore, Store, Txn};
 
 use crate::raft_routes::Noted;
-use crate::request_rules::EarlierReplica;
 use crate::server::Server;
 
 /// Zones that repeat what they are asked.
@@ -57,6 +56,7 @@ fn reply(question: &ZoneRequest) -> ZoneReply {
         ZoneRequest::Config(ProxyConfigQuestion { mesh, dataplane, shadow, diff }) => {
             json!([mesh, dataplane, shadow, diff]).to_string()
         }
+        ZoneRequest::Query(query) if query.starts_with(r#"{"filteredFaults":"#) => return reply(&ZoneRequest::Faults),
         ZoneRequest::Query(_) => return ZoneReply::Unsupported("it runs Kuma".to_owned()),
         ZoneRequest::Faults => {
             let fault = json!({"mesh": "default", "dataplane": "web-1", "reason": "RejectedByEnvoy",
@@ -224,7 +224,7 @@ async fn a_preview_is_partial_without_a_zone_of_kuma_or_one_that_is_offline() {
 }
 
 #[tokio::test]
-async fn peers_filter_their_faults_unless_they_run_an_earlier_release() {
+async fn peers_filter_their_faults() {
     let store = Arc::new(MemoryStore::new());
     let keys = ["web", "db"].map(|name| Key::new(model::registry::MESH_SERVICE, "default", name));
     put(&store, Key::global(MESH, "default"), &[], json!({})).await;
@@ -238,15 +238,11 @@ async fn peers_filter_their_faults_unless_they_run_an_earlier_release() {
     let faults = keys.map(|key| model::Fault::new(&key, model::FaultReason::InvalidResource, &*key.name));
     let mut other = new_replica();
     other.unapplied_sources.push(Arc::new(move || faults.to_vec()));
-    let other = Arc::new(other);
-    let current: Arc<dyn status::ReplicaPeers> = Arc::new(Noted::with(vec![Arc::clone(&other)]));
-    // The zone knows no filter, and its fault has the message "no".
-    for (peers, expected) in [(current, "web no"), (Arc::new(EarlierReplica(other)), "db web no")] {
-        let mut status = new_replica();
-        status.peers = Some(peers);
-        status.zones = Some(Arc::new(Zones(vec!["east"])));
-        let list = status.collect_faults(&state, None, Some(&filter)).await.unwrap();
-        assert_eq!(Vec::from_iter(list.items.iter().map(|it| &*it.message)).join(" "), expected);
-        assert_eq!(list.unknown, []);
-    }
+    let mut status = new_replica();
+    status.peers = Some(Arc::new(Noted::with(vec![Arc::new(other)])));
+    status.zones = Some(Arc::new(Zones(vec!["east"])));
+    let list = status.collect_faults(&state, None, Some(&filter)).await.unwrap();
+    // The fault of the zone has the message "no".
+    assert_eq!(Vec::from_iter(list.items.iter().map(|it| &*it.message)), ["web", "no"]);
+    assert_eq!(list.unknown, []);
 }

@@ -25,19 +25,13 @@ pub enum Form {
     Spec,
 }
 
-/// The first software that has a kind. Peers that run older software drop or refuse its resources.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Since {
-    /// Kuma 3.0, and all releases of this project.
+/// The project that has defined a kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DefinedBy {
+    /// Kuma 3.0 has the kind too.
     Kuma,
-    /// Release 0.1.0 of this project.
-    Release0_1,
-    /// Release 0.2.0 of this project.
-    Release0_2,
-    /// Release 0.3.0 of this project.
-    Release0_3,
-    /// Release 0.4.0 of this project.
-    Release0_4,
+    /// Kuma lacks the kind, so its control planes never get such resources.
+    ThisProject,
 }
 
 /// Whether the `rules` of a policy apply to the listeners of a gateway.
@@ -88,8 +82,8 @@ impl KdsFlags {
 pub struct Descriptor {
     /// Type name, as in `type:` of a document.
     pub name: &'static str,
-    /// The first software that has this kind.
-    pub since: Since,
+    /// Whether Kuma has this kind too.
+    pub defined_by: DefinedBy,
     /// Scope of its names.
     pub scope: Scope,
     /// JSON form.

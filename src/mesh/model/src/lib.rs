@@ -47,7 +47,7 @@ pub mod violation;
 pub mod yaml;
 
 pub use codec::{Codec, DecodeError, Document};
-pub use descriptor::{Descriptor, Form, GatewayRules, KdsFlags, Kind, Scope, Since};
+pub use descriptor::{DefinedBy, Descriptor, Form, GatewayRules, KdsFlags, Kind, Scope};
 pub use document::json_size::{parsed_json_len, to_bounded_json};
 pub use fault::{Expiry, Fault, FaultReason};
 pub use identifiers::kri::Kri;

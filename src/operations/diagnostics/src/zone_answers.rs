@@ -13,7 +13,7 @@ use status::{
     AdminPageQuestion, Dispatcher, FilteredZoneFaultsQuestion, GatewayCallsQuestion, GatewayDenialsQuestion,
     ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion, ZoneStreamsQuestion, ZoneTrafficQuestion,
 };
-use zones::zone::{LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
+use zones::zone::{DispatchError, LinkQuestion, ZoneAnswers, ZoneFacts};
 
 use crate::admin_pages::AdminPageError;
 use crate::check::monitoring::FindingsQuestion;
@@ -95,9 +95,9 @@ fn generate_config(zone: &Inspector, question: ProxyConfigQuestion) -> Result<St
 pub struct ZoneResponder(pub Arc<Inspector>);
 
 impl ZoneAnswers for ZoneResponder {
-    fn answer(&self, question: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+    fn answer(&self, question: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, DispatchError>> {
         let zone = Arc::clone(&self.0);
-        async move { Ok(status::answer_global(question, |dispatcher| add_handlers(&zone, dispatcher)).await?) }.boxed()
+        async move { status::answer_global(question, |dispatcher| add_handlers(&zone, dispatcher)).await }.boxed()
     }
 
     fn settled(&self) -> BoxFuture<'static, ()> {
@@ -125,9 +125,9 @@ mod tests {
 
     use super::*;
 
-    /// Global control planes of older releases send these texts.
+    /// Global control planes of the previous release send these texts.
     #[tokio::test]
-    async fn queries_keep_the_form_of_the_first_release() {
+    async fn queries_keep_their_form() {
         let store: Arc<dyn Store> = Arc::new(MemoryStore::new());
         let status =
             StatusService::new(Arc::clone(&store), StoreType::Memory, Site::universal_zone("east"), String::new());

@@ -18,7 +18,7 @@ pub struct HistoryFilter {
     pub until: Option<Timestamp>,
     /// Whether writes of Secrets and GlobalSecrets are wanted.
     pub with_secrets: bool,
-    /// What the user may read. Zones of release 0.1.0 ignore it.
+    /// What the user may read.
     pub readable: ReadFilter,
     /// How many of the newest entries are returned.
     pub count: usize,

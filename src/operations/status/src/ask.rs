@@ -62,7 +62,7 @@ impl StatusService {
         let read = |ReplicaReply { id, address, answer }| ReplicaReply {
             id,
             address,
-            answer: answer.and_then(wire::read_answer),
+            answer: answer.and_then(wire::read_replica_reply),
         };
         peers.ask(&message, time_limit(question)).into_iter().map(|reply| reply.map(read).boxed()).collect()
     }
@@ -114,7 +114,7 @@ impl StatusService {
     }
 }
 
-pub(crate) fn time_limit<Q: Question>(question: &Q) -> Duration {
+fn time_limit<Q: Question>(question: &Q) -> Duration {
     timeout::shorten(Q::TIMEOUT.saturating_add(question.wait()))
 }
 

@@ -2,17 +2,18 @@
 
 use std::future::ready;
 
-use serde_json::Value;
+use model::registry::peer_schema::PeerSchema;
+use serde_json::{Value, json};
 
 use crate::ask::ForwardToZone;
 use crate::connections::live_insights::ReplicaStreamsQuestion;
 use crate::connections::load::LoadQuestion;
 use crate::connections::lost_proxies::ConnectedProxiesQuestion;
 use crate::faults::collect::{FilteredReplicaFaultsQuestion, ReplicaFaultsQuestion};
-use crate::faults::features::{FeaturesQuestion, name_features};
+use crate::faults::outdated_replicas::SchemaQuestion;
 use crate::propagation::own::ReplicaPropagationQuestion;
 use crate::questions::dispatch::Dispatcher;
-use crate::questions::wire::ZoneReply;
+use crate::questions::wire::{ReplicaRefusal, ZoneReply};
 use crate::reports::callers::ReplicaCallersQuestion;
 use crate::reports::monitors::MonitorQuestion;
 use crate::reports::stage::ReplicaStageQuestion;
@@ -21,18 +22,17 @@ use crate::service::{StatusError, StatusService};
 use crate::zone_vitals::ConnectedZonesQuestion;
 
 impl StatusService {
-    /// Answers a message of another replica. The answer is `null` if there is none, and that replica then lists this one as
-    /// unreachable.
+    /// Answers a message of another replica, or says why there is no answer.
     pub async fn answer_replica(&self, message: &Value) -> Value {
         let running = self.running.as_deref();
         let zones = self.zones.as_deref();
         let dispatcher = Dispatcher::new(message.to_string())
             .on(|_: ReplicaFaultsQuestion| ready(self.own_faults()))
-            .on(|FilteredReplicaFaultsQuestion(filter)| ready(Some(self.list_own_faults(Some(&filter)))))
-            .on(|_: FeaturesQuestion| ready(Some(name_features())))
-            .on(|ReplicaStreamsQuestion(proxies)| ready(Some(self.find_own_streams(&proxies))))
-            .on(|_: ConnectedProxiesQuestion| ready(Some(self.list_own_proxies())))
-            .on(|_: LoadQuestion| ready(Some(self.read_own_load())))
+            .on(|FilteredReplicaFaultsQuestion(filter)| ready(self.list_own_faults(Some(&filter))))
+            .on(|_: SchemaQuestion| ready(PeerSchema::Current.list_names()))
+            .on(|ReplicaStreamsQuestion(proxies)| ready(self.find_own_streams(&proxies)))
+            .on(|_: ConnectedProxiesQuestion| ready(self.list_own_proxies()))
+            .on(|_: LoadQuestion| ready(self.read_own_load()))
             .on(|_: MonitorQuestion| ready(self.read_monitor_role()))
             .on(|ReplicaTrafficQuestion(query)| self.read_own_traffic(query))
             .on(|ReplicaCallersQuestion(mesh)| ready(self.read_recent_callers(&mesh, &|_| true)))
@@ -47,7 +47,7 @@ impl StatusService {
             });
         dispatcher.finish().await.unwrap_or_else(|error| {
             tracing::warn!(?error, "could not answer a message of another replica");
-            Value::Null
+            json!(ReplicaRefusal::from(error))
         })
     }
 }

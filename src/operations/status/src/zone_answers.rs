@@ -23,7 +23,7 @@ impl StatusService {
         let mut list = self.collect_replica_faults_for(filter.as_ref()).await;
         let names = GlobalNames { state: &self.store.snapshot(), status: self };
         list.all_mut().for_each(|item| *item = names.replace_item(std::mem::take(item)));
-        for group in list.replicas.iter_mut().flat_map(|replica| replica.credentials.iter_mut().flatten()) {
+        for group in list.replicas.iter_mut().flat_map(|replica| &mut replica.credentials) {
             names.replace_origin(&mut group.resource);
         }
         list

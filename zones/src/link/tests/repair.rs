@@ -14,7 +14,7 @@ async fn a_restart_keeps_positions_valid_but_one_without_a_fingerprint_is_not() 
     world.global = Arc::new(MemoryStore::with_state(restarted));
     assert_eq!(world.to_zone().await, Sent::default());
 
-    // Release 0.1.0 stored positions without a fingerprint.
+    // A stored position can lack the fingerprint.
     let position: Position = serde_json::from_value(json!({"store": "id", "revision": state.revision().0})).unwrap();
     assert!(!position.leads_to(&state));
 }

@@ -72,13 +72,14 @@ pub struct ReplicaHealth {
     /// Its ID and address, if it is another replica of this control plane.
     #[serde(skip)]
     pub peer: Option<(u64, String)>,
-    /// Release 0.1.0 does not report them.
-    pub credentials: Option<Vec<CredentialGroup>>,
+    /// The tokens and certificates that it uses or has seen, with their expiry.
+    #[serde(default)]
+    pub credentials: Vec<CredentialGroup>,
     /// See [`crate::GroupStatus::problem`].
     pub problem: Option<String>,
     /// `None` with stores other than Raft.
     pub disk: Option<DiskSpace>,
-    /// Its features that earlier releases lack.
+    /// The names that tell its [`model::registry::peer_schema::PeerSchema`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub features: Vec<String>,
 }

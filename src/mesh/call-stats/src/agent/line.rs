@@ -27,7 +27,7 @@ pub const PROXY_FAILURE_HEADER: &str = "x-kuma-failure";
 pub const FIXED_RESPONSE_MARK: &str = "- fixed_response";
 /// Envoy sets it on a request that it allows because the authorization service has failed.
 pub const FAIL_OPEN_HEADER: &str = "x-envoy-auth-failure-mode-allowed";
-/// Begins the field with a [`Progress`]. Older releases of `kuma-dp` skip that field, and older control planes omit it.
+/// Begins the field with a [`Progress`], which only some formats have.
 const PROGRESS_MARK: char = '+';
 
 /// What a logger records.

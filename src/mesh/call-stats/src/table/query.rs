@@ -32,7 +32,7 @@ pub struct TrafficQuery {
     /// For [`SeriesFilter::Suspects`], the times of recent changes. Calls that stop with one of them are a symptom.
     #[serde(default)]
     pub changes: Vec<UnixSeconds>,
-    /// Whether the one who asks can read [`SeriesSubject::Route`]. Release 0.2 cannot.
+    /// Always true. It is sent because the previous release omits [`SeriesSubject::Route`] without it.
     #[serde(default, rename = "withRoutes")]
     pub with_routes: bool,
 }
@@ -148,7 +148,6 @@ impl TrafficQuery {
         use SeriesFilter::{Details, Sums};
         match (self.series, subject) {
             (_, SeriesSubject::StagedCaller(..)) => false,
-            (_, SeriesSubject::Route(_)) if !self.with_routes => false,
             (Details { with_outgoing: true }, SeriesSubject::Caller(workload, _))
                 if workload.services.iter().any(|service| self.has_service(service)) =>
             {

@@ -1,4 +1,4 @@
-//! The default policies of earlier versions. Stores still have them, and a global control plane of such a version sends them.
+//! The default policies of earlier versions. Stores still have them.
 
 use std::sync::LazyLock;
 

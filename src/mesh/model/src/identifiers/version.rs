@@ -6,11 +6,11 @@ pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// The compatible version of Kuma. The index of the REST API reports it, because Kuma's kumactl compares it as text.
 pub const KUMA_VERSION: &str = "3.0.0";
 
-/// What proxies, replicas and zones report, such as `3.0.0+0.1.0`. Our release is SemVer build metadata, which Kuma's
+/// What proxies, replicas and zones report, such as `3.0.0+1.2.3`. Our release is SemVer build metadata, which Kuma's
 /// compatibility checks ignore.
 pub const VERSION: &str = concat!("3.0.0+", env!("CARGO_PKG_VERSION"));
 
-/// Both versions for a person: `0.1.0 (compatible with Kuma 3.0.0)`.
+/// Both versions for a person: `1.2.3 (compatible with Kuma 3.0.0)`.
 pub fn describe(release: &str, kuma_version: &str) -> String {
     format!("{release} (compatible with Kuma {kuma_version})")
 }

@@ -73,7 +73,7 @@ impl MeshRollout {
     /// The rollout that restores the baselines of this one at once.
     ///
     /// # Errors
-    /// If the status lacks a baseline, as that of release 0.2 does.
+    /// If the stored status lacks a baseline.
     pub fn build_undo(&self, status: &RolloutStatus) -> Result<Self, UnstagedPolicy> {
         let policies = self.policies.iter().zip(&status.policies).map(|(policy, staged)| {
             let key = staged.key("").ok_or_else(|| UnstagedPolicy::Unreadable(name_policies([policy])))?;

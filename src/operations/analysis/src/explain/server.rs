@@ -34,7 +34,7 @@ pub struct ArrivingCall {
     pub(super) port: String,
     /// `None` for plaintext.
     pub(super) tls: Option<ClientTls>,
-    /// `None` from an earlier release, and after a rewrite that cannot be evaluated.
+    /// `None` after a rewrite that cannot be evaluated.
     #[serde(default)]
     pub(super) request: Option<ArrivingRequest>,
 }

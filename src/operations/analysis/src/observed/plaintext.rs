@@ -10,7 +10,7 @@ use super::ports::{Reach, accept_claims, index_ports, name_port};
 
 /// A caller without a proxy is reported for this long after its last call, which covers an hourly job.
 const RECENT_S: u32 = 3900;
-/// The same for a caller with a Dataplane. Servers of earlier releases report a known caller once a minute.
+/// The same for a caller with a Dataplane, which is expected to stop such calls.
 const RECENT_WITH_PROXY_S: u32 = 150;
 /// For this long after its Dataplane was created, a machine may still install its rules.
 const JOIN_S: i64 = 20;

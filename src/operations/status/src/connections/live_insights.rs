@@ -25,12 +25,12 @@ const UNKNOWN_PER_ZONE_MAX: usize = 5;
 /// Streams by the node ID of their proxy, which is `MESH.NAME`.
 type Streams = BTreeMap<String, LiveStream>;
 
-/// Asks a replica for the streams of the proxies with these node IDs. Release 0.2 answers `null`, and stores its streams itself.
+/// Asks a replica for the streams of the proxies with these node IDs.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ReplicaStreamsQuestion(pub(crate) BTreeSet<String>);
 
 impl Question for ReplicaStreamsQuestion {
-    type Answer = Option<Streams>;
+    type Answer = Streams;
     const NAME: &'static str = "streams";
     const TIMEOUT: Duration = Duration::from_secs(2);
 }
@@ -147,7 +147,7 @@ impl StatusService {
         let mut replies = FuturesUnordered::from_iter(self.send_to_replicas(&ReplicaStreamsQuestion(missing.clone())));
         while let Some(ReplicaReply { id, address, answer }) = replies.next().await {
             match answer {
-                Ok(streams) => found.streams.extend(streams.into_iter().flatten().filter(|(id, _)| missing.remove(id))),
+                Ok(streams) => found.streams.extend(streams.into_iter().filter(|(id, _)| missing.remove(id))),
                 Err(why) => found.unknown.push(why.for_replica(id, address)),
             }
             if missing.is_empty() {

@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 use crate::questions::question::Question;
 use crate::service::StatusService;
 
-/// Asks a replica for its load. Release 0.2 answers `null`.
+/// Asks a replica for its load.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct LoadQuestion;
 
 impl Question for LoadQuestion {
-    type Answer = Option<LoadAnswer>;
+    type Answer = LoadAnswer;
     const NAME: &'static str = "load";
     const TIMEOUT: Duration = Duration::from_secs(1);
 }
@@ -33,15 +33,6 @@ pub struct MoveTarget {
     pub proxies: usize,
 }
 
-/// The load of the other replicas.
-#[derive(Debug, Default)]
-pub struct GroupLoad {
-    /// The replicas that have answered, and are neither unhealthy nor stopping.
-    pub targets: Vec<MoveTarget>,
-    /// Whether one of them runs release 0.2.
-    pub has_earlier_release: bool,
-}
-
 impl StatusService {
     /// Answers [`LoadQuestion`].
     pub(crate) fn read_own_load(&self) -> LoadAnswer {
@@ -49,15 +40,13 @@ impl StatusService {
         LoadAnswer { proxies, listener: *self.proxy_listener.borrow() }
     }
 
-    /// Asks the other replicas for their numbers of proxies.
-    pub async fn collect_load(&self) -> GroupLoad {
+    /// The other replicas that answer, and are neither unhealthy nor stopping.
+    pub async fn collect_move_targets(&self) -> Vec<MoveTarget> {
         let answers = self.ask_replicas(&LoadQuestion).await.answers;
-        let has_earlier_release = answers.values().any(Option::is_none);
-        let targets = answers.into_iter().filter_map(|((_, peer), load)| {
-            let LoadAnswer { proxies, listener } = load?;
+        let targets = answers.into_iter().filter_map(|((_, peer), LoadAnswer { proxies, listener })| {
             Some(MoveTarget { address: find_address(&peer, listener?)?, proxies })
         });
-        GroupLoad { targets: targets.collect(), has_earlier_release }
+        targets.collect()
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use controllers::stale_insights::close_subscriptions;
+use futures::future::join_all;
 use model::Key;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::DATAPLANE_INSIGHT;
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use store::{State, Txn};
 use tokio::time::{Instant, sleep};
 
-use crate::questions::question::Question;
+use crate::questions::question::{NoAnswer, Question};
 use crate::service::StatusService;
 
 /// The most insights in one transaction.
@@ -20,12 +21,12 @@ const BATCH_LEN_MAX: usize = 128;
 /// The names of proxies, by mesh.
 type ProxyNames = BTreeMap<String, BTreeSet<String>>;
 
-/// Asks a replica for the names of all its proxies. Release 0.2 answers `null`.
+/// Asks a replica for the names of all its proxies.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ConnectedProxiesQuestion;
 
 impl Question for ConnectedProxiesQuestion {
-    type Answer = Option<ProxyNames>;
+    type Answer = ProxyNames;
     const NAME: &'static str = "connectedProxies";
     const TIMEOUT: Duration = Duration::from_secs(5);
 }
@@ -73,14 +74,15 @@ impl StatusService {
 
     /// The proxies of each replica; `None` if a running replica does not tell.
     ///
-    /// A member of a Raft group that does not answer counts as having none: it stays a member when it has crashed. With other
+    /// A member of a Raft group that is unreachable counts as having none: it stays a member when it has crashed. With other
     /// stores, a replica that has crashed leaves the list of replicas.
     async fn collect_connected(&self) -> Option<Vec<ProxyNames>> {
-        let gathered = self.ask_replicas(&ConnectedProxiesQuestion).await;
-        if self.group.is_none() && !gathered.unreachable.is_empty() {
-            return None;
-        }
-        gathered.answers.into_values().chain([Some(self.list_own_proxies())]).collect()
+        let replies = join_all(self.send_to_replicas(&ConnectedProxiesQuestion)).await;
+        let of_others = replies.into_iter().map(|reply| match reply.answer {
+            Err(NoAnswer::Offline(_)) if self.group.is_some() => Some(ProxyNames::new()),
+            answer => answer.ok(),
+        });
+        of_others.chain([Some(self.list_own_proxies())]).collect()
     }
 }
 

@@ -12,10 +12,8 @@ use policy::selection::{Selection, select};
 use policy::{Policy, ProxySubject};
 use serde::{Deserialize, Serialize};
 use store::State;
-use tokio::time::Instant;
 
-use super::features::list_ignored;
-use crate::ask::time_limit;
+use super::outdated_replicas::list_ignored;
 use crate::questions::filter::StatusFilter;
 use crate::questions::peers::ReplicaAddress;
 use crate::questions::question::{Gathered, NoAnswer, Question};
@@ -32,12 +30,12 @@ impl Question for ReplicaFaultsQuestion {
     const TIMEOUT: Duration = Duration::from_secs(2);
 }
 
-/// Asks a replica for some of its faults. One that does not know the question answers `null`.
+/// Asks a replica for some of its faults.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct FilteredReplicaFaultsQuestion(pub(crate) StatusFilter);
 
 impl Question for FilteredReplicaFaultsQuestion {
-    type Answer = Option<UnappliedList>;
+    type Answer = UnappliedList;
     const NAME: &'static str = "filteredUnapplied";
     const TIMEOUT: Duration = ReplicaFaultsQuestion::TIMEOUT;
 }
@@ -116,40 +114,18 @@ impl StatusService {
         Ok(list)
     }
 
-    /// Asks for all faults if a replica cannot filter them.
     async fn ask_replicas_for_faults(&self, filter: Option<&StatusFilter>) -> Gathered<UnappliedList, ReplicaAddress> {
-        if let Some(filter) = filter {
-            let Gathered { answers, unreachable } =
-                self.ask_replicas(&FilteredReplicaFaultsQuestion(filter.clone())).await;
-            if let Some(answers) = answers.into_iter().map(|(peer, list)| Some((peer, list?))).collect() {
-                return Gathered { answers, unreachable };
-            }
+        match filter {
+            Some(filter) => self.ask_replicas(&FilteredReplicaFaultsQuestion(filter.clone())).await,
+            None => self.ask_replicas(&ReplicaFaultsQuestion).await,
         }
-        self.ask_replicas(&ReplicaFaultsQuestion).await
     }
 
-    /// For a question that release 0.1 lacks. Such a zone refuses it at once, without a code that tells why.
-    pub(super) async fn ask_zone_of_any_release<Q: Question>(
-        &self,
-        zone: &str,
-        question: &Q,
-    ) -> Result<Q::Answer, NoAnswer> {
-        let deadline = Instant::now() + time_limit(question);
-        self.ask_zone(zone, question).await.map_err(|why| match why {
-            NoAnswer::Failed(why) if Instant::now() < deadline => NoAnswer::Unsupported(why),
-            other => other,
-        })
-    }
-
-    /// Asks for all faults if the zone refuses to filter them. After a timeout it is not asked again.
     async fn ask_zone_for_faults(&self, zone: &str, filter: Option<&StatusFilter>) -> Result<UnappliedList, NoAnswer> {
-        if let Some(question) = filter.cloned().map(FilteredZoneFaultsQuestion) {
-            match self.ask_zone_of_any_release(zone, &question).await {
-                Err(NoAnswer::Unsupported(_)) => {}
-                result => return result,
-            }
+        match filter {
+            Some(filter) => self.ask_zone(zone, &FilteredZoneFaultsQuestion(filter.clone())).await,
+            None => self.ask_zone(zone, &ZoneFaultsQuestion).await,
         }
-        self.ask_zone(zone, &ZoneFaultsQuestion).await
     }
 }
 

@@ -130,8 +130,7 @@ impl StatusService {
             }
         }
         let asked = by_called.into_iter().map(|(zone, (calls, origins))| async move {
-            let answer =
-                self.ask_zone_of_any_release(&zone, &GatewayDenialsQuestion { filter: filter.clone(), calls }).await;
+            let answer = self.ask_zone(&zone, &GatewayDenialsQuestion { filter: filter.clone(), calls }).await;
             answer.map(|denials| (denials, origins)).map_err(|why| why.for_zone(&zone))
         });
         let mut list = UnappliedList { unknown: gathered.unreachable, ..UnappliedList::default() };

@@ -2,8 +2,8 @@
 
 pub(crate) mod collect;
 pub(crate) mod credentials;
-pub(crate) mod features;
 pub(crate) mod gateway_denials;
 mod gateways;
+pub(crate) mod outdated_replicas;
 mod own;
 mod zone_ingresses;

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use api_types::{GroupStatus, ReplicaHealth, UnappliedList, UnappliedStatus, ZoneRefusal, ZoneVitals};
 use controllers::identities::zone_trust;
 use model::labels::ZONE;
+use model::registry::peer_schema::PeerSchema;
 use model::{Expiry, Fault, FaultReason, Key, Resource, Scope, registry};
 use store::{ReconnectPeriod, State};
 
-use super::{credentials, features, gateways, zone_ingresses};
+use super::{credentials, gateways, zone_ingresses};
 use crate::components::reports;
 use crate::questions::filter::StatusFilter;
 use crate::service::StatusService;
@@ -95,8 +96,8 @@ impl StatusService {
             problem: group.and_then(|group| group.problem),
             disk: self.group.as_ref().and_then(|group| group.disk_space()),
             peer: None,
-            features: features::name_features(),
-            credentials: Some(credentials::merge(expiries.iter().map(|expiry| credentials::describe(expiry, now)))),
+            features: PeerSchema::Current.list_names(),
+            credentials: credentials::merge(expiries.iter().map(|expiry| credentials::describe(expiry, now))),
         }
     }
 }

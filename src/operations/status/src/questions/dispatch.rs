@@ -5,21 +5,10 @@ use std::convert::Infallible;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde_json::Value;
-use zones::zone::ZoneAnswerError;
+use zones::zone::{DispatchError, ZoneAnswerError};
 
 use super::question::Question;
 use super::wire;
-
-/// Why a received question is not answered. The texts are shown to the user who asked.
-#[derive(Debug, thiserror::Error)]
-pub enum DispatchError {
-    /// No handler takes it, because the sender has a newer release.
-    #[error("this zone does not know the question: upgrade it")]
-    UnknownQuestion,
-    /// The error of the handler.
-    #[error("{0}")]
-    Failed(ZoneAnswerError),
-}
 
 /// A received question. The first handler whose type has its name and its fields gets it.
 pub struct Dispatcher<'a> {

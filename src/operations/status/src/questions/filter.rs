@@ -1,4 +1,4 @@
-//! Restricts a question to some services and proxies. Older releases answer for all, so the caller still selects what it shows.
+//! Restricts a question to some services and proxies. An answer may cover more, so the caller still selects what it shows.
 
 use std::collections::BTreeSet;
 

@@ -48,7 +48,7 @@ pub enum NoAnswer {
     /// It is connected, but has refused the question, was too slow, or has sent something else than an answer.
     #[error("{0}")]
     Failed(String),
-    /// The zone is connected, but runs Kuma, whose protocol does not have the question.
+    /// The peer is connected, but does not know the question: it runs Kuma, or an earlier release.
     #[error("{0}")]
     Unsupported(String),
 }

@@ -1,4 +1,4 @@
-//! The forms in which questions and answers travel. Older releases read them, so they must not change.
+//! The forms in which questions and answers travel. The previous release reads them, so they must not change.
 //!
 //! A question is the message `{"NAME": fields}`, or `"NAME"` if it has no fields. Replicas exchange such messages. For a zone
 //! the message becomes a [`ZoneRequest`].
@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use zones::zone::DispatchError;
 
 use super::peers::ZoneConnections;
 use super::question::{NoAnswer, Question};
@@ -20,7 +21,8 @@ const LIST_BYTES_MAX: usize = 16 << 20;
 /// The same for a parsed answer, an admin page or a configuration.
 const RESPONSE_BYTES_MAX: usize = 40 << 20;
 
-/// The questions that have variants of their own in [`ZoneRequest`].
+/// The questions that have variants of their own in [`ZoneRequest`]. A zone applies other limits to them, and refuses them as
+/// queries.
 const OWN_VARIANTS: [&str; 4] =
     [AdminPageQuestion::NAME, ProxyConfigQuestion::NAME, ZoneFaultsQuestion::NAME, ZonePropagationQuestion::NAME];
 
@@ -48,8 +50,25 @@ pub enum ZoneReply {
     NotConnected,
     /// Why the zone does not answer.
     Refused(String),
-    /// The zone is connected, but runs Kuma, whose protocol does not have the question.
+    /// The zone is connected, but does not know the question.
     Unsupported(String),
+}
+
+/// The message that a replica sends instead of an answer. No answer has its tag with a text as the value.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(tag = "noAnswer", rename_all = "camelCase")]
+pub(crate) enum ReplicaRefusal {
+    UnknownQuestion,
+    Failed { why: String },
+}
+
+impl From<DispatchError> for ReplicaRefusal {
+    fn from(error: DispatchError) -> Self {
+        match error {
+            DispatchError::UnknownQuestion => Self::UnknownQuestion,
+            DispatchError::Failed(error) => Self::Failed { why: error.to_string() },
+        }
+    }
 }
 
 pub(crate) fn encode<Q: Question>(question: &Q) -> Result<String, serde_json::Error> {
@@ -74,7 +93,18 @@ pub(super) fn decode<Q: Question>(message: &str) -> Option<Q> {
     serde_json::from_str::<BTreeMap<String, Q>>(message).ok()?.remove(Q::NAME)
 }
 
-pub(crate) fn read_answer<A: DeserializeOwned>(answer: Value) -> Result<A, NoAnswer> {
+/// The answer in the reply of a replica, or why it gave none.
+pub(crate) fn read_replica_reply<A: DeserializeOwned>(reply: Value) -> Result<A, NoAnswer> {
+    match reply.get("noAnswer").and_then(|_| ReplicaRefusal::deserialize(&reply).ok()) {
+        Some(ReplicaRefusal::UnknownQuestion) => {
+            Err(NoAnswer::Unsupported("it does not know the question: upgrade it".to_owned()))
+        }
+        Some(ReplicaRefusal::Failed { why }) => Err(NoAnswer::Failed(why)),
+        None => read_answer(reply),
+    }
+}
+
+fn read_answer<A: DeserializeOwned>(answer: Value) -> Result<A, NoAnswer> {
     serde_json::from_value(answer).map_err(not_understood)
 }
 
@@ -143,6 +173,8 @@ impl ZoneReply {
 mod tests {
     use super::*;
     use crate::AdminRequest;
+    use crate::propagation::own::ReplicaPropagationQuestion;
+    use crate::reports::stage::ReplicaStageQuestion;
 
     /// Checks the message, and that it is also the JSON of the request, which replicas forward.
     fn check<Q: Question>(question: &Q, expected: &str) {
@@ -154,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_keep_the_form_of_the_first_release() {
+    fn requests_keep_their_form() {
         let mesh = || "m".to_owned();
         let dataplane = || "d".to_owned();
         let request = AdminRequest::Stats { json: true, used_only: false };
@@ -171,6 +203,20 @@ mod tests {
             &ZonePropagationQuestion { revision: 7, newest: false, wait_ms: 5, filter: None },
             r#"{"propagation":{"revision":7,"newest":false,"wait_ms":5}}"#,
         );
+    }
+
+    #[test]
+    fn a_replica_says_why_it_gives_no_answer() {
+        let to_reply = |error: DispatchError| serde_json::json!(ReplicaRefusal::from(error));
+        let unknown = to_reply(DispatchError::UnknownQuestion);
+        let failed = to_reply(DispatchError::Failed("no proxies".into()));
+        assert!(matches!(read_replica_reply::<Value>(unknown), Err(NoAnswer::Unsupported(_))));
+        assert_eq!(read_replica_reply::<Value>(failed.clone()), Err(NoAnswer::Failed("no proxies".to_owned())));
+        assert!(matches!(read_replica_reply::<Vec<String>>(Value::Null), Err(NoAnswer::Failed(_))));
+        // A replica that lacks refusals reads them as answers.
+        assert!(read_answer::<BTreeMap<String, api_types::ZoneVitals>>(failed.clone()).is_err());
+        assert!(read_answer::<<ReplicaStageQuestion as Question>::Answer>(failed.clone()).is_err());
+        assert!(read_answer::<<ReplicaPropagationQuestion as Question>::Answer>(failed).is_err());
     }
 
     #[test]

@@ -15,8 +15,9 @@ use wire::zone_link::{
 };
 use zones::global::{ConnectedZones, QuestionError, ZoneStatus};
 use zones::link::RefusedResource;
+use zones::zone::DispatchError;
 
-use super::dispatch::{DispatchError, Dispatcher};
+use super::dispatch::Dispatcher;
 use super::peers::ZoneConnections;
 use super::wire::{ZoneReply, ZoneRequest};
 use super::zone_questions::{AdminPageQuestion, AdminRequest, ProxyConfigQuestion, ZonePropagationQuestion};
@@ -62,7 +63,7 @@ impl ZoneConnections for ZoneLinks {
     fn vitals(&self) -> BTreeMap<String, ZoneVitals> {
         let state = self.store.snapshot();
         let vitals = |(zone, status): (String, ZoneStatus)| {
-            let unsupported = RefusedResource::list_unsupported(&state, &zone, &status.features);
+            let unsupported = RefusedResource::list_unsupported(&state, &zone, status.schema);
             let mut vitals = to_vitals(status, |refused| refused.at_global(&state, &zone));
             vitals.refused_by_zone.extend(unsupported.into_iter().map(to_refusal));
             (zone, vitals)
@@ -142,7 +143,7 @@ fn to_vitals(status: ZoneStatus, at_global: impl Fn(RefusedResource) -> RefusedR
         behind,
         refused_by_zone,
         refused_by_global,
-        features: _,
+        schema: _,
         token: _,
     } = status;
     // A zone of Kuma does not report them.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api_types::{CredentialGroup, IdentityFault, IdentityReport, TrustDomainSummary, UnappliedList, UnreachablePeer};
+use api_types::{CredentialGroup, IdentityFault, IdentityReport, TrustDomainSummary, UnappliedList};
 use controllers::identities::coverage::has_identity;
 use identity::x509::{CaStage, validity_period};
 use model::kinds::mesh_identity::SelectedProxies;
@@ -30,7 +30,7 @@ const REASONS: [FaultReason; 9] = [
 
 impl StatusService {
     /// The credentials and trust domains of a mesh. `list` is from [`Self::collect_faults`].
-    pub fn report_identity(&self, mesh: &str, mut list: UnappliedList) -> IdentityReport {
+    pub fn report_identity(&self, mesh: &str, list: UnappliedList) -> IdentityReport {
         let state = self.store.snapshot();
         let now = clock::now();
         let is_global = self.zones.is_some();
@@ -52,18 +52,9 @@ impl StatusService {
         let mut credentials: Vec<_> = stored.collect();
         for replica in list.replicas {
             let zone = replica.zone;
-            if let Some(groups) = replica.credentials {
-                let relevant = groups.into_iter().filter(|group| ["", mesh].contains(&group.resource.mesh.as_str()));
-                credentials.extend(relevant.map(|group| CredentialGroup { zone: zone.clone(), ..group }));
-            } else {
-                let (id, address) = replica.peer.unwrap_or((0, replica.instance));
-                list.unknown.push(UnreachablePeer::Replica {
-                    zone,
-                    id,
-                    address,
-                    why: "its release is too old".to_owned(),
-                });
-            }
+            let relevant =
+                replica.credentials.into_iter().filter(|group| ["", mesh].contains(&group.resource.mesh.as_str()));
+            credentials.extend(relevant.map(|group| CredentialGroup { zone: zone.clone(), ..group }));
         }
         let faults = REASONS.into_iter().filter_map(|reason| {
             let mut all =

@@ -137,7 +137,7 @@ fn add_unapplied(scrape: &mut MetricScrape, list: &UnappliedList) {
 
 fn add_expiries(scrape: &mut MetricScrape, list: &UnappliedList) {
     let mut earliest = BTreeMap::new();
-    for group in list.replicas.iter().flat_map(|replica| replica.credentials.iter().flatten()) {
+    for group in list.replicas.iter().flat_map(|replica| &replica.credentials) {
         let first = earliest.entry(group.credential.as_str()).or_insert(group.expires);
         *first = group.expires.min(*first);
     }

@@ -59,12 +59,11 @@ impl ProxyMover {
             self.status.proxy_listener.send_modify(|offered| {
                 *offered = (is_healthy && !self.stopping.is_cancelled()).then_some(self.listener);
             });
-            let load = self.status.collect_load().await;
-            self.proxies.set_earlier_release(load.has_earlier_release);
             if self.is_enabled && !self.stopping.is_cancelled() {
+                let targets = self.status.collect_move_targets().await;
                 let own = self.proxies.proxy_count();
-                let others = count_proxies(&load.targets);
-                let moved = self.send(&load.targets, &balancer.step(own, &others));
+                let others = count_proxies(&targets);
+                let moved = self.send(&targets, &balancer.step(own, &others));
                 if moved > 0 {
                     tracing::info!(moved, own, ?others, "moved some proxies to replicas that have fewer");
                 }
@@ -81,7 +80,7 @@ impl ProxyMover {
         if !self.is_enabled || own == 0 {
             return;
         }
-        let targets = self.status.collect_load().await.targets;
+        let targets = self.status.collect_move_targets().await;
         let mut others = count_proxies(&targets);
         let Some(share) = (own + others.iter().sum::<usize>()).checked_div(targets.len()) else { return };
         tracing::info!(own, ?others, "moving all proxies to the other replicas");

@@ -33,9 +33,6 @@ pub(crate) struct JoinTokenFlags {
     /// for a zone egress
     #[arg(long, group = "grant")]
     pub(crate) zone_egress: bool,
-    /// Scripts for release 0.2 pass this to get an ingress replica, which is now the default in a zone with Raft.
-    #[arg(long, hide = true, conflicts_with_all = ["zone", "workload", "gateway", "zone_egress"])]
-    pub(crate) replica: bool,
     /// mesh of the proxy
     #[arg(short = 'm', long, default_value = "default")]
     pub(crate) mesh: String,

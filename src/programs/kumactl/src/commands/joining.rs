@@ -32,14 +32,15 @@ const OPEN_CONNECTIONS: &str = "Its open HTTP connections are closed within abou
 /// # Errors
 /// If the flags name no grant, or the control plane returns an error.
 pub(crate) async fn generate(flags: JoinTokenFlags, client: &Client) -> Result<()> {
-    let JoinTokenFlags { mesh, replica, .. } = flags;
+    let JoinTokenFlags { mesh, .. } = flags;
     let platform = read_requirement(flags.platform)?;
     let uses = flags.uses.unwrap_or(if platform.is_some() { UNLIMITED_USES } else { 1 });
     let grant = match (flags.zone, flags.workload, flags.gateway) {
         (Some(zone), ..) => JoinGrant::Zone { zone },
         (.., Some(gateway)) => JoinGrant::Gateway { mesh, gateway },
         (_, Some(workload), _) => JoinGrant::Workload { mesh, workload, labels: parse_labels(&flags.label)? },
-        _ if flags.zone_ingress => JoinGrant::ZoneIngress { mesh, replica },
+        // The control plane decides whether the ingress gets a replica.
+        _ if flags.zone_ingress => JoinGrant::ZoneIngress { mesh, replica: false },
         _ if flags.zone_egress => JoinGrant::ZoneEgress { mesh },
         _ => bail!("one of --zone NAME, --workload NAME, --gateway NAME, --zone-ingress and --zone-egress is required"),
     };

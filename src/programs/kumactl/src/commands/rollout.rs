@@ -221,9 +221,12 @@ pub(super) async fn follow(key: &Key, timeout: Option<Duration>, format: Format,
     }
 }
 
-/// The result of a rollout matters more than its differences, which release 0.2 does not serve.
+/// The result of a rollout matters more than its differences, so an error is only a warning.
 async fn read_changes(key: &Key, client: &Client) -> RolloutChanges {
-    client.fetch(&format!("{}/_changes", path(key))).await.unwrap_or_default()
+    let changes = client.fetch(&format!("{}/_changes", path(key))).await;
+    changes
+        .inspect_err(|error| eprintln!("Warning: could not read the changes of the rollout: {error:#}"))
+        .unwrap_or_default()
 }
 
 fn to_result(rollout @ Rollout { name, status, .. }: &Rollout) -> Result<(), NotEverywhere> {

@@ -18,7 +18,7 @@ use store::{KindFilter, MemoryStore, Store, Txn};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use zones::zone::{
-    CredentialFile, GlobalStatus, GlobalTrust, LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts, ZoneSettings,
+    CredentialFile, DispatchError, GlobalStatus, GlobalTrust, LinkQuestion, ZoneAnswers, ZoneFacts, ZoneSettings,
 };
 
 use crate::figures::percentiles;
@@ -57,8 +57,8 @@ struct SimulatedZone {
 struct NoProxies;
 
 impl ZoneAnswers for NoProxies {
-    fn answer(&self, _: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
-        async { Err("this zone is simulated".into()) }.boxed()
+    fn answer(&self, _: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, DispatchError>> {
+        async { Err(DispatchError::Failed("this zone is simulated".into())) }.boxed()
     }
 
     fn settled(&self) -> BoxFuture<'static, ()> {

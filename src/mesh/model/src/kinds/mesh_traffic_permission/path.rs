@@ -34,7 +34,7 @@ text_enum! {
     pub enum PathConditionType {
         /// Equal.
         Exact = "Exact",
-        /// Starts with, by whole segments. Routes call this `PathPrefix`, and release 0.2.0 knows only `Prefix`.
+        /// Starts with, by whole segments. Routes call this `PathPrefix`.
         Prefix = "Prefix" | "PathPrefix",
     }
 }
