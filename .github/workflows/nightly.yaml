@@ -29,14 +29,16 @@ jobs:
         with: {micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none}
       - uses: actions/setup-go@v6
         with: {go-version-file: tests/kubernetes/conformance/go.mod, cache: false}
-      - run: apt-get update && apt-get install --yes --no-install-recommends python3-pip psmisc containerd nginx
+      - run: apt-get update && apt-get install --yes --no-install-recommends python3-pip psmisc unzip containerd nginx
       - run: git config --global --add safe.directory "$PWD"
-      - name: Build release 0.1.0 for the upgrade tests
+      - name: Build release 0.3.0 for the upgrade tests
         run: |
-          git worktree add /opt/previous-source 23464f32
+          git worktree add /opt/previous-source 24600d4e
           cargo build --manifest-path /opt/previous-source/Cargo.toml --workspace --bins
           install -D --target-directory /opt/previous /opt/previous-source/target/debug/{kuma-cp,kuma-dp,kumactl}
           "$(tests/tools.sh)/helm" package --destination /opt/previous /opt/previous-source/deploy/charts/kuma
+          /opt/previous-source/release.sh --fast --programs /opt/previous-source/target/debug --output /opt/previous-deb deb
+          cp /opt/previous-deb/*.deb /opt/previous
           echo PREVIOUS_BIN=/opt/previous >>"$GITHUB_ENV"
       - name: Check out the test cases of Kuma
         run: |

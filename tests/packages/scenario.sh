@@ -254,13 +254,11 @@ upgrade_from_previous() {
     join_proxies
     restart_proxies
 
-    say "the upgrade loses no call, and its proxies can reload after a restart"
+    say "the upgrade reloads the proxies, and loses no call"
     start_calls
-    prints '.*' install_release
+    prints 'The proxy runs.*The proxy runs' install_release
     eventually 'Online.*Online' kumactl inspect dataplanes
     check_calls
-    restart_proxies
-    systemctl reload 'kuma-dp*'
     eventually '^passed' eval 'kumactl check >/run/check && ! grep Outdated /run/check && echo passed; cat /run/check'
 
     say "the rollback loses no call"

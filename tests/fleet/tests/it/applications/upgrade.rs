@@ -25,7 +25,7 @@ const CALLERS: [(&str, &str); 3] =
 const AT_GATEWAY: &str = "websocket/edge.example:8080";
 
 #[test]
-fn an_upgrade_and_its_rollback_lose_no_request_and_close_streams_only_at_gateways() {
+fn an_upgrade_and_its_rollback_lose_no_request_and_close_no_stream() {
     let Some(previous) = std::env::var_os("PREVIOUS_BIN").map(PathBuf::from) else {
         return test_support::skip_optional("PREVIOUS_BIN does not name the programs of the previous release");
     };
@@ -33,24 +33,23 @@ fn an_upgrade_and_its_rollback_lose_no_request_and_close_streams_only_at_gateway
     let current = PathBuf::from(fleet.router().sh("dirname $(readlink bin/kuma-cp)"));
     let mut mesh = UpgradedMesh::start(&fleet, &previous);
     let global = fleet.machine("global");
-    global.write("new.yaml", &to_mesh("MeshLoadBalancingStrategy", "warm", json!({"warmUp": "1s"})).to_string());
+    // The previous release lacks this field.
+    global.write("new.yaml", &json!({"type": "Mesh", "name": "new", "mode": "Encrypted"}).to_string());
 
     mesh.replace(&GLOBAL[..1], &current);
-    global.expect_kumactl("apply -f new.yaml", 1, "upgrade all replicas first");
+    global.expect_kumactl("apply -f new.yaml", 1, "ignores the field mode: upgrade all replicas first");
     mesh.replace(&GLOBAL[1..], &current);
     mesh.replace(&ZONES, &current);
     assert!(global.run("kumactl check").text.contains("OutdatedProxy"));
     mesh.replace(&PROXIES, &current);
     until("no proxy is outdated", || !global.sh("kumactl check").contains("Outdated"));
     mesh.observe("a new feature", |_| {
-        global.sh("kumactl apply --wait -f new.yaml; kumactl delete meshloadbalancingstrategy warm --wait");
+        global.sh("kumactl apply --wait -f new.yaml; kumactl delete mesh new --cascade --wait");
     });
 
     for names in [&PROXIES[..], &ZONES, &GLOBAL] {
         mesh.replace(names, &previous);
     }
-    // The listeners of a gateway differ between the releases, so its control plane drains them.
-    mesh.faults.retain(|fault| !(fault.starts_with(&format!("{ZONES:?}")) && fault.ends_with(AT_GATEWAY)));
     assert!(mesh.faults.is_empty(), "{}", mesh.faults.join("\n"));
 }
 
@@ -84,7 +83,7 @@ impl<'a> UpgradedMesh<'a> {
         fleet.client("west", "neighbor", &[web]);
         for (name, token, flags) in [
             ("ingress", token(&west, "--zone-ingress"), ""),
-            ("ingress2", token(&west, "--zone-ingress --replica"), ""),
+            ("ingress2", token(&west, "--zone-ingress"), ""),
             ("edge", token(&west, "--gateway edge"), ""),
             ("client", token(&east, "--workload client"), "--transparent-proxy --binary-path /run/envoy"),
         ] {
