@@ -12,5 +12,6 @@ mod levels;
 mod metrics;
 mod ratchet;
 mod references;
+mod releases;
 mod sources;
 mod types;
