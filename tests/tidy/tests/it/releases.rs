@@ -3,7 +3,7 @@
 use crate::sources::{read, rust_files, shown};
 
 /// Parts of the paths of the files that read, describe or test what earlier releases have stored.
-const READERS_OF_STORED_DATA: [&str; 16] = [
+const READERS_OF_STORED_DATA: [&str; 17] = [
     // The data directory of a replica, its backups, and PostgreSQL.
     "raft/src/admin/backup_file.rs",
     "raft/src/security/pki_file.rs",
@@ -16,8 +16,9 @@ const READERS_OF_STORED_DATA: [&str; 16] = [
     "src/mesh/identity/src/token/member.rs",
     "src/security/join-server/src/records.rs",
     "src/security/join-server/src/revoke",
-    // Stored policies.
+    // Stored policies, and the record that an installation was new.
     "src/mesh/xds/src/generators/envoy_builders/protected_headers.rs",
+    "src/process/settings/src/table/runtime.rs",
     // The cache of a proxy, and the settings with which its machine has joined.
     "/cache/",
     "/joining/",

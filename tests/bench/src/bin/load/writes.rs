@@ -13,7 +13,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Releases that write heartbeats are never quiet for long, so the wait ends after this many times the quiet time.
 const QUIET_TIMES_MAX: u32 = 3;
 
-/// The writes of the control plane by process and kind, from its metrics. Release 0.2 does not count them.
+/// The writes of the control plane by process and kind, from its metrics.
 #[derive(Debug, Default)]
 pub(crate) struct WriteCounts(BTreeMap<(u32, String), f64>);
 
