@@ -9,7 +9,7 @@ pub enum Feature {
     BindOutbounds,
     /// The socket of a SPIRE agent is mounted.
     Spire,
-    /// Readiness is reported over a Unix socket (only older `kuma-dp`).
+    /// Readiness is reported over a Unix socket (only with Kuma's `kuma-dp` before Kuma 3.0).
     ReadinessUnixSocket,
     /// Envoy runs on Linux, and limits the connections that it accepts (not with Kuma's `kuma-dp`).
     ConnectionLimit,
@@ -23,9 +23,8 @@ pub enum Feature {
     CallReports,
     /// `kuma-dp` can withhold services from Envoy until their first use (Kuma's cannot).
     OnDemand,
-    /// HTTP inbounds log failed handshakes. `kuma-dp` 0.2 lacks the flag, because that logger would drain its listeners during an upgrade.
-    HandshakeReports,
-    /// Permissive TCP ports log the connections that end in the TLS inspector. As above, an older `kuma-dp` keeps its listeners.
+    /// Permissive TCP ports log the connections that end in the TLS inspector. The logger has a flag of its own, because adding it
+    /// would drain the listeners of a running proxy.
     LossReports,
 }
 
@@ -35,7 +34,6 @@ impl Feature {
             Self::BindOutbounds => "feature-bind-outbounds",
             Self::CallReports => "feature-call-reports-2",
             Self::CaUpdates => "feature-ca-updates",
-            Self::HandshakeReports => "feature-handshake-reports",
             Self::LossReports => "feature-loss-reports",
             Self::OnDemand => "feature-on-demand",
             Self::SplitListeners => "feature-split-listeners",

@@ -66,7 +66,7 @@ pub fn generate(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, para
 /// See [`crate::split`].
 fn prepare_split_listeners(bootstrap: &mut Value) {
     let push = |list: &mut Value, item: Value| list.as_array_mut().map(|list| list.push(item));
-    // Envoy asks for nothing else until it has the layer, and an older replica does not answer.
+    // Envoy asks for nothing else until it has the layer, so the timeout is short.
     let source = json!({"ads": {}, "initialFetchTimeout": "1s", "resourceApiVersion": "V3"});
     let layer = json!({"name": GRANTS, "rtdsLayer": {"name": GRANTS, "rtdsConfig": source}});
     push(&mut bootstrap["layeredRuntime"]["layers"], layer);

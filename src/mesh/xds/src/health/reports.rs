@@ -7,8 +7,8 @@ use model::kinds::dataplane::{Dataplane, Inbound, InboundState, ListenerState, R
 use super::checks::{RULE_CHECKS, probe_name};
 use crate::names::ENVOY_ADMIN;
 
-/// Name of the admin cluster in older proxies.
-const ENVOY_ADMIN_BEFORE: &str = "kuma:envoy:admin";
+/// Kuma's former name of the admin cluster. Kuma accepts it in reports too.
+const KUMA_ENVOY_ADMIN: &str = "kuma:envoy:admin";
 
 /// The Dataplane after a report; `None` when it has not changed. An inbound is ready when its workload and its proxy are healthy,
 /// and its iptables rules are in place. An ignored inbound stays ignored.
@@ -26,7 +26,7 @@ pub fn after_report(dataplane: &Dataplane, report: &[ClusterEndpointsHealth]) ->
     }
     // Callers reach a pending machine in plaintext, so its join must not end before the check of its rules has passed.
     let is_pending = changed.redirection().is_some_and(|it| it.state == Some(RedirectState::Pending));
-    let is_proxy_healthy = is_healthy(ENVOY_ADMIN).or_else(|| is_healthy(ENVOY_ADMIN_BEFORE)).unwrap_or(true)
+    let is_proxy_healthy = is_healthy(ENVOY_ADMIN).or_else(|| is_healthy(KUMA_ENVOY_ADMIN)).unwrap_or(true)
         && rules_state != Some(RedirectState::Missing)
         && !is_pending;
     let is_drained = dataplane.drain().is_some();

@@ -57,7 +57,7 @@ pub(super) fn add_loggers(set: &mut ResourceSet, metadata: &ProxyMetadata, has_d
         // A TCP proxy logs a failed handshake itself, but an HTTP connection manager logs only requests.
         let is_strict =
             listener.origin == Origin::Inbound && listener.chains.iter().all(|chain| chain.terminates_tls());
-        if is_strict && metadata.has(Feature::HandshakeReports) && listener.hcms_mut().next().is_some() {
+        if is_strict && listener.hcms_mut().next().is_some() {
             listener.listener.access_log.push(build_logger(LogFormat::Handshake, side, &port, None));
         }
         // Only a permissive port passes a silent client on.

@@ -1,4 +1,4 @@
-//! What the configuration of a proxy depends on, besides the view of its mesh.
+//! The inputs of the configuration of a proxy, besides the view of its mesh.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,7 +94,7 @@ pub enum ListenerForm {
 }
 
 impl ListenerForm {
-    /// The form that a proxy is sent. One that got its bootstrap from Kuma or from release 0.1 keeps whole listeners until it
+    /// The form that a proxy is sent. A proxy that got its bootstrap from Kuma keeps whole listeners until it
     /// restarts: it would not ask for the runtime keys that revoke permissions.
     pub fn for_proxy(metadata: &ProxyMetadata) -> Self {
         if metadata.has(Feature::SplitListeners) { Self::Split } else { Self::Whole }

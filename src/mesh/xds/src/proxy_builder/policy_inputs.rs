@@ -153,10 +153,7 @@ impl ProxyContext<'_> {
         let mut hasher = InputsHasher::default();
         let tls = (&self.identity, self.upstream_tls.as_ref().map(Message::encode_to_vec));
         let has_values = self.values.placeholders().map(str::is_empty);
-        let reports = (
-            self.inputs.metadata.reports_calls(),
-            [Feature::HandshakeReports, Feature::LossReports].map(|it| self.has(it)),
-        );
+        let reports = (self.inputs.metadata.reports_calls(), self.has(Feature::LossReports));
         let features = (self.inputs.metadata.has_old_envoy(), reports, self.inputs.form);
         (tls, self.internal(), has_values, features, self.inputs.metadata.verifies_tokens_per_route())
             .hash(&mut hasher);

@@ -8,7 +8,6 @@ use model::kinds::mesh_gateway::{GatewayListener, hostname};
 
 use super::buffers::{CLIENT_BUFFER_BYTES, limit_unsent_bytes};
 use super::settings::match_addresses;
-use crate::bootstrap::{Feature, ProxyMetadata};
 use crate::envoy::core::{TrafficDirection, address::Address};
 use crate::envoy::listener::{FilterChainMatch, Listener, ListenerFilter, listener_filter::ConfigType};
 use crate::envoy::network::rbac::v3::Rbac;
@@ -43,12 +42,7 @@ pub(crate) fn choose_bind_address(dataplane_address: &str, has_ipv6: bool) -> &s
 }
 
 /// `first` is any listener of the port.
-pub(crate) fn build_listener(
-    bind_address: &str,
-    first: &GatewayListener,
-    chains: Vec<Chain>,
-    metadata: &ProxyMetadata,
-) -> ListenerResource {
+pub(crate) fn build_listener(bind_address: &str, first: &GatewayListener, chains: Vec<Chain>) -> ListenerResource {
     let mut address = socket_address(bind_address, first.port);
     if let Some(Address::SocketAddress(socket)) = &mut address.address {
         socket.ipv4_compat = bind_address == ALL_IPV6;
@@ -58,16 +52,14 @@ pub(crate) fn build_listener(
         config_type: Some(ConfigType::TypedConfig(pack(&ProxyProtocol::default()))),
         ..Default::default()
     });
-    // Envoy replaces a socket whose options change, which resets the connections that it has not accepted yet. So a proxy of
-    // release 0.2 keeps the options of that release when its control plane is upgraded.
-    let is_release_0_2 = metadata.reports_calls() && !metadata.has(Feature::HandshakeReports);
     let listener = Listener {
         name: names::gateway(first.port),
         stat_prefix: names::gateway(first.port),
         address: Some(address),
         traffic_direction: TrafficDirection::Inbound.into(),
         per_connection_buffer_limit_bytes: Some(UInt32Value { value: CLIENT_BUFFER_BYTES }),
-        socket_options: Vec::from_iter((!is_release_0_2).then(limit_unsent_bytes)),
+        // Envoy replaces a socket whose options change, which resets the connections that it has not accepted yet.
+        socket_options: vec![limit_unsent_bytes()],
         listener_filters: proxy_protocol.into_iter().chain(first.uses_tls().then(tls_inspector)).collect(),
         ..Default::default()
     };

@@ -66,7 +66,7 @@ impl<'a> GatewayListeners<'a> {
         for sections in ports.values() {
             let chains = self.build_chains(sections, &mut set);
             let bind_address = self.proxy.choose_bind_address();
-            set.add_listener(build_listener(bind_address, sections[0].listener, chains, &self.proxy.inputs.metadata));
+            set.add_listener(build_listener(bind_address, sections[0].listener, chains));
         }
         if let Some(it) = conf.backend_certificate.as_ref().and_then(|secret| self.gateway.certificate(secret)) {
             set.add_secret(

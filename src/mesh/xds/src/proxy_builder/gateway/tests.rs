@@ -77,16 +77,15 @@ fn instances_follow_all_that_they_read() {
 }
 
 #[test]
-fn an_instance_of_release_0_2_keeps_its_listening_socket() {
+fn a_listener_limits_its_unsent_bytes() {
     let world = start();
-    let [calls, handshakes] = [Feature::CallReports, Feature::HandshakeReports].map(Feature::flag);
-    for (features, has_option) in [(vec![calls], false), (vec![calls, handshakes], true), (vec![], true)] {
+    for features in [vec![Feature::CallReports.flag()], vec![]] {
         let metadata = ProxyMetadata::parse(&json!({"features": features})).unwrap().into();
         let inputs = ProxyInputs { metadata, ..world.inputs("edge-1").clone() };
         let config = generate(&world.view, &inputs, &mut ProxyCache::default()).unwrap();
         let mut listeners = config.resources(Listener).iter();
         let found = listeners.any(|listener| String::from_utf8_lossy(&listener.bytes()).contains("TCP_NOTSENT_LOWAT"));
-        assert_eq!(found, has_option, "{features:?}");
+        assert!(found, "{features:?}");
     }
 }
 
