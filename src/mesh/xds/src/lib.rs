@@ -28,6 +28,7 @@
 //! | `split` | moves routes, filters and accepted identities out of listeners, so that their changes close no connection |
 //! | `view` | the immutable view of one mesh, updated change by change |
 //! | `view/faults` | finds the resources of a view that are not in effect |
+//! | `wire_format` | sorts and reads the protobuf bytes of Envoy's messages without decoding them |
 //!
 //! The configuration of a proxy is a list of references to parts. Each part is cached under a hash of its inputs. The first
 //! proxy that needs a part generates, patches and encodes it. The part is dropped when no proxy uses it any more.
@@ -70,6 +71,7 @@ pub mod split;
 #[cfg(test)]
 pub(crate) mod test_mesh;
 pub mod view;
+mod wire_format;
 
 pub use excluded_policies::ExcludedPolicies;
 pub use model::Kri;

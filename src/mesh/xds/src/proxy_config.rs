@@ -16,12 +16,12 @@ use model::Fault;
 
 pub(crate) use body::Segment;
 pub use body::{Body, BodySink};
-pub(crate) use grants::{ChainGrants, encode_grants, extend_grants};
+pub(crate) use grants::ChainGrants;
 pub use layers::{Layer, TypeConfig};
 pub(crate) use values::{PLACEHOLDER_PREFIX, Placeholder};
 pub use values::{ProxyValues, ProxyVariable};
 
-use crate::{encode, names};
+use crate::{names, wire_format};
 
 /// The served resource types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -94,6 +94,14 @@ impl ContentHash {
     /// alone show which listener takes over the address of another one.
     pub fn for_listener(body: &[u8], address: &[u8]) -> Self {
         Self(Self::from_content(address).0 << ADDRESS_SHIFT | Self::from_content(body).0 & ((1 << ADDRESS_SHIFT) - 1))
+    }
+
+    /// The version of a resource in its canonical encoding.
+    pub(crate) fn for_resource(ty: ResourceType, body: &[u8]) -> Self {
+        match ty {
+            ResourceType::Listener => Self::for_listener(body, wire_format::listener_address(body)),
+            _ => Self::from_content(body),
+        }
     }
 
     /// Includes the hash of further content. The hash of the address of a listener stays.
@@ -210,10 +218,10 @@ impl<'a> ProxyResource<'a> {
 
     /// A listener with the same name and address that closes each connection.
     fn closed_listener(self) -> Arc<EncodedResource> {
-        let body = encode::without_filters(&self.bytes());
+        let body = wire_format::without_filters(&self.bytes());
         let ty = self.resource.ty;
         let name = Arc::clone(&self.resource.name);
-        Arc::new(EncodedResource { ty, name, hash: encode::hash(ty, &body), body: body.into() })
+        Arc::new(EncodedResource { ty, name, hash: ContentHash::for_resource(ty, &body), body: body.into() })
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use super::canonical::{DEPTH_MAX, fields, unpack, varint};
-use super::tables::{Tables, TypeId};
 use crate::proxy_config::{Body, PLACEHOLDER_PREFIX, Placeholder, Segment};
+use crate::wire_format::canonical::{DEPTH_MAX, fields, unpack, varint};
+use crate::wire_format::tables::{Tables, TypeId};
 
 /// The body of an encoded message of the type `full_name`.
 pub(super) fn compile(full_name: &str, bytes: Vec<u8>) -> Body {

@@ -5,7 +5,7 @@
 
 use super::{EncodedResource, ProxyConfig, ProxyValues, ResourceType, TypeConfig};
 use crate::bootstrap::ProxyMetadata;
-use crate::encode::has_health_checks;
+use crate::wire_format::has_health_checks;
 
 /// Envoy and `kuma-dp` without any service.
 const BASE_BYTES: usize = 22 << 20;

@@ -4,9 +4,9 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::{DeltaRequest, Offer, Session};
-use crate::encode::selects_by_labels;
 use crate::proxy_config::ContentHash;
 use crate::proxy_config::ResourceType::{Cluster, Endpoint};
+use crate::wire_format::selects_by_labels;
 
 impl Session {
     /// A cluster warms until its endpoints arrive. If there are none, the proxy is told that they do not exist. In

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Offer, Session};
+use crate::encode::extend_grants;
 use crate::names::is_service_in_mesh;
 use crate::proxy_config::ResourceType::{Cluster, Runtime};
-use crate::proxy_config::{ProxyConfig, TypeConfig, VersionedResource, extend_grants};
+use crate::proxy_config::{ProxyConfig, TypeConfig, VersionedResource};
 
 /// The time between two calls of [`Session::tick_retained`].
 pub const RETENTION_TICK: Duration = Duration::from_secs(10);

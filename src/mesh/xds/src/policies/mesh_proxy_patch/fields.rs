@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use model::kinds::mesh_proxy_patch::JsonPatch;
 use serde_json::Value;
 
-use crate::encode::partition_fields;
 use crate::json::descriptor;
+use crate::wire_format::partition_fields;
 
 /// Names of fields, in either spelling.
 #[derive(Debug)]

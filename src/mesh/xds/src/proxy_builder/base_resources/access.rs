@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
+use crate::encode::encode_grants;
 use crate::names::TRUST_BUNDLE;
 use crate::proxy_builder::assemble::{Keyed, ProxyParts};
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_builder::inputs::ListenerForm;
 use crate::proxy_builder::mesh_cache::digest;
-use crate::proxy_config::{ChainGrants, EncodedResource, Layer, VersionedResource, encode_grants};
+use crate::proxy_config::{ChainGrants, EncodedResource, Layer, VersionedResource};
 
 #[derive(Debug)]
 pub(crate) struct AccessPart {

@@ -3,12 +3,12 @@
 use model::kinds::matches::Match;
 
 use super::*;
-use crate::encode::encode;
+use crate::encode::{encode, encode_grants};
 use crate::envoy::core::TypedExtensionConfig;
 use crate::envoy::pack;
 use crate::generators::envoy_builders::tcp_proxy;
 use crate::names::GRANTS;
-use crate::proxy_config::{ChainGrants, encode_grants};
+use crate::proxy_config::ChainGrants;
 
 const INBOUND: &str = "self_inbound_dp_db";
 

@@ -9,10 +9,10 @@ use std::ops::Range;
 use super::tables::{Tables, TypeId};
 
 /// Maximum nesting depth of packed messages. Deeper ones are not sorted.
-pub(super) const DEPTH_MAX: usize = 100;
+pub(crate) const DEPTH_MAX: usize = 100;
 
 /// Sorts all maps in an encoded message of the type `full_name`. Malformed bytes are left unchanged.
-pub fn canonicalize(full_name: &str, bytes: &mut [u8]) {
+pub(crate) fn canonicalize(full_name: &str, bytes: &mut [u8]) {
     let tables = Tables::get();
     if let Some(id) = tables.by_name(full_name) {
         sort(tables, id, bytes, 0);
@@ -20,12 +20,12 @@ pub fn canonicalize(full_name: &str, bytes: &mut [u8]) {
 }
 
 /// The position of a field: start of its tag, start of its payload, and end.
-pub(super) struct Field {
-    pub(super) number: u32,
+pub(crate) struct Field {
+    pub(crate) number: u32,
     is_delimited: bool,
-    pub(super) start: usize,
-    pub(super) payload: usize,
-    pub(super) end: usize,
+    pub(crate) start: usize,
+    pub(crate) payload: usize,
+    pub(crate) end: usize,
 }
 
 fn sort(tables: &Tables, id: TypeId, bytes: &mut [u8], depth: usize) {
@@ -59,7 +59,7 @@ fn sort_packed(tables: &Tables, bytes: &mut [u8], depth: usize) {
 }
 
 /// The type of an `Any`, and the position of its payload.
-pub(super) fn unpack(tables: &Tables, bytes: &[u8]) -> Option<(TypeId, Range<usize>)> {
+pub(crate) fn unpack(tables: &Tables, bytes: &[u8]) -> Option<(TypeId, Range<usize>)> {
     let mut ty = None;
     let mut value = None;
     let mut at = 0;
@@ -99,7 +99,7 @@ pub(super) fn outermost(bytes: &[u8], number: u32) -> &[u8] {
 }
 
 /// The fields of a message, up to the first malformed one.
-pub(super) fn fields(bytes: &[u8]) -> impl Iterator<Item = Field> {
+pub(crate) fn fields(bytes: &[u8]) -> impl Iterator<Item = Field> {
     std::iter::successors(next_field(bytes, 0), |field| next_field(bytes, field.end))
 }
 
@@ -121,7 +121,7 @@ fn next_field(bytes: &[u8], at: usize) -> Option<Field> {
 }
 
 /// The varint at `at`, and its end.
-pub(super) fn varint(bytes: &[u8], at: usize) -> Option<(u64, usize)> {
+pub(crate) fn varint(bytes: &[u8], at: usize) -> Option<(u64, usize)> {
     let mut value = 0;
     for (index, byte) in bytes.get(at..)?.iter().take(10).enumerate() {
         value |= u64::from(byte & 0x7f) << (7 * index as u32).min(63);

@@ -8,15 +8,15 @@ use prost_reflect::prost_types::field_descriptor_proto::Type;
 use prost_reflect::prost_types::{DescriptorProto, FileDescriptorSet};
 
 /// Index of a message type in the tables.
-pub(super) type TypeId = usize;
+pub(crate) type TypeId = usize;
 
 /// The nested messages of a message type.
 #[derive(Debug, Default)]
-pub(super) struct MessageType {
+pub(crate) struct MessageType {
     /// Numbers and types of the fields that are messages.
     fields: Vec<(u32, TypeId)>,
     /// Whether it is `google.protobuf.Any`.
-    pub(super) is_any: bool,
+    pub(crate) is_any: bool,
     pub(super) is_map_entry: bool,
     /// Whether it can contain a map or an `Any`.
     pub(super) can_have_maps: bool,
@@ -24,14 +24,14 @@ pub(super) struct MessageType {
 
 impl MessageType {
     /// The type of a field, if it is a message.
-    pub(super) fn field(&self, number: u32) -> Option<TypeId> {
+    pub(crate) fn field(&self, number: u32) -> Option<TypeId> {
         self.fields.iter().find(|(own, _)| *own == number).map(|(_, ty)| *ty)
     }
 }
 
 /// All message types.
 #[derive(Debug, Default)]
-pub(super) struct Tables {
+pub(crate) struct Tables {
     types: Vec<MessageType>,
     by_name: BTreeMap<String, TypeId>,
 }
@@ -40,16 +40,16 @@ static TABLES: LazyLock<Tables> = LazyLock::new(|| Tables::read(crate::json::DES
 
 impl Tables {
     /// The tables of Envoy's API.
-    pub(super) fn get() -> &'static Self {
+    pub(crate) fn get() -> &'static Self {
         &TABLES
     }
 
-    pub(super) fn by_id(&self, id: TypeId) -> Option<&MessageType> {
+    pub(crate) fn by_id(&self, id: TypeId) -> Option<&MessageType> {
         self.types.get(id)
     }
 
     /// The type with this name.
-    pub(super) fn by_name(&self, full_name: &str) -> Option<TypeId> {
+    pub(crate) fn by_name(&self, full_name: &str) -> Option<TypeId> {
         self.by_name.get(full_name).copied()
     }
 
