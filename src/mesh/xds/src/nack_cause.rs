@@ -12,8 +12,8 @@ use policy::Policy;
 use prost::Message;
 
 use crate::envoy::listener::Listener;
-use crate::excluded_policies::may_be_left_out;
 use crate::names::{controls_access, has_trust_bundle, parse_gateway_port};
+use crate::policies::exclusion::may_be_left_out;
 use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
 use crate::proxy_config::{ContentHash, ResourceType};
 use crate::session::Rejection;

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use model::kinds::mesh_trust::MeshTrust;
 use model::{Key, registry};
 
-use super::{BlamedRejection, may_be_left_out};
+use super::BlamedRejection;
 use crate::nack_cause::by_producer;
+use crate::policies::exclusion::may_be_left_out;
 use crate::proxy_config::{ProxyConfig, ResourceType};
 use crate::view::MeshView;
 use crate::{ProxyCache, ProxyInputs, generate};

@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
-use model::registry::{MESH_MULTI_ZONE_SERVICE, MESH_SERVICE, ROUTES};
 use model::{Fault, FaultReason};
-use policy::backend::list_in_route;
-use policy::{ResourceRule, Shadow};
+use policy::ResourceRule;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -16,7 +14,6 @@ use crate::generators::tls::TlsIdentity;
 use crate::names::{Kri, part_of};
 use crate::policies::locality::name_route_variant;
 use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
-use crate::view::{DataplaneEntry, Details, MeshView};
 
 /// The destinations that routes can refer to.
 pub trait Destinations {
@@ -31,30 +28,6 @@ pub trait Destinations {
     /// The MeshServices of a MeshMultiZoneService; none for other destinations.
     fn list_members(&self, _service: &Kri) -> &[Kri] {
         &[]
-    }
-}
-
-impl Destinations for MeshView {
-    fn port(&self, kri: &Kri) -> Option<DestinationPort> {
-        Some(MeshView::port(self, kri)?.port.clone())
-    }
-
-    fn resolve(&self, namespace: &str, called: &Kri, backend: &BackendRef) -> Option<Kri> {
-        let kri = self
-            .settings()
-            .referrer(namespace, Some(called))
-            .resolve(backend, self.policies().destinations())
-            .ok()?
-            .kri;
-        let only_port = MeshView::port(self, &kri).filter(|_| kri.kind == MESH_SERVICE && kri.section.is_empty());
-        Some(only_port.map_or(kri, |port| port.port.kri.clone()))
-    }
-
-    fn list_members(&self, service: &Kri) -> &[Kri] {
-        match self.destination(service).map(|it| &it.details) {
-            Some(Details::MultiZone(members)) => members,
-            _ => &[],
-        }
     }
 }
 
@@ -77,7 +50,7 @@ pub(super) struct Clusters<'a> {
 
 /// A resolved backend.
 #[derive(Clone, Debug)]
-pub(super) struct Backend {
+pub(crate) struct Backend {
     /// The destination, with the section as written.
     pub name: Kri,
     pub port: DestinationPort,
@@ -87,13 +60,13 @@ pub(super) struct Backend {
 }
 
 impl Backend {
-    pub(super) fn name_cluster(&self) -> Kri {
+    pub(crate) fn name_cluster(&self) -> Kri {
         let kri = &self.port.kri;
         self.variant.as_ref().map_or_else(|| kri.clone(), |variant| kri.with_section(&part_of(&kri.section, variant)))
     }
 
     /// Resolves a backend; `None` when it does not exist.
-    pub(super) fn resolve(
+    pub(crate) fn resolve(
         destinations: &dyn Destinations,
         namespace: &str,
         called: &Kri,
@@ -109,7 +82,7 @@ impl Backend {
 ///
 /// Envoy never moves the share of one backend to another. So each backend that stands for all instances in a zone is replaced by a
 /// cluster of the called service itself, which prefers that zone and fails over to the other zones of the route.
-pub(super) fn keep_failover<'a>(
+pub(crate) fn keep_failover<'a>(
     destinations: &dyn Destinations,
     called: &Backend,
     backends: impl IntoIterator<Item = &'a mut Backend>,
@@ -128,27 +101,6 @@ pub(super) fn keep_failover<'a>(
         let ordered = [own].into_iter().chain(zones.iter().filter(|zone| *zone != own));
         let variant = Some(name_route_variant(ordered.map(|zone| &**zone)));
         *backend = Backend { weight: backend.weight, variant, ..called.clone() };
-    }
-}
-
-impl MeshView {
-    /// The clusters among which a caller divides its calls to a port, with their weights. There are several only for a route to
-    /// which [`keep_failover`] applies.
-    pub fn list_zone_clusters(&self, caller: &DataplaneEntry, port: &DestinationPort) -> Vec<(String, u32)> {
-        let called = Backend { name: port.kri.clone(), port: port.clone(), weight: 1, variant: None };
-        let kinds = ROUTES.into_iter().filter(|_| port.kri.kind == MESH_MULTI_ZONE_SERVICE);
-        let routes =
-            kinds.filter_map(|kind| Some(self.policies().rules_for(kind)?.rules(&caller.subject, Shadow::Excluded)));
-        let mut backends = Vec::new();
-        for item in routes.filter_map(|rules| rules.to.compute(&port.kri)?.origin.last().cloned()).take(1) {
-            let written = list_in_route(&item.policy.spec.to[item.rule_index].conf).filter(|it| it.weight > 0);
-            backends
-                .extend(written.filter_map(|it| Backend::resolve(self, &item.policy.kri.namespace, &port.kri, &it)));
-        }
-        keep_failover(self, &called, &mut backends);
-        backends.retain(|backend| backend.variant.is_some());
-        let clusters = if backends.is_empty() { std::slice::from_ref(&called) } else { &backends };
-        clusters.iter().map(|backend| (backend.name_cluster().to_string(), backend.weight)).collect()
     }
 }
 

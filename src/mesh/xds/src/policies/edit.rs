@@ -19,9 +19,9 @@ use crate::generators::outbound::kuma_tags;
 use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::listener::ZoneListener;
+use crate::policies::authorizers::AuthorizationCheck;
 use crate::proxy_config::{ProxyValues, ProxyVariable};
 use crate::resource_set::{Origin, ResourceSet};
-use crate::view::AuthorizationCheck;
 
 /// Maximum length of a socket path without its suffix, in bytes. kuma-dp truncates longer ones in the same way.
 pub(super) const SOCKET_PATH_LEN_MAX: usize = 98;

@@ -18,10 +18,10 @@ use crate::generators::outbound::{self, DestinationPort, OutboundListener, Outbo
 use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::json::to_json;
+use crate::policies::authorizers::{AuthorizationCheck, AuthorizerError};
 use crate::protocol::Protocol;
 use crate::proxy_config::ProxyValues;
 use crate::resource_set::{Origin, ResourceSet};
-use crate::view::{AuthorizationCheck, AuthorizerError};
 
 /// A proxy `web` in the mesh `m`. It has an HTTP inbound on port 80, a TCP inbound `db` on port 81, and
 /// outbounds to the services `api` (HTTP) and `store` (TCP).

@@ -1,11 +1,13 @@
 //! Policies: one file for each.
 //!
 //! MeshHTTPRoute and MeshTCPRoute generate the outbounds. All others edit existing resources, in the
-//! order of [`POLICIES`].
+//! order of [`POLICIES`]. No policy knows the view of a mesh: each gets what it reads as an argument.
 
+pub mod authorizers;
 mod client_routes;
 pub mod destinations;
 pub mod edit;
+pub(crate) mod exclusion;
 pub(crate) mod failover;
 #[cfg(test)]
 mod fixtures;

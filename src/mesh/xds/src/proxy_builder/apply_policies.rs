@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Kind, registry};
+use model::{Kind, Kri, registry};
 
 use super::assemble::{EncodedPart, Problems};
 use super::call_log;
@@ -14,6 +14,7 @@ use crate::bootstrap::Feature;
 use crate::encode::encode;
 use crate::generators::outbound::EndpointLabels;
 use crate::generators::{admin, direct_access, transparent_proxy};
+use crate::policies::failover::connections::CalledPort;
 use crate::policies::mesh_load_balancing_strategy::client_affinity;
 use crate::policies::mesh_proxy_patch::Patches;
 use crate::policies::{
@@ -40,7 +41,8 @@ impl ProxyContext<'_> {
     ) -> Problems {
         let mut unapplied = UnappliedPolicies::default();
         policies::apply(part, &self.rules, traits, set, &mut unapplied);
-        client_affinity::apply(self.view, traits, set);
+        let has_affinity = |kri: &Kri| self.view.port(kri).is_some_and(|port| port.routing.has_client_affinity);
+        client_affinity::apply(has_affinity, traits, set);
         if part.has(Origin::DynamicConfig) {
             let rules =
                 |kind: Kind| POLICIES.iter().find(|it| it.kind == kind)?.visible_rules(part, self.rules.get(&kind)?);
@@ -70,7 +72,11 @@ impl ProxyContext<'_> {
     }
 
     fn add_failover(&self, set: &mut ResourceSet) {
-        failover::connections::close_silent(self.view, set);
+        let describe = |kri: &Kri| {
+            let called = self.view.port(kri)?;
+            Some(CalledPort { protocol: called.port.protocol, proxies_serve_http: called.proxies_serve_http })
+        };
+        failover::connections::close_silent(describe, set);
         failover::connections::limit_age(self.rules.get(&registry::MESH_TIMEOUT), set);
         failover::marked_failures::mark(self.inputs.metadata.reports_calls(), set);
         if !self.inputs.metadata.has_old_envoy() {

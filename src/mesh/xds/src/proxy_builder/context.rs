@@ -19,11 +19,12 @@ use crate::generators::outbound::OutboundTraits;
 use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::listener::ZoneListener;
+use crate::policies::authorizers::AuthorizationCheck;
 use crate::policies::mesh_proxy_patch::Patches;
 use crate::policies::{ProxyTraits, UnappliedPolicies, mesh_tls};
 use crate::proxy_config::{ProxyValues, ProxyVariable};
 use crate::resource_set::Origin;
-use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView, Outbounds};
+use crate::view::{DataplaneEntry, MeshView, Outbounds};
 
 /// A proxy, as generators and policies see it.
 pub(super) struct ProxyContext<'a> {

@@ -16,10 +16,12 @@ use super::mesh_cache::{InputsHash, digest};
 use super::policy_inputs::hash_proxy_conf;
 use crate::encode::encode;
 use crate::generators::outbound::EndpointLabels;
-use crate::policies::locality::{LocalityPlan, LocalityRules, list_drains, list_route_zones};
+use crate::policies::locality::{
+    CallerLocation, LocalityPlan, LocalityRules, TopologyLevel, ZoneCapacities, list_route_zones,
+};
 use crate::proxy_config::{EncodedResource, Layer, ResourceType, VersionedResource};
 use crate::resource_set::Origin;
-use crate::view::{CallerLocation, EndpointSet, EndpointsVersion, MeshView, TopologyLevel, ZoneCapacities};
+use crate::view::{EndpointSet, EndpointsVersion, MeshView};
 
 /// A cluster that gets its endpoints from the control plane.
 #[derive(Clone, Debug)]
@@ -193,7 +195,7 @@ impl ProxyContext<'_> {
         let unusable = selection.map_or(&[][..], |it| &it.unusable);
         let balancing = inputs.affinity.as_ref().and(self.rules.get(&MESH_LOAD_BALANCING_STRATEGY));
         let near = inputs.affinity.as_ref().map(|it| it.labels_for(self, destination, all)).unwrap_or_default();
-        let drains = list_drains(self.view, self.rules.get(&MESH_DRAIN), destination);
+        let drains = self.view.list_drains(self.rules.get(&MESH_DRAIN), destination);
         let policies = (self.rules_digest(balancing, destination), &near, &drains);
         let endpoints = (selection.map(|it| it.all.hash), unusable, &eds.labels, inputs.labels);
         self.shared().endpoint_sets.get_or_make(digest((name, destination, origin, endpoints, policies)), || {

@@ -13,9 +13,10 @@ use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
 use super::proxy_cache::points_to;
 use crate::bootstrap::Feature;
+use crate::policies::authorizers::AuthorizationCheck;
 use crate::policies::{POLICIES, Part, Reads};
 use crate::proxy_config::digest::InputsHasher;
-use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView, Policies};
+use crate::view::{DataplaneEntry, MeshView, Policies};
 
 /// The rules of all policies for one Dataplane, by kind.
 #[derive(Debug, Default)]

@@ -12,9 +12,10 @@ use super::context::ProxyContext;
 use super::mesh_cache::SharedParts;
 use super::policy_inputs::ProxyRules;
 use crate::generators::tls::TlsIdentity;
+use crate::policies::authorizers::AuthorizationCheck;
 use crate::policies::mesh_proxy_patch::Patches;
 use crate::proxy_config::{ProxyConfig, ProxyValues, ResourceType};
-use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView, Outbounds, PortsVersion};
+use crate::view::{DataplaneEntry, MeshView, Outbounds, PortsVersion};
 
 /// The last configuration of a proxy with its inputs, so that only changed parts are generated again. It
 /// can be dropped at any time.

@@ -1,5 +1,7 @@
 //! The destinations of a mesh: MeshServices, MeshExternalServices and MeshMultiZoneServices.
 
+mod calls;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@ mod plaintext;
 pub(super) mod topology;
 
 use std::cell::LazyCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -23,6 +23,7 @@ use super::dataplanes::{DataplaneEntry, HashedEndpoint};
 use super::destinations::{Destination, Details, Port};
 use super::{MeshView, ViewSettings};
 use crate::generators::outbound::{DestinationPort, Endpoint, Locality, OTHER_ZONE_PRIORITY, PLAINTEXT_TAG};
+use crate::policies::locality::ZoneCapacities;
 use crate::protocol::Protocol;
 use crate::proxy_config::digest::{InputsHash, digest};
 
@@ -32,9 +33,6 @@ const ZONE: &str = "kuma.io/zone";
 const SERVICE: &str = "kuma.io/service";
 /// Tag with the protocol of an endpoint.
 const PROTOCOL: &str = "kuma.io/protocol";
-
-/// The capacity of a MeshMultiZoneService in each zone in which it is available and known.
-pub type ZoneCapacities = BTreeMap<Arc<str>, ServiceCapacity>;
 
 /// The endpoints of a destination port.
 #[derive(Clone, Debug, PartialEq, Eq)]

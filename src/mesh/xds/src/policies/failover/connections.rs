@@ -2,6 +2,7 @@
 //!
 //! Closing a silent connection soon would also end its streams. So connections get new requests only while they are young.
 
+use model::Kri;
 use model::kinds::mesh_timeout::TimeoutConf;
 use policy::Rules;
 
@@ -14,8 +15,8 @@ use crate::envoy::{UInt32Value, duration, seconds};
 use crate::generators::envoy_builders::tcp_option;
 use crate::names::POD_ADDRESSES;
 use crate::policies::mesh_circuit_breaker::{ENVOY_LIMIT, default_threshold, effective_limit};
+use crate::protocol::Protocol;
 use crate::resource_set::{ClusterResource, ListenerResource, Origin, ResourceSet};
-use crate::view::MeshView;
 
 /// After this time a connection gets no new requests, and it is closed after its last one. Each renewal costs a TLS handshake.
 /// With one connect timeout, new calls leave a silent endpoint within 20 seconds.
@@ -36,13 +37,21 @@ const PING_INTERVAL_S: i64 = 30;
 /// A ping waits behind the data of uploads, which takes minutes on a slow link.
 const PING_TIMEOUT_S: i64 = 300;
 
+/// The protocol of a port of a destination, and whether proxies answer there.
+#[derive(Clone, Copy)]
+pub(crate) struct CalledPort {
+    pub(crate) protocol: Protocol,
+    /// Whether HTTP connections to the port certainly end at a proxy.
+    pub(crate) proxies_serve_http: bool,
+}
+
 /// Sets TCP keepalives on both ends of connections that leave the machine, and HTTP/2 pings where a proxy answers them: gRPC
 /// servers disconnect clients that ping them.
-pub(crate) fn close_silent(view: &MeshView, set: &mut ResourceSet) {
+pub(crate) fn close_silent(describe: impl Fn(&Kri) -> Option<CalledPort>, set: &mut ResourceSet) {
     for (destination, resource) in set.destination_clusters_mut() {
         // A cluster that lists its own endpoints leads to an external server, and not to a zone egress.
         let leads_to_proxies = resource.origin == Origin::Outbound && resource.cluster.load_assignment.is_none();
-        let may_ping = leads_to_proxies && view.port(&destination).is_some_and(|port| port.proxies_serve_http);
+        let may_ping = leads_to_proxies && describe(&destination).is_some_and(|port| port.proxies_serve_http);
         let is_http = resource.protocol.is_http();
         let options = http2_options(resource).filter(|_| is_http);
         let is_http2 = options.is_some();
@@ -56,8 +65,8 @@ pub(crate) fn close_silent(view: &MeshView, set: &mut ResourceSet) {
         set_tcp_options(&mut resource.cluster, is_http2);
     }
     for resource in set.clusters_of_mut(Origin::Ingress) {
-        let port = resource.name().parse().ok().and_then(|kri| view.port(&kri));
-        set_tcp_options(&mut resource.cluster, port.is_some_and(|port| port.port.protocol.is_http()));
+        let port = resource.name().parse().ok().and_then(|kri| describe(&kri));
+        set_tcp_options(&mut resource.cluster, port.is_some_and(|port| port.protocol.is_http()));
     }
     set.passthrough_clusters_mut().for_each(|resource| set_tcp_options(&mut resource.cluster, false));
     if let Some(resource) = set.clusters.get_mut(POD_ADDRESSES) {

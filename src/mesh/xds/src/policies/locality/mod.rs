@@ -7,17 +7,21 @@
 //! | module | what it contains |
 //! |---|---|
 //! | `rules` | what policies and routes say: the order of zones, the threshold, affinity and drains |
+//! | `location` | the node and the availability zone of a caller |
 //! | `plan` | the share and the priority of each endpoint |
 //! | `zones` | the plan by zone, with the reason for each share |
 //! | `assignment` | the plan as Envoy's load assignment |
 
 mod assignment;
+mod location;
 mod plan;
 mod rules;
 #[cfg(test)]
 mod tests;
 mod zones;
 
+pub(crate) use location::{CallerLocation, TopologyLevel};
 pub(crate) use plan::LocalityPlan;
-pub(crate) use rules::{LocalityRules, list_drains, list_route_zones, name_route_variant, weighs_localities};
+pub use plan::ZoneCapacities;
+pub(crate) use rules::{LocalityRules, list_route_zones, name_route_variant, weighs_localities};
 pub use zones::{PlannedZone, ZoneRole};

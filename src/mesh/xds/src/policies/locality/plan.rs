@@ -6,10 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
+
+use model::kinds::mesh_service::ServiceCapacity;
 
 use super::rules::LocalityRules;
 use crate::generators::outbound::Endpoint;
-use crate::view::ZoneCapacities;
 
 /// Envoy's lowest priority.
 const PRIORITY_MAX: u32 = 128;
@@ -17,6 +19,9 @@ const PRIORITY_MAX: u32 = 128;
 const NOT_DRAINED: usize = usize::MAX;
 /// A smaller share of the calls is a rounding error.
 const SHARE_MIN: f64 = 1e-9;
+
+/// The capacity of a MeshMultiZoneService in each zone in which it is available and known.
+pub type ZoneCapacities = BTreeMap<Arc<str>, ServiceCapacity>;
 
 /// An endpoint with its place in a plan.
 #[derive(Clone, Debug)]

@@ -7,12 +7,10 @@ use model::kinds::mesh_load_balancing_strategy::{
     AffinityTag, LoadBalancerType, LoadBalancingConf, LocalityAwareness, ToZoneType,
 };
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE};
-use model::{Kri, Labels, Timestamp};
-use policy::Rules;
+use model::{Kri, Labels};
 
 use crate::generators::outbound::Endpoint;
 use crate::names::variant_of_cluster;
-use crate::view::{Details, MeshView};
 
 /// Calls spill over to the next zones if less than this percentage of the instances is ready.
 const DEFAULT_THRESHOLD: f64 = 50.0;
@@ -29,26 +27,6 @@ pub(crate) fn name_route_variant<'a>(zones: impl IntoIterator<Item = &'a str>) -
 pub(crate) fn list_route_zones(cluster: &str) -> Vec<&str> {
     let mut words = variant_of_cluster(cluster).unwrap_or_default().split(ZONE_SEPARATOR);
     if words.next() == Some(ROUTE_VARIANT) { words.collect() } else { Vec::new() }
-}
-
-/// The MeshDrains among the rules of a caller that apply to a destination, oldest first.
-pub(crate) fn list_drains<'a>(view: &MeshView, rules: Option<&'a Rules>, destination: &Kri) -> Vec<&'a DrainConf> {
-    let mut policies = Vec::from_iter(rules.into_iter().flat_map(|rules| rules.policies.iter()).map(|it| &it.resource));
-    // The version in a stage or in a dry run has no time, because it is not stored yet.
-    policies.sort_by_key(|it| (it.meta.modification_time == Timestamp::UNIX_EPOCH, it.meta.modification_time));
-    let drains = policies.into_iter().filter_map(|policy| DrainConf::from_policy(policy));
-    drains.filter(|drain| view.is_drained_service(drain, destination)).collect()
-}
-
-impl MeshView {
-    /// Whether a drain names a service, one of its members, or a MeshMultiZoneService that it is part of.
-    pub fn is_drained_service(&self, drain: &DrainConf, service: &Kri) -> bool {
-        let has_other_name = || match self.destination(service).map(|it| &it.details) {
-            Some(Details::MultiZone(members)) => members.iter().any(|member| drain.has_service(member)),
-            _ => self.list_multi_zone_services(&service.with_section("")).any(|parent| drain.has_service(&parent.kri)),
-        };
-        service.kind != MESH_EXTERNAL_SERVICE && (drain.has_service(service) || has_other_name())
-    }
 }
 
 /// Whether Envoy chooses a locality by its weight before it chooses an endpoint. Its random load balancer ignores the weights of

@@ -10,7 +10,6 @@ use serde_json::{Value, from_value, json};
 
 use super::*;
 use crate::generators::outbound::{Endpoint, EndpointLabels, Locality, OTHER_ZONE_PRIORITY};
-use crate::view::ZoneCapacities;
 
 /// A caller in the zone `east` and the rack `a`, and the endpoints of a MeshMultiZoneService.
 #[derive(Default)]

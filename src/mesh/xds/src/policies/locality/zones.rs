@@ -2,15 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use model::Kri;
 use model::kinds::mesh_service::ServiceCapacity;
-use model::registry::{MESH_DRAIN, MESH_LOAD_BALANCING_STRATEGY};
-use policy::Shadow;
 
 use super::plan::{LocalityPlan, PlannedEndpoint};
-use super::rules::{LocalityRules, list_drains, list_route_zones};
-use crate::names::port_of_cluster;
-use crate::view::{DataplaneEntry, MeshView};
 
 /// Why a zone has its share of the calls of one caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,28 +74,5 @@ impl LocalityPlan<'_> {
             0 if available.any(|it| it.tier.is_some_and(|other| other < tier)) => ZoneRole::Spillover,
             0 => ZoneRole::Preferred,
         }
-    }
-}
-
-impl MeshView {
-    /// How a caller divides the calls of one of its clusters among zones. Empty if the port has no endpoints.
-    pub fn plan_zones(&self, caller: &DataplaneEntry, cluster: &str) -> Vec<PlannedZone> {
-        let Some(port) = Kri::parse(port_of_cluster(cluster)).and_then(|kri| self.port(&kri)) else {
-            return Vec::new();
-        };
-        let [balancing, drains] = [MESH_LOAD_BALANCING_STRATEGY, MESH_DRAIN]
-            .map(|kind| Some(self.policies().rules_for(kind)?.rules(&caller.subject, Shadow::Excluded)));
-        let destination = &port.port.kri;
-        let rules = LocalityRules {
-            zone: &self.settings().zone,
-            labels: &caller.resource.meta.labels,
-            destination,
-            conf: balancing.and_then(|rules| rules.to.for_destination(destination)?.conf.typed().ok()),
-            drains: list_drains(self, drains.as_ref(), destination),
-            route_zones: list_route_zones(cluster),
-        };
-        let has_identity = self.gets_certificate(caller);
-        let usable = port.endpoints.endpoints.iter().filter(|it| has_identity || it.remote_zone().is_none());
-        LocalityPlan::compute(&rules, usable, &port.endpoints.capacities).list_zones()
     }
 }

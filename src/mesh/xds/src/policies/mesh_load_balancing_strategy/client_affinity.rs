@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use model::Kri;
+
 use crate::envoy::cluster::cluster::LbPolicy;
 use crate::envoy::matcher::{RegexMatchAndSubstitute, RegexMatcher};
 use crate::envoy::route::route_action::{HashPolicy, hash_policy};
@@ -15,14 +17,13 @@ use crate::policies::client_routes::forwarding;
 use crate::policies::edit::clusters_of;
 use crate::proxy_config::ProxyVariable;
 use crate::resource_set::ResourceSet;
-use crate::view::MeshView;
 
 /// Edits the clusters of such services and the listeners that use them, on callers and on zone ingresses.
-pub(crate) fn apply(view: &MeshView, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) {
+pub(crate) fn apply(has_affinity: impl Fn(&Kri) -> bool, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) {
     let mut sticky = BTreeSet::new();
     for (name, resource) in &mut set.clusters {
-        let port = set.endpoints.get(name).and_then(|endpoints| view.port(endpoints.destination.as_ref()?));
-        if port.is_some_and(|port| port.routing.has_client_affinity) {
+        let port = set.endpoints.get(name).and_then(|endpoints| endpoints.destination.as_ref());
+        if port.is_some_and(&has_affinity) {
             sticky.insert(name.as_str());
             if !matches!(resource.cluster.lb_policy(), LbPolicy::RingHash | LbPolicy::Maglev) {
                 // Envoy's ring changes the entries of all endpoints with their number, which moves more callers.

@@ -20,12 +20,12 @@ use policy::Rules;
 use super::{EndpointSource, Selection};
 use crate::envoy::canonical_ip;
 use crate::generators::outbound::{Endpoint, OutboundListener};
-use crate::policies::locality::list_drains;
+use crate::policies::locality::CallerLocation;
 use crate::policies::mesh_load_balancing_strategy::replaces_hints;
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::resource_set::Origin;
-use crate::view::{CallerLocation, MeshView, ViewSettings};
+use crate::view::{MeshView, ViewSettings};
 
 /// Where a proxy may send bytes that others choose.
 #[derive(Clone, Copy, Debug, Hash)]
@@ -139,7 +139,7 @@ impl EndpointSource for UsableEndpoints<'_> {
         let follows_hints = || {
             // The hints of Kubernetes would keep the callers in a drained availability zone on its instances.
             self.balancing.and_then(|rules| rules.to.for_destination(port)).is_none_or(|rule| !replaces_hints(rule))
-                && list_drains(self.view, self.drains, port).iter().all(|drain| drain.labels.is_empty())
+                && self.view.list_drains(self.drains, port).iter().all(|drain| drain.labels.is_empty())
         };
         let all = self.view.port(port)?.for_caller(self.location, follows_hints);
         if self.listeners.is_empty() && self.has_identity && all.are_remote && (self.takes_ipv6 || !all.has_ipv6) {

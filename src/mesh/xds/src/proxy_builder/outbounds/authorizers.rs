@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use crate::generators::authorization::build_local_cluster;
 use crate::policies::Part;
+use crate::policies::authorizers::Authorizer;
 use crate::policies::destinations::add_cluster;
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_builder::mesh_cache::digest;
 use crate::proxy_builder::outbound_resources::OutboundResources;
 use crate::resource_set::ResourceSet;
-use crate::view::Authorizer;
 
 impl ProxyContext<'_> {
     pub(in crate::proxy_builder) fn list_authorizers(&self) -> BTreeSet<&Authorizer> {

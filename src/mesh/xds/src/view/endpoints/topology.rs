@@ -4,41 +4,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::Labels;
 use model::kinds::mesh_service::{EndpointState, PodEndpoint};
-use model::labels::topology::{INTERNAL_TRAFFIC_POLICY, SESSION_AFFINITY, TOPOLOGY_ZONE, node_label_value, node_of};
+use model::labels::topology::{INTERNAL_TRAFFIC_POLICY, SESSION_AFFINITY, node_label_value, node_of};
 
 use super::{EndpointSet, PortEndpoints};
 use crate::generators::outbound::Endpoint;
+use crate::policies::locality::{CallerLocation, TopologyLevel};
 use crate::view::MeshView;
 use crate::view::destinations::{Destination, Port};
 use crate::view::vips::is_headless;
-
-/// How much of its location decides about the endpoints of a caller. Callers that are equal in this share them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum TopologyLevel {
-    #[default]
-    Cluster,
-    Zone,
-    Node,
-}
-
-/// Where a caller runs.
-#[derive(Clone, Copy, Debug, Hash)]
-pub(crate) struct CallerLocation<'a> {
-    zone: Option<&'a str>,
-    node: Option<&'a str>,
-}
-
-impl<'a> CallerLocation<'a> {
-    /// That of a Dataplane with these labels, down to `level`.
-    pub(crate) fn new(labels: &'a Labels, level: TopologyLevel) -> Self {
-        Self {
-            zone: labels.get(TOPOLOGY_ZONE).map(String::as_str).filter(|_| level >= TopologyLevel::Zone),
-            node: node_of(labels).filter(|_| level >= TopologyLevel::Node),
-        }
-    }
-}
 
 type EndpointSets = BTreeMap<String, Arc<EndpointSet>>;
 

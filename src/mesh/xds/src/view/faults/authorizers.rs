@@ -7,7 +7,8 @@ use model::FaultReason::{NoAuthorizationService, NoMatch};
 use model::registry::MESH_EXTERNAL_AUTHORIZATION;
 use policy::{InboundRule, Shadow};
 
-use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView, Touched};
+use crate::policies::authorizers::AuthorizationCheck;
+use crate::view::{DataplaneEntry, MeshView, Touched};
 
 pub(super) fn check(view: &MeshView, found: &mut Vec<Fault>) {
     let Some(all) = view.policies().rules_for(MESH_EXTERNAL_AUTHORIZATION) else { return };

@@ -11,7 +11,6 @@ mod update;
 
 pub(super) use access::AccessTable;
 pub(crate) use addresses::ServiceAddresses;
-pub use authorizers::{AuthorizationCheck, Authorizer, AuthorizerError};
 pub(super) use groups::ScopeGroups;
 pub(super) use instances::MeshedInstances;
 pub(super) use update::ScopeChanges;
