@@ -15,6 +15,7 @@
 //! | `health` | health discovery (HDS): the checks that Envoy runs on its workload, and the effect of their results |
 //! | `inspect` | the configuration of a proxy as JSON, also with shadow policies |
 //! | `json` | converts Envoy's messages to JSON and back |
+//! | `mesh_cache` | the encoded parts that the proxies of a mesh share across its views |
 //! | `nack_cause` | finds the stored resource that made Envoy reject its configuration |
 //! | `policies` | one file for each policy, and their list in `registry.rs` |
 //! | `policies/failover` | defaults that move traffic away from unresponsive endpoints: pings, keepalives, retries, outlier detection |
@@ -59,6 +60,7 @@ pub mod generators;
 pub mod health;
 pub mod inspect;
 pub mod json;
+pub mod mesh_cache;
 pub mod nack_cause;
 pub mod names;
 pub mod policies;
@@ -74,10 +76,11 @@ pub mod view;
 mod wire_format;
 
 pub use excluded_policies::ExcludedPolicies;
+pub use mesh_cache::Counters;
 pub use model::Kri;
 pub use model::kinds::protocol::{self, Protocol};
 pub use policies::validation::validate_resource;
-pub use proxy_builder::{Counters, IdentitySource, ListenerForm, ProxyCache, ProxyInputs, WorkloadIdentity, generate};
+pub use proxy_builder::{IdentitySource, ListenerForm, ProxyCache, ProxyInputs, WorkloadIdentity, generate};
 pub use proxy_config::{
     ContentHash, EncodedResource, ProxyConfig, ProxyResource, ProxyValues, ResourceType, VersionedResource,
 };

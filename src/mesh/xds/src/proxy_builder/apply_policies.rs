@@ -5,15 +5,14 @@ use std::sync::Arc;
 
 use model::{Kind, Kri, registry};
 
-use super::assemble::{EncodedPart, Problems};
 use super::call_log;
 use super::context::ProxyContext;
-use super::endpoints::EdsCluster;
 use super::inputs::ListenerForm;
 use crate::bootstrap::Feature;
 use crate::encode::encode;
 use crate::generators::outbound::EndpointLabels;
 use crate::generators::{admin, direct_access, transparent_proxy};
+use crate::mesh_cache::{EdsCluster, EncodedPart, Problems};
 use crate::policies::failover::connections::CalledPort;
 use crate::policies::mesh_load_balancing_strategy::client_affinity;
 use crate::policies::mesh_proxy_patch::Patches;

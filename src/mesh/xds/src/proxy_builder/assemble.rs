@@ -1,63 +1,14 @@
 //! Assembles the configuration of a proxy from its encoded parts.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::registry::MESH_PROXY_PATCH;
 use model::{Fault, FaultReason};
 
-use super::base_resources::{AccessPart, DocumentsPart};
 use super::context::ProxyContext;
-use super::endpoints::{EdsClusters, EndpointsPart};
-use super::mesh_cache::InputsHash;
-use super::outbounds::OutboundPart;
-use crate::generators::outbound::EndpointLabels;
-use crate::proxy_config::{ChainGrants, Layer, ProxyConfig, ProxyValues, ResourceType, TypeConfig};
-use crate::split::AcceptedIdentities;
-
-/// An encoded part of the configuration.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct EncodedPart {
-    pub(super) clusters: Layer,
-    pub(super) listeners: Layer,
-    pub(super) secrets: Layer,
-    /// This and the next three were split from the listeners.
-    pub(super) routes: Layer,
-    pub(super) filters: Layer,
-    pub(super) identities: Vec<AcceptedIdentities>,
-    pub(super) grants: Vec<Arc<ChainGrants>>,
-    /// Whether the listeners are sent with their tags.
-    pub(super) needs_tags: bool,
-    /// Those of its clusters that need endpoints.
-    pub(super) eds: EdsClusters,
-    /// The labels of endpoints that its resources refer to.
-    pub(super) labels: EndpointLabels,
-    pub(super) problems: Problems,
-}
-
-/// What could not be applied to a part.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Problems {
-    pub(super) unapplied: Vec<Fault>,
-    /// Resources that Envoy would reject, by their names.
-    pub(super) left_out: Vec<(ResourceType, String)>,
-    /// The modifications of patches that match nothing in the part; `None` if it is not patched.
-    pub(super) unmatched: Option<BTreeSet<usize>>,
-    /// How much patches have added, in bytes.
-    pub(super) patched_len: usize,
-}
-
-impl Problems {
-    /// Adds those of another part.
-    pub(super) fn add(&mut self, other: &Self) {
-        self.unapplied.extend_from_slice(&other.unapplied);
-        self.left_out.extend_from_slice(&other.left_out);
-        self.patched_len += other.patched_len;
-        if let Some(others) = &other.unmatched {
-            self.unmatched.get_or_insert_with(|| others.clone()).retain(|index| others.contains(index));
-        }
-    }
-}
+use crate::mesh_cache::{AccessPart, DocumentsPart, EncodedPart, EndpointsPart, OutboundPart, Problems};
+use crate::proxy_config::digest::InputsHash;
+use crate::proxy_config::{Layer, ProxyConfig, ProxyValues, ResourceType, TypeConfig};
 
 /// A part with the hash of its inputs.
 #[derive(Clone, Debug)]

@@ -12,12 +12,8 @@ use model::address::is_ipv6;
 use model::kinds::dataplane::ListenerType;
 use model::{Fault, FaultReason, Key, registry};
 
-pub(super) use self::access::AccessPart;
-pub(super) use self::documents::DocumentsPart;
 pub(super) use self::instance_addresses::address_table;
-use super::assemble::{EncodedPart, Problems};
 use super::context::ProxyContext;
-use super::mesh_cache::{InputsHash, digest};
 use super::{IdentitySource, WorkloadIdentity};
 use crate::bootstrap::Feature;
 use crate::generators::admin::{self, AdminCerts};
@@ -26,7 +22,9 @@ use crate::generators::external_service::external_destination;
 use crate::generators::identity::{certificate_secret, no_trust_secret, spire_cluster, trust_bundle_secret};
 use crate::generators::zone_proxy::egress::{self, EgressTraits};
 use crate::generators::zone_proxy::ingress;
+use crate::mesh_cache::{EncodedPart, Problems};
 use crate::policies::Part;
+use crate::proxy_config::digest::{InputsHash, digest};
 use crate::resource_set::{Origin, ResourceSet};
 use crate::view::Details;
 

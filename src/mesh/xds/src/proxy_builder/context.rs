@@ -6,7 +6,6 @@ use std::sync::Arc;
 use model::kinds::dataplane::{Dataplane, ListenerType, TransparentProxying};
 use model::{Labels, Resource, registry};
 
-use super::mesh_cache::{InputsHash, SharedParts};
 use super::policy_inputs::{ProxyRules, hash_proxy_conf};
 use super::proxy_cache::Last;
 use super::{ProxyInputs, reachable_destinations};
@@ -19,9 +18,11 @@ use crate::generators::outbound::OutboundTraits;
 use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::listener::ZoneListener;
+use crate::mesh_cache::SharedParts;
 use crate::policies::authorizers::AuthorizationCheck;
 use crate::policies::mesh_proxy_patch::Patches;
 use crate::policies::{ProxyTraits, UnappliedPolicies, mesh_tls};
+use crate::proxy_config::digest::InputsHash;
 use crate::proxy_config::{ProxyValues, ProxyVariable};
 use crate::resource_set::Origin;
 use crate::view::{DataplaneEntry, MeshView, Outbounds};
@@ -75,7 +76,7 @@ impl<'a> ProxyContext<'a> {
         }
         let patches = rules.get(&registry::MESH_PROXY_PATCH).and_then(|rules| rules.proxy.as_ref());
         let patches =
-            patches.map(|conf| view.cache.shared.patches.get_or_make(hash_proxy_conf(conf), || Patches::new(conf)));
+            patches.map(|conf| view.shared_parts.patches.get_or_make(hash_proxy_conf(conf), || Patches::new(conf)));
         let redirection = redirection_of(&entry.spec, &inputs.metadata);
         let is_transparent = redirection.enabled(entry.spec.address());
         let binds_outbounds = inputs.metadata.has(Feature::BindOutbounds);
@@ -147,7 +148,7 @@ impl<'a> ProxyContext<'a> {
     }
 
     pub(super) fn shared(&self) -> &SharedParts {
-        &self.view.cache.shared
+        &self.view.shared_parts
     }
 
     pub(super) fn labels(&self) -> &Labels {

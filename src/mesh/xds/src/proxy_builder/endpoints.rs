@@ -1,6 +1,5 @@
 //! The endpoints of the clusters of a proxy. They are generated after listeners and clusters, which do not depend on them.
 
-mod affinity;
 mod ingress;
 mod outbound;
 
@@ -10,73 +9,16 @@ use std::sync::Arc;
 use model::registry::{MESH_DRAIN, MESH_LOAD_BALANCING_STRATEGY};
 use model::{Fault, Kri};
 
-pub(crate) use self::affinity::Affinity;
 use super::context::ProxyContext;
-use super::mesh_cache::{InputsHash, digest};
-use super::policy_inputs::hash_proxy_conf;
+use super::policy_inputs::{hash_destination_rules, hash_proxy_conf};
 use crate::encode::encode;
 use crate::generators::outbound::EndpointLabels;
-use crate::policies::locality::{
-    CallerLocation, LocalityPlan, LocalityRules, TopologyLevel, ZoneCapacities, list_route_zones,
-};
+use crate::mesh_cache::{Affinity, EdsCluster, EdsClusters, EndpointsPart};
+use crate::policies::locality::{CallerLocation, LocalityPlan, LocalityRules, ZoneCapacities, list_route_zones};
+use crate::proxy_config::digest::{InputsHash, digest};
 use crate::proxy_config::{EncodedResource, Layer, ResourceType, VersionedResource};
 use crate::resource_set::Origin;
-use crate::view::{EndpointSet, EndpointsVersion, MeshView};
-
-/// A cluster that gets its endpoints from the control plane.
-#[derive(Clone, Debug)]
-pub(super) struct EdsCluster {
-    pub(super) name: Arc<str>,
-    pub(super) destination: Kri,
-    /// The labels that it or its listeners read.
-    pub(super) labels: EndpointLabels,
-    pub(super) topology: TopologyLevel,
-}
-
-/// Such clusters, ordered by their unique names.
-#[derive(Clone, Debug, Default)]
-pub(super) struct EdsClusters {
-    pub(super) list: Vec<Arc<EdsCluster>>,
-    hash: InputsHash,
-    /// The finest level among them.
-    topology: TopologyLevel,
-}
-
-/// If a name occurs twice, the later cluster wins, with the labels of both.
-impl FromIterator<Arc<EdsCluster>> for EdsClusters {
-    fn from_iter<I: IntoIterator<Item = Arc<EdsCluster>>>(clusters: I) -> Self {
-        let mut by_name = BTreeMap::<_, Arc<EdsCluster>>::new();
-        for mut eds in clusters {
-            if let Some(former) = by_name.get(&eds.name).filter(|former| former.labels != eds.labels) {
-                Arc::make_mut(&mut eds).labels.add(&former.labels);
-            }
-            by_name.insert(Arc::clone(&eds.name), eds);
-        }
-        let inputs = by_name.iter().map(|(name, eds)| (name, &eds.destination, &eds.labels));
-        let topology = by_name.values().map(|eds| eds.topology).max().unwrap_or_default();
-        Self { topology, hash: digest(inputs.collect::<Vec<_>>()), list: by_name.into_values().collect() }
-    }
-}
-
-/// The endpoints of a list of clusters.
-#[derive(Debug)]
-pub(crate) struct EndpointsPart {
-    /// In the order of the clusters.
-    pub(super) layer: Layer,
-    /// By the index of the cluster.
-    pub(super) unapplied: BTreeMap<usize, Fault>,
-    /// A hash of all inputs except the endpoints of the view.
-    class: InputsHash,
-    version: EndpointsVersion,
-    _affinity: Option<Arc<Affinity>>,
-}
-
-impl EndpointsPart {
-    /// The same with the endpoints of another view, if a proxy has generated that.
-    pub(super) fn successor(&self, view: &MeshView) -> Option<Arc<Self>> {
-        view.cache.shared.endpoint_lists.get(digest((self.class, view.endpoints_version())))
-    }
-}
+use crate::view::EndpointSet;
 
 /// The endpoints of a destination port for one proxy.
 struct Selection<'a> {
@@ -113,7 +55,7 @@ impl ProxyContext<'_> {
     ) -> Arc<EndpointsPart> {
         let location = CallerLocation::new(self.labels(), clusters.topology);
         let source = digest((self.usable_endpoints_key(), location));
-        let inputs = EndpointInputs { clusters, labels, affinity: Affinity::for_proxy(self), source };
+        let inputs = EndpointInputs { clusters, labels, affinity: share_affinity(self), source };
         self.endpoints_part(&inputs, || self.usable_endpoints(location), former)
     }
 
@@ -137,7 +79,7 @@ impl ProxyContext<'_> {
         former: Option<&Arc<EndpointsPart>>,
     ) -> Arc<EndpointsPart> {
         let drains = self.rules.get(&MESH_DRAIN).and_then(|rules| rules.proxy.as_deref()).map(hash_proxy_conf);
-        let policies = (inputs.affinity.as_ref().map(|affinity| affinity.key(self)), drains);
+        let policies = (inputs.affinity.as_ref().map(|affinity| affinity.key(self.labels())), drains);
         let class = digest((S::ORIGIN, inputs.clusters.hash, inputs.labels, inputs.source, policies));
         let version = self.view.endpoints_version();
         let former = former.filter(|former| former.class == class);
@@ -194,7 +136,8 @@ impl ProxyContext<'_> {
         let all = selection.map_or(&[][..], |it| &it.all.endpoints);
         let unusable = selection.map_or(&[][..], |it| &it.unusable);
         let balancing = inputs.affinity.as_ref().and(self.rules.get(&MESH_LOAD_BALANCING_STRATEGY));
-        let near = inputs.affinity.as_ref().map(|it| it.labels_for(self, destination, all)).unwrap_or_default();
+        let near =
+            inputs.affinity.as_ref().map(|it| it.labels_for(self.labels(), destination, all)).unwrap_or_default();
         let drains = self.view.list_drains(self.rules.get(&MESH_DRAIN), destination);
         let policies = (self.rules_digest(balancing, destination), &near, &drains);
         let endpoints = (selection.map(|it| it.all.hash), unusable, &eds.labels, inputs.labels);
@@ -218,4 +161,11 @@ impl ProxyContext<'_> {
             encode(ResourceType::Endpoint, name, &message)
         })
     }
+}
+
+/// `None` without rules for load balancing.
+fn share_affinity(proxy: &ProxyContext<'_>) -> Option<Arc<Affinity>> {
+    let rules = &proxy.rules.get(&MESH_LOAD_BALANCING_STRATEGY).filter(|rules| !rules.to.is_empty())?.to;
+    let hash = hash_destination_rules(rules);
+    Some(proxy.shared().affinities.get_or_make(hash, || Affinity::new(rules, hash)))
 }

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use model::Kri;
 use model::labels::GATEWAY;
 
-use super::assemble::{Adapted, EncodedPart, Keyed, ProxyParts};
+use super::assemble::{Adapted, Keyed, ProxyParts};
 use super::base_resources::address_table;
 use super::context::ProxyContext;
 use super::inputs::ProxyInputs;
 use super::proxy_cache::{Extent, Last, ProxyCache, is_same};
+use crate::mesh_cache::EncodedPart;
 use crate::proxy_config::ProxyConfig;
 use crate::view::{MeshView, Outbounds};
 

@@ -5,16 +5,17 @@ use std::sync::Arc;
 
 use model::address::is_ipv6;
 
-use super::assemble::{Adapted, EncodedPart};
+use super::assemble::Adapted;
 use super::context::ProxyContext;
 use super::inputs::ListenerForm;
-use super::mesh_cache::InputsHash;
 use crate::encode::OwnFields;
 use crate::envoy::listener::Listener;
 use crate::generators::gateway::{MemoryBudget, allow_published_upgrades};
 use crate::generators::inbound::{self, InboundListener, InboundTraits};
+use crate::mesh_cache::EncodedPart;
 use crate::names;
 use crate::policies::Part;
+use crate::proxy_config::digest::InputsHash;
 use crate::proxy_config::{Layer, VersionedResource};
 use crate::resource_set::{ListenerResource, ResourceSet};
 use crate::view::InboundFields;

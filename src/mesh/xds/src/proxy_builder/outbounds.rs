@@ -11,39 +11,21 @@ use model::{Fault, FaultReason, Kind, Kri, registry};
 use policy::Rules;
 use policy::backend::{self, Unresolved};
 
-use super::assemble::{Adapted, EncodedPart, Problems};
+use super::assemble::Adapted;
 use super::context::ProxyContext;
-use super::gateway::GatewayRoute;
-use super::mesh_cache::{InputsHash, digest};
-use super::outbound_resources::{OutboundResources, find_variant, list_runtime_keys};
 use super::policy_inputs::hash_destination_rules;
 use crate::generators::outbound::OutboundListener;
+use crate::mesh_cache::{
+    EncodedPart, Lookups, OutboundPart, OutboundResources, Problems, find_variant, list_runtime_keys,
+};
 use crate::policies::destinations::OutboundInputs;
 use crate::policies::mesh_http_route::{self, HttpRules};
 use crate::policies::mesh_proxy_patch::{Patches, added_len_max};
 use crate::policies::mesh_tcp_route::{self, TcpRules};
 use crate::policies::{Part, Reads};
 use crate::proxy_config::Layer;
+use crate::proxy_config::digest::{InputsHash, digest};
 use crate::resource_set::ResourceSet;
-
-/// All outbounds of a proxy.
-#[derive(Debug)]
-pub(crate) struct OutboundPart {
-    pub(super) all: EncodedPart,
-    /// Ordered by address.
-    each: Vec<Arc<OutboundResources>>,
-    /// For a proxy that loads services on demand.
-    pub(super) runtime_keys: Arc<[String]>,
-    _lookups: Lookups,
-}
-
-/// Shared values that were needed to find the outbounds. They are kept for the next list.
-#[derive(Debug, Default)]
-struct Lookups {
-    outbounds: Vec<Arc<OutboundResources>>,
-    backends: Vec<Arc<InputsHash>>,
-    gateway_routes: Vec<Arc<GatewayRoute>>,
-}
 
 impl ProxyContext<'_> {
     pub(super) fn outbounds_key(&self) -> InputsHash {

@@ -10,12 +10,11 @@ use policy::{InboundRules, MeshRules, ProxyConf, ResourceRules, RuleOrigin, Rule
 use prost::Message;
 
 use super::context::ProxyContext;
-use super::mesh_cache::{InputsHash, digest};
 use super::proxy_cache::points_to;
 use crate::bootstrap::Feature;
 use crate::policies::authorizers::AuthorizationCheck;
 use crate::policies::{POLICIES, Part, Reads};
-use crate::proxy_config::digest::InputsHasher;
+use crate::proxy_config::digest::{InputsHash, InputsHasher, digest};
 use crate::view::{DataplaneEntry, MeshView, Policies};
 
 /// The rules of all policies for one Dataplane, by kind.
@@ -51,7 +50,7 @@ impl ProxyRules {
         shadow: Shadow,
         listeners: &[(&str, u16)],
     ) {
-        view.cache.shared.count(|count| &mut count.matched);
+        view.shared_parts.count(|count| &mut count.matched);
         let policies = view.policies();
         let current = view.policies().rule_versions();
         if self.versions.iter().map(|(kind, _)| kind).ne(current.keys()) {

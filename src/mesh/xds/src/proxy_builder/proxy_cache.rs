@@ -9,13 +9,13 @@ use super::ProxyInputs;
 use super::assemble::ProxyParts;
 use super::base_resources::address_table;
 use super::context::ProxyContext;
-use super::mesh_cache::SharedParts;
 use super::policy_inputs::ProxyRules;
 use crate::generators::tls::TlsIdentity;
+use crate::mesh_cache::{PortsVersion, SharedParts};
 use crate::policies::authorizers::AuthorizationCheck;
 use crate::policies::mesh_proxy_patch::Patches;
 use crate::proxy_config::{ProxyConfig, ProxyValues, ResourceType};
-use crate::view::{DataplaneEntry, MeshView, Outbounds, PortsVersion};
+use crate::view::{DataplaneEntry, MeshView, Outbounds};
 
 /// The last configuration of a proxy with its inputs, so that only changed parts are generated again. It
 /// can be dropped at any time.
@@ -78,7 +78,7 @@ impl Last {
         Self {
             depends_on_others: proxy.depends_on_others(),
             inputs: proxy.inputs.clone(),
-            shared: Arc::downgrade(&proxy.view.cache.shared),
+            shared: Arc::downgrade(&proxy.view.shared_parts),
             entry: Arc::clone(proxy.entry),
             trusted_cas: Arc::clone(proxy.view.trusted_cas()),
             vips: Arc::downgrade(proxy.view.vips()),
@@ -101,7 +101,7 @@ impl Last {
         self.entry.is_same_for_proxy(entry)
             && Arc::ptr_eq(&self.inputs.metadata, &inputs.metadata)
             && (self.inputs.shadow, self.inputs.form) == (inputs.shadow, inputs.form)
-            && points_to(&self.shared, &view.cache.shared)
+            && points_to(&self.shared, &view.shared_parts)
     }
 
     /// The destinations of the proxy, if neither its scope nor any destination has changed.
@@ -136,7 +136,9 @@ impl Last {
         }
         self.entry = Arc::clone(entry);
         let former = &self.parts.endpoints;
-        let endpoints = former.successor(view).filter(|next| next.unapplied == former.unapplied)?;
+        let endpoints = former
+            .successor(&view.shared_parts, view.endpoints_version())
+            .filter(|next| next.unapplied == former.unapplied)?;
         let has_changed = !endpoints.layer.is_same(&former.layer);
         self.parts.endpoints = endpoints;
         if has_changed {

@@ -18,7 +18,7 @@ mod zones;
 
 use serde_json::{Value, json};
 
-use crate::proxy_builder::Counters;
+use crate::mesh_cache::Counters;
 use crate::proxy_config::ResourceType;
 use crate::test_mesh::{World, dataplane, identity, service, trust};
 use crate::view::Touched;

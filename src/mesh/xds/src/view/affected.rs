@@ -109,6 +109,22 @@ impl MeshView {
         users
     }
 
+    /// The proxies whose calls would suffer if they kept the `previous` view for some seconds. Only Dataplanes may differ.
+    pub fn find_urgent_callers(&self, previous: &Self) -> Touched {
+        let has_same_ports =
+            self.ports_version() == previous.ports_version() && Arc::ptr_eq(&self.vips, &previous.vips);
+        let Some(changed) = self.endpoints_changed_since(previous.endpoints_version()).filter(|_| has_same_ports)
+        else {
+            return Touched::All;
+        };
+        let urgent = changed.flat_map(|kri| self.destinations.all_by_kri(kri)).filter(|destination| {
+            let [old, new] =
+                [previous, self].map(|view| view.endpoints_of(&destination.key).into_iter().flat_map(|it| &it.ports));
+            !old.zip(new).all(|(old, new)| old.local.is_close_to(&new.local))
+        });
+        self.users_of(&urgent.map(|destination| destination.kri.clone()).collect())
+    }
+
     /// The destinations whose calls may end at one of these dataplanes.
     pub fn find_served(&self, dataplanes: &Touched) -> BTreeSet<Kri> {
         if *dataplanes == Touched::All || self.zone_proxies().any(|entry| dataplanes.contains(entry.name())) {

@@ -20,6 +20,7 @@ use super::destinations::{Destination, Details};
 use super::endpoints::{DestinationEndpoints, secrets_of};
 use super::identities::zone_egresses;
 use super::policies::PolicyChanges;
+use super::reduced::ReducedViews;
 use super::scope::ScopeChanges;
 use super::vips::{addressing, is_headless};
 use super::{MeshView, Touched, ViewSettings, affected};
@@ -367,7 +368,7 @@ impl<'a> Fold<'a> {
         if !self.changed.is_empty() {
             self.view.versions.change_endpoints(self.changed.iter().cloned().collect());
         }
-        self.view.cache = self.before.cache.next();
+        self.view.reduced = ReducedViews::default();
         self.touch_gateway_backends(&policies);
         self.for_scopes.apply(&policies, self.before, &mut self.view, &mut self.touched);
         for view in [self.before, &self.view] {

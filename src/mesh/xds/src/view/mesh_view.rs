@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use model::kinds::config::{ANNOUNCEMENT_FOR_PROXIES, VIRTUAL_RANGES};
 use model::kinds::mesh_identity::{self, IdentityRequirement, SelectedProxies};
 use model::kinds::mesh_suspension::MeshSuspension;
@@ -13,10 +14,12 @@ use model::{Change, Key, Kind, Kri, Resource, Scope, registry};
 
 use super::dataplanes::{DataplaneEntry, Dataplanes, GatewayEntry};
 use super::destinations::Destinations;
+use super::reduced::ReducedViews;
 use super::scope::{AccessTable, MeshedInstances, ScopeGroups, ServiceAddresses};
-use super::versions::Versions;
 use super::{Destination, DestinationEndpoints, Policies, PortEndpoints, Touched, ViewSettings, ZoneEgress};
 use super::{fold, identities, staged, vips};
+use crate::mesh_cache::versions::Versions;
+use crate::mesh_cache::{Counters, EndpointsVersion, PortsVersion, SharedParts};
 use crate::redact::Redactor;
 use identities::{Identities, Trust};
 
@@ -55,7 +58,8 @@ pub struct MeshView {
     /// Virtual addresses of all destinations, computed on first use.
     pub(super) vips: Arc<OnceLock<vips::Outbounds>>,
     /// The cache that all proxies of the mesh share.
-    pub(crate) cache: crate::proxy_builder::MeshCache,
+    pub(crate) shared_parts: Arc<SharedParts>,
+    pub(super) reduced: ReducedViews,
     /// Invalid resources, with the reason. They are ignored.
     pub(super) invalid: OrdMap<Key, String>,
     pub(super) staged: Option<staged::StagedView>,
@@ -85,7 +89,8 @@ impl MeshView {
             access: None,
             service_addresses: Arc::default(),
             vips: Arc::default(),
-            cache: crate::proxy_builder::MeshCache::default(),
+            shared_parts: Arc::default(),
+            reduced: ReducedViews::default(),
             invalid: OrdMap::new(),
             staged: None,
         }
@@ -126,7 +131,7 @@ impl MeshView {
 
     /// The same view without these resources. It is computed once for all proxies that need it.
     pub fn without(&self, keys: &BTreeSet<Key>) -> Arc<Self> {
-        self.cache.reduced(keys, || {
+        self.reduced.get_or_make(keys, || {
             let stored = keys.iter().filter_map(|key| self.resource(key));
             self.fold(&stored.map(to_deletion).collect::<Vec<_>>()).0
         })
@@ -316,6 +321,34 @@ impl MeshView {
     /// Invalid resources, with the reason. They are ignored.
     pub fn invalid(&self) -> impl Iterator<Item = (&Key, &str)> {
         self.invalid.iter().map(|(key, why)| (key, why.as_str()))
+    }
+
+    /// The version of all destinations, apart from their endpoints.
+    pub fn ports_version(&self) -> PortsVersion {
+        self.versions.ports()
+    }
+
+    /// The version of all endpoints.
+    pub fn endpoints_version(&self) -> EndpointsVersion {
+        self.versions.endpoints()
+    }
+
+    /// The destinations, without section, that may have had other endpoints in that version. One can occur several times.
+    /// `None` if the version is too old, or if this view does not descend from it.
+    pub fn endpoints_changed_since(&self, former: EndpointsVersion) -> Option<impl Iterator<Item = &Kri>> {
+        self.versions.list_changed_since(former)
+    }
+
+    /// The resources that differ from those of another view.
+    pub(super) fn list_changed_since<'a>(&'a self, previous: &'a Self) -> impl Iterator<Item = &'a Key> {
+        previous.resources.diff(&self.resources).map(|item| match item {
+            DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. } => key,
+        })
+    }
+
+    /// Counts the work done so far for the proxies of this mesh.
+    pub fn counters(&self) -> Counters {
+        self.shared_parts.counters()
     }
 
     /// The same view, built from scratch. Used by tests, and when views are verified.

@@ -18,6 +18,7 @@ mod identities;
 mod mesh_view;
 mod policies;
 pub(crate) mod reachable_backends;
+mod reduced;
 mod replicated;
 pub(crate) mod scope;
 mod settings;
@@ -25,7 +26,6 @@ mod staged;
 #[cfg(test)]
 mod tests;
 mod touched;
-mod versions;
 pub(crate) mod vips;
 
 pub use affected::PolicyReach;
@@ -43,5 +43,4 @@ pub(crate) use scope::cluster_access::list_cluster_names;
 pub use settings::{Mode, ViewSettings};
 pub use staged::StagedView;
 pub use touched::Touched;
-pub use versions::{EndpointsVersion, PortsVersion};
 pub use vips::Outbounds;

@@ -4,21 +4,13 @@
 use std::sync::Arc;
 
 use crate::encode::encode_grants;
+use crate::mesh_cache::AccessPart;
 use crate::names::TRUST_BUNDLE;
 use crate::proxy_builder::assemble::{Keyed, ProxyParts};
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_builder::inputs::ListenerForm;
-use crate::proxy_builder::mesh_cache::digest;
-use crate::proxy_config::{ChainGrants, EncodedResource, Layer, VersionedResource};
-
-#[derive(Debug)]
-pub(crate) struct AccessPart {
-    pub(crate) secrets: Layer,
-    pub(crate) runtime: Layer,
-    pub(crate) grants: Arc<[Arc<ChainGrants>]>,
-    /// The key has its address and those of the grants, so they must not be reused.
-    _bundle: Option<Arc<EncodedResource>>,
-}
+use crate::proxy_config::digest::digest;
+use crate::proxy_config::{Layer, VersionedResource};
 
 impl ProxyContext<'_> {
     /// `None` for whole listeners.

@@ -12,21 +12,13 @@ use model::{Key, Labels};
 use crate::bootstrap::{Feature, ProxyMetadata};
 use crate::generators::dns::{self, DnsRecords, VipDomains};
 use crate::generators::dynamic_config::{self, ListenerLocation};
+use crate::mesh_cache::DocumentsPart;
 use crate::policies::{Part, ProxyTraits, otel};
-use crate::proxy_builder::assemble::EncodedPart;
 use crate::proxy_builder::context::ProxyContext;
-use crate::proxy_builder::mesh_cache::{InputsHash, digest};
 use crate::proxy_config::ProxyVariable;
+use crate::proxy_config::digest::{InputsHash, digest};
 use crate::resource_set::ResourceSet;
 use crate::view::list_cluster_names;
-
-/// See the module.
-#[derive(Debug, Default)]
-pub(crate) struct DocumentsPart {
-    pub(crate) encoded: EncodedPart,
-    /// Kept for other workloads.
-    _records: Option<Arc<DnsRecords>>,
-}
 
 impl ProxyContext<'_> {
     pub(crate) fn documents_key(&self) -> InputsHash {

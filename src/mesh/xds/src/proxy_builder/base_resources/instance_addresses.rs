@@ -9,12 +9,13 @@ use policy::Shadow;
 use crate::encode::encode;
 use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
+use crate::mesh_cache::EncodedPart;
 use crate::names::PASSTHROUGH_INBOUND;
 use crate::policies::Part;
 use crate::policies::instance_addresses::{table, tunnel};
-use crate::proxy_builder::assemble::{EncodedPart, Keyed};
+use crate::proxy_builder::assemble::Keyed;
 use crate::proxy_builder::context::ProxyContext;
-use crate::proxy_builder::mesh_cache::digest;
+use crate::proxy_config::digest::digest;
 use crate::proxy_config::{Layer, ResourceType, VersionedResource};
 use crate::resource_set::ResourceSet;
 use crate::view::{DataplaneEntry, MeshView};
@@ -27,7 +28,7 @@ pub(in crate::proxy_builder) fn address_table(
     former: Option<&Keyed<Arc<Layer>>>,
 ) -> Keyed<Arc<Layer>> {
     let reachable = view.reachable_instances(entry, shadow);
-    let shared = &view.cache.shared;
+    let shared = &view.shared_parts;
     let shards = reachable.shards.iter().enumerate().map(|(index, (instances, hash))| {
         VersionedResource::new(shared.address_shards.get_or_make(digest((index, hash)), || {
             let shard = table::shard(index, instances);

@@ -4,11 +4,11 @@ use model::address::is_ipv6;
 use model::registry;
 
 use crate::generators::transparent_proxy;
+use crate::mesh_cache::EncodedPart;
 use crate::policies::Part;
 use crate::policies::instance_addresses::tunnel;
-use crate::proxy_builder::assemble::EncodedPart;
 use crate::proxy_builder::context::ProxyContext;
-use crate::proxy_builder::mesh_cache::InputsHash;
+use crate::proxy_config::digest::InputsHash;
 use crate::resource_set::ResourceSet;
 use crate::view::scope::ServiceAddresses;
 

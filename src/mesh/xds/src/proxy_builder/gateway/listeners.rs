@@ -10,7 +10,6 @@ use policy::selection::gateway_routes::GatewayRouteIndex;
 use policy::{Policy, RuleOrigin};
 
 use super::inbound_rules::ListenerRules;
-use super::routes::{GatewayRoute, RouteItem};
 use crate::envoy::accesslog::AccessLog;
 use crate::envoy::route::VirtualHost;
 use crate::generators::gateway::{
@@ -18,6 +17,7 @@ use crate::generators::gateway::{
     build_host, build_listener, build_misdirected_host, match_server_name, name_host,
 };
 use crate::generators::identity::certificate_secret;
+use crate::mesh_cache::{GatewayRoute, RouteItem};
 use crate::names::{self, BACKEND_CERTIFICATE, part_of};
 use crate::policies::UnappliedPolicies;
 use crate::policies::guards::limit_connections;

@@ -11,5 +11,3 @@ mod routes;
 mod rules;
 #[cfg(test)]
 mod tests;
-
-pub(crate) use routes::GatewayRoute;

@@ -7,12 +7,11 @@ use model::registry::ROUTES;
 use model::{Fault, FaultReason};
 use policy::Policy;
 
-use super::GatewayRoute;
 use super::listeners::GatewayListeners;
 use crate::generators::gateway::{BackendClient, MemoryBudget, choose_bind_address};
+use crate::mesh_cache::{GatewayRoute, OutboundResources};
 use crate::policies::Part;
 use crate::proxy_builder::context::ProxyContext;
-use crate::proxy_builder::outbound_resources::OutboundResources;
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::view::GatewayEntry;
 

@@ -12,12 +12,12 @@ use policy::backend::list_in_policy;
 
 use super::rules::{describe_matches, match_verified_address};
 use crate::envoy::route::route::Action;
-use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::{duration, seconds};
 use crate::generators::envoy_builders::workload_http_options;
 use crate::generators::external_service::external_destination;
-use crate::generators::gateway::{BackendClient, GatewayFilters, HostRule};
+use crate::generators::gateway::{BackendClient, GatewayFilters};
 use crate::generators::zone_proxy::egress::build_external_cluster;
+use crate::mesh_cache::{GatewayRoute, OutboundResources, RouteItem};
 use crate::names::port_of_cluster;
 use crate::policies::destinations::{Destinations, OutboundInputs};
 use crate::policies::mesh_http_route::RuleSource;
@@ -26,29 +26,11 @@ use crate::policies::mesh_timeout::UNUSED_CONNECTION;
 use crate::policies::{Part, mesh_tcp_route};
 use crate::protocol::Protocol;
 use crate::proxy_builder::context::ProxyContext;
-use crate::proxy_builder::outbound_resources::OutboundResources;
 use crate::proxy_config::digest::{InputsHash, InputsHasher};
 use crate::resource_set::{ListenerResource, ResourceSet};
 
 /// As Envoy recommends for an edge proxy. Without it, any client could keep requests to applications open for ever.
 const STREAM_IDLE_TIMEOUT_S: i64 = 300;
-
-/// A MeshHTTPRoute or MeshTCPRoute, with the policies for its backends applied.
-#[derive(Debug)]
-pub(crate) struct GatewayRoute {
-    pub(super) key: InputsHash,
-    pub(super) clusters: Arc<OutboundResources>,
-    /// For each item of `to`.
-    pub(super) items: Vec<RouteItem>,
-}
-
-#[derive(Debug, Default)]
-pub(super) struct RouteItem {
-    pub(super) http: Vec<HostRule>,
-    /// For all requests to its hostnames.
-    pub(super) host_filters: GatewayFilters,
-    pub(super) tcp: Option<Box<TcpProxy>>,
-}
 
 /// The outbounds of the rules of a route.
 #[derive(Default)]

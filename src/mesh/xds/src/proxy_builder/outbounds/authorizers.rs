@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::generators::authorization::build_local_cluster;
+use crate::mesh_cache::OutboundResources;
 use crate::policies::Part;
 use crate::policies::authorizers::Authorizer;
 use crate::policies::destinations::add_cluster;
 use crate::proxy_builder::context::ProxyContext;
-use crate::proxy_builder::mesh_cache::digest;
-use crate::proxy_builder::outbound_resources::OutboundResources;
+use crate::proxy_config::digest::digest;
 use crate::resource_set::ResourceSet;
 
 impl ProxyContext<'_> {

@@ -59,7 +59,7 @@ impl MeshView {
         let dataplanes = subjects.list_dataplanes(self);
         let services = subjects.list_services(self);
         let policies = subjects.list_policies(self);
-        self.cache.count_checked(dataplanes.len() + services.len() + policies.len());
+        self.shared_parts.count_checked(dataplanes.len() + services.len() + policies.len());
         let mut found: Vec<_> = self.invalid().map(|(key, why)| Fault::new(key, InvalidResource, why)).collect();
         found.extend(self.identities().filter_map(|identity| failed_identity(identity)));
         found.extend(self.identities().filter_map(|identity| waiting_identity(identity)));

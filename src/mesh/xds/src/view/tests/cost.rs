@@ -9,8 +9,8 @@ use model::registry::{MESH_HTTP_ROUTE, MESH_TRAFFIC_PERMISSION};
 use policy::{Rules, Shadow};
 use serde_json::{Value, json};
 
+use crate::mesh_cache::versions::HISTORY_LEN;
 use crate::test_mesh::{World, dataplane, identity, resource, service, trust};
-use crate::view::versions::HISTORY_LEN;
 use crate::view::{MeshView, Touched};
 
 fn instance(n: usize) -> Value {

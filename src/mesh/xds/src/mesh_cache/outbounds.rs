@@ -1,4 +1,4 @@
-//! The encoded resources that proxies share for one outbound, or for the routes and listeners of a gateway.
+//! The encoded resources that proxies share for outbounds, and for the routes and listeners of a gateway.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,23 +7,44 @@ use envoy_types::pb::envoy::extensions::access_loggers::file::v3::FileAccessLog;
 use model::Kri;
 use model::envoy::on_demand::{ENABLED_KEY, SAMPLE_PREFIX};
 
-use super::assemble::EncodedPart;
+use super::EncodedPart;
 use crate::envoy::accesslog::AccessLog;
 use crate::envoy::accesslog::access_log::ConfigType;
+use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::unpack;
+use crate::generators::gateway::{GatewayFilters, HostRule};
 use crate::names::is_service_in_mesh;
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::resource_set::ResourceSet;
 
+/// All outbounds of a proxy.
+#[derive(Debug)]
+pub(crate) struct OutboundPart {
+    pub(crate) all: EncodedPart,
+    /// Ordered by address.
+    pub(crate) each: Vec<Arc<OutboundResources>>,
+    /// For a proxy that loads services on demand.
+    pub(crate) runtime_keys: Arc<[String]>,
+    pub(crate) _lookups: Lookups,
+}
+
+/// Shared values that were needed to find the outbounds. They are kept for the next list.
+#[derive(Debug, Default)]
+pub(crate) struct Lookups {
+    pub(crate) outbounds: Vec<Arc<OutboundResources>>,
+    pub(crate) backends: Vec<Arc<InputsHash>>,
+    pub(crate) gateway_routes: Vec<Arc<GatewayRoute>>,
+}
+
 /// The resources of one outbound.
 #[derive(Debug)]
 pub(crate) struct OutboundResources {
-    pub(super) encoded: EncodedPart,
-    pub(super) address: String,
+    pub(crate) encoded: EncodedPart,
+    pub(crate) address: String,
     /// Other destinations that its routes lead to, and the hash of the rules with which their clusters were made.
-    pub(super) backends: Vec<(Kri, InputsHash)>,
+    pub(crate) backends: Vec<(Kri, InputsHash)>,
     /// `None` without an address.
-    pub(super) variant: Option<OutboundVariant>,
+    pub(crate) variant: Option<OutboundVariant>,
 }
 
 /// Outbounds of one variant differ only in values that validation has checked. So Envoy accepts all of them, or none.
@@ -31,17 +52,34 @@ pub(crate) struct OutboundResources {
 /// Envoy cannot reject a resource that `kuma-dp` withholds. So one outbound of each variant is a sample, which is always loaded.
 /// A rejection of the sample is diagnosed, and fails `kumactl wait`, as that of any other resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct OutboundVariant(pub(super) InputsHash);
+pub(crate) struct OutboundVariant(pub(crate) InputsHash);
+
+/// A MeshHTTPRoute or MeshTCPRoute, with the policies for its backends applied.
+#[derive(Debug)]
+pub(crate) struct GatewayRoute {
+    pub(crate) key: InputsHash,
+    pub(crate) clusters: Arc<OutboundResources>,
+    /// For each item of `to`.
+    pub(crate) items: Vec<RouteItem>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct RouteItem {
+    pub(crate) http: Vec<HostRule>,
+    /// For all requests to its hostnames.
+    pub(crate) host_filters: GatewayFilters,
+    pub(crate) tcp: Option<Box<TcpProxy>>,
+}
 
 impl OutboundResources {
     /// For clusters without a listener, and for the listeners of a gateway.
-    pub(super) fn without_address(encoded: EncodedPart) -> Self {
+    pub(crate) fn without_address(encoded: EncodedPart) -> Self {
         Self { encoded, address: String::new(), backends: Vec::new(), variant: None }
     }
 }
 
 /// `patched` is a hash of the patches that have matched the outbound, and of its policies; `None` if no patch has matched.
-pub(super) fn find_variant(set: &mut ResourceSet, patched: Option<InputsHash>) -> OutboundVariant {
+pub(crate) fn find_variant(set: &mut ResourceSet, patched: Option<InputsHash>) -> OutboundVariant {
     let mut files = BTreeSet::new();
     let mut protocols = Vec::new();
     for listener in set.listeners.values_mut() {
@@ -61,7 +99,7 @@ fn list_files(loggers: &[AccessLog]) -> Vec<String> {
 }
 
 /// The runtime keys that enable loading on demand, and name the first outbound of each variant.
-pub(super) fn list_runtime_keys(outbounds: &[Arc<OutboundResources>]) -> Arc<[String]> {
+pub(crate) fn list_runtime_keys(outbounds: &[Arc<OutboundResources>]) -> Arc<[String]> {
     let mut seen = BTreeSet::new();
     let samples = outbounds.iter().filter(|outbound| outbound.variant.is_some_and(|variant| seen.insert(variant)));
     let resources = samples.flat_map(|sample| [&sample.encoded.listeners, &sample.encoded.clusters]);
