@@ -218,7 +218,7 @@ pub(super) struct Dataplanes {
     zone_proxies: OrdSet<Arc<str>>,
     /// Dataplanes that list destinations themselves.
     with_backends: OrdSet<Arc<str>>,
-    workloads: workloads::WorkloadIndex,
+    pub(super) workloads: workloads::WorkloadIndex,
 }
 
 impl Dataplanes {

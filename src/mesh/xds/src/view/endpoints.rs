@@ -3,7 +3,7 @@
 mod instances;
 mod machines;
 mod plaintext;
-pub(super) mod topology;
+mod topology;
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -19,6 +19,8 @@ use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::kinds::references::Material;
 use model::labels::MANAGED_BY;
 
+pub(super) use self::instances::{ServiceInstances, find_listed_instance};
+use self::topology::ServiceRouting;
 use super::dataplanes::{DataplaneEntry, HashedEndpoint};
 use super::destinations::{Destination, Details, Port};
 use super::{MeshView, ViewSettings};
@@ -101,7 +103,7 @@ pub struct PortEndpoints {
     pub port: DestinationPort,
     /// Whether HTTP connections to it certainly end at a proxy. A TCP inbound would pass them on to its workload.
     pub proxies_serve_http: bool,
-    pub(crate) routing: topology::ServiceRouting,
+    pub(crate) routing: ServiceRouting,
     /// A hash of the fields above, without the endpoints in `routing`.
     pub client_hash: InputsHash,
     pub endpoints: Arc<EndpointSet>,
@@ -122,35 +124,46 @@ impl DestinationEndpoints {
     }
 }
 
-impl MeshView {
-    /// Determines the endpoints of a destination. Those of the MeshServices in a MeshMultiZoneService
-    /// must be current.
-    pub(super) fn resolve_endpoints(&self, destination: &Destination) -> DestinationEndpoints {
-        let none = EndpointSet::new(Vec::new(), &self.settings);
-        let remote = LazyCell::new(|| EndpointSet::new(self.remote_endpoints(destination), &self.settings));
-        let (members, member_ids) = self.members(destination);
+/// Determines the endpoints of each port of one destination.
+pub(super) struct EndpointResolver<'a> {
+    view: &'a MeshView,
+    destination: &'a Destination,
+    instances: ServiceInstances<'a, 'a>,
+}
+
+impl<'a> EndpointResolver<'a> {
+    pub(super) fn new(view: &'a MeshView, destination: &'a Destination) -> Self {
+        Self { view, destination, instances: ServiceInstances::new(view, destination) }
+    }
+
+    /// The endpoints of the MeshServices in a MeshMultiZoneService must be current.
+    pub(super) fn resolve(&self) -> DestinationEndpoints {
+        let destination = self.destination;
+        let none = EndpointSet::new(Vec::new(), &self.view.settings);
+        let remote = LazyCell::new(|| EndpointSet::new(self.remote_endpoints(), &self.view.settings));
+        let (members, member_ids) = self.members();
         let ports = destination.ports.iter().map(|port| {
             let kri = destination.port_kri(port);
             let (spiffe_ids, endpoints, local) = match &destination.details {
                 Details::Service { tls_ready, spiffe_ids, .. } if destination.is_local => {
                     let ids = tls_ready.then(|| Arc::clone(spiffe_ids));
-                    let endpoints = self.local_endpoints(destination, port);
-                    (ids, self.with_plaintext_endpoints(destination, port, &endpoints), endpoints)
+                    let endpoints = self.local_endpoints(port);
+                    (ids, self.instances.with_plaintext_endpoints(port, &endpoints), endpoints)
                 }
                 Details::Service { spiffe_ids, .. } => {
                     (Some(Arc::clone(spiffe_ids)), Arc::clone(&remote), Arc::clone(&none))
                 }
                 Details::External(spec) => {
-                    let ids: BTreeSet<_> = self.zone_egresses.iter().filter_map(|e| e.spiffe_id.clone()).collect();
+                    let ids: BTreeSet<_> = self.view.zone_egresses.iter().filter_map(|e| e.spiffe_id.clone()).collect();
                     // Without an accepted ID no egress is called. It must not mean plain text.
-                    let ids = (!self.zone_egresses.is_empty()).then(|| Arc::new(ids));
-                    (ids, EndpointSet::new(self.egress_endpoints(destination, spec), &self.settings), Arc::clone(&none))
+                    let ids = (!self.view.zone_egresses.is_empty()).then(|| Arc::new(ids));
+                    (ids, EndpointSet::new(self.egress_endpoints(spec), &self.view.settings), Arc::clone(&none))
                 }
                 Details::MultiZone(_) => {
                     let mut endpoints = Vec::new();
                     let mut local = Vec::new();
                     for (member, is_available) in &members {
-                        let Some(port) = self.port_of(member, &port.section) else { continue };
+                        let Some(port) = self.view.port_of(member, &port.section) else { continue };
                         let ranked = |it: &Endpoint| Endpoint {
                             is_last_resort: it.is_last_resort || !is_available,
                             ..it.clone()
@@ -160,22 +173,22 @@ impl MeshView {
                     }
                     (
                         Some(Arc::clone(&member_ids)),
-                        EndpointSet::new(endpoints, &self.settings)
+                        EndpointSet::new(endpoints, &self.view.settings)
                             .with_capacities(self.sum_capacities(&members, port)),
-                        EndpointSet::new(local, &self.settings),
+                        EndpointSet::new(local, &self.view.settings),
                     )
                 }
             };
-            let mut of_members = members.iter().filter_map(|(member, _)| self.port_of(member, &port.section));
+            let mut of_members = members.iter().filter_map(|(member, _)| self.view.port_of(member, &port.section));
             let has_plaintext =
-                of_members.any(|it| it.port.has_plaintext) || !self.plaintext_pods(destination, port).is_empty();
-            let proxies_serve_http = !has_plaintext && self.proxies_serve_http(destination, port);
-            let routing = self.routing(destination, port, &endpoints);
+                of_members.any(|it| it.port.has_plaintext) || !self.instances.plaintext_pods(port).is_empty();
+            let proxies_serve_http = !has_plaintext && self.proxies_serve_http(port);
+            let routing = ServiceRouting::new(&self.instances, port, &endpoints);
             // A weighted route to the members of a MeshMultiZoneService depends on their list.
             let selected = if let Details::MultiZone(selected) = &destination.details { &selected[..] } else { &[] };
             let balancing = (routing.has_client_affinity, routing.level(), selected);
             let port = DestinationPort { kri, protocol: port.protocol, has_plaintext, spiffe_ids };
-            let direct = self.hash_direct_calls(destination);
+            let direct = self.hash_direct_calls();
             let client_hash = digest((
                 &port.kri,
                 port.protocol,
@@ -191,10 +204,10 @@ impl MeshView {
     }
 
     /// A hash of what a gateway reads to call an external service without a zone egress; `None` if no gateway may.
-    fn hash_direct_calls(&self, destination: &Destination) -> Option<InputsHash> {
-        let Details::External(spec) = &destination.details else { return None };
-        let resource = self.resource(&destination.key).filter(|_| !spec.direct_gateways.is_empty())?;
-        let secrets = Vec::from_iter(secrets_of(spec).map(|(name, takes)| self.secret_material(name, takes)));
+    fn hash_direct_calls(&self) -> Option<InputsHash> {
+        let Details::External(spec) = &self.destination.details else { return None };
+        let resource = self.view.resource(&self.destination.key).filter(|_| !spec.direct_gateways.is_empty())?;
+        let secrets = Vec::from_iter(secrets_of(spec).map(|(name, takes)| self.view.secret_material(name, takes)));
         Some(digest((resource.spec.json(), &resource.meta.labels, secrets)))
     }
 
@@ -203,54 +216,55 @@ impl MeshView {
         let mut capacities = ZoneCapacities::new();
         for (member, _) in members.iter().filter(|(it, is_available)| *is_available && it.port(&port.section).is_some())
         {
-            let Some(capacity) = self.resource(&member.key).and_then(|it| ServiceCapacity::from_service(it)) else {
+            let Some(capacity) = self.view.resource(&member.key).and_then(|it| ServiceCapacity::from_service(it))
+            else {
                 continue;
             };
-            let zone = if member.is_local { &self.settings.zone } else { &member.kri.zone };
+            let zone = if member.is_local { &self.view.settings.zone } else { &member.kri.zone };
             let sum = capacities.entry(Arc::clone(zone)).or_default();
             *sum = sum.plus(capacity);
         }
         capacities
     }
 
-    fn proxies_serve_http(&self, destination: &Destination, port: &Port) -> bool {
+    fn proxies_serve_http(&self, port: &Port) -> bool {
         if !matches!(port.protocol, Protocol::Http2 | Protocol::Grpc) {
             // Only a proxy converts the HTTP/2 of callers for a workload with HTTP/1.1.
             return port.protocol.is_http();
         }
-        match &destination.details {
+        match &self.destination.details {
             // A generated service has the protocol of its inbounds.
-            Details::Service { .. } => destination.labels.contains_key(MANAGED_BY),
+            Details::Service { .. } => self.destination.labels.contains_key(MANAGED_BY),
             Details::External(_) => true,
             Details::MultiZone(members) => members
                 .iter()
-                .filter_map(|kri| self.port_of(self.destination(kri)?, &port.section))
+                .filter_map(|kri| self.view.port_of(self.view.destination(kri)?, &port.section))
                 .all(|port| port.proxies_serve_http),
         }
     }
 
     /// The endpoints of a service of this zone. If none of them is known to run, other zones are preferred.
-    fn local_endpoints(&self, service: &Destination, port: &Port) -> Arc<EndpointSet> {
-        let called = self.called_instances(service, port);
-        let is_listed = self.listed_endpoints(service).is_some();
-        let are_terminating = is_listed && self.called_state(service, port) == Some(EndpointState::Terminating);
+    fn local_endpoints(&self, port: &Port) -> Arc<EndpointSet> {
+        let called = self.instances.called_instances(port);
+        let is_listed = self.instances.listed.is_some();
+        let are_terminating = is_listed && self.instances.called_state(port) == Some(EndpointState::Terminating);
         let is_last_resort = are_terminating || called.iter().all(|(entry, _)| entry.presence() != Presence::Serving);
         let ranked = called.into_iter().map(|(_, (endpoint, hash))| {
             (Endpoint { is_last_resort, ..endpoint.clone() }, hash ^ InputsHash::from(is_last_resort))
         });
         let (endpoints, hashes) = ranked.unzip();
-        EndpointSet::hashed(endpoints, hashes, &self.settings)
+        EndpointSet::hashed(endpoints, hashes, &self.view.settings)
     }
 
     /// The zone ingresses of another zone. They need mTLS, so a mesh without identities has none.
-    fn remote_endpoints(&self, destination: &Destination) -> Vec<Endpoint> {
-        let zone = &destination.kri.zone;
-        if self.identities.is_empty() || zone.is_empty() || **zone == *self.settings.zone {
+    fn remote_endpoints(&self) -> Vec<Endpoint> {
+        let zone = &self.destination.kri.zone;
+        if self.view.identities.is_empty() || zone.is_empty() || **zone == *self.view.settings.zone {
             return Vec::new();
         }
-        let service = destination.labels.get(SERVICE).map_or(&*destination.key.name, String::as_str);
+        let service = self.destination.labels.get(SERVICE).map_or(&*self.destination.key.name, String::as_str);
         let tags = Labels::from([(SERVICE.to_owned(), service.to_owned()), (ZONE.to_owned(), zone.to_string())]);
-        let resources = self.zone_addresses.get(zone).into_iter().flat_map(|addresses| addresses.values());
+        let resources = self.view.zone_addresses.get(zone).into_iter().flat_map(|addresses| addresses.values());
         let specs = resources.filter_map(|resource| resource.spec::<MeshZoneAddress>());
         let addresses: BTreeSet<_> = specs.flat_map(MeshZoneAddress::endpoints).collect();
         let endpoint = |(address, port): (IpAddr, u16)| Endpoint {
@@ -266,17 +280,17 @@ impl MeshView {
 
     /// The zone egresses, which alone can call external services. An external service without its TLS
     /// secrets has no endpoints.
-    fn egress_endpoints(&self, destination: &Destination, spec: &MeshExternalService) -> Vec<Endpoint> {
+    fn egress_endpoints(&self, spec: &MeshExternalService) -> Vec<Endpoint> {
         if !self.has_secrets_of(spec) {
             return Vec::new();
         }
-        let reachable = self.zone_egresses.iter().filter(|egress| egress.address.parse::<IpAddr>().is_ok());
+        let reachable = self.view.zone_egresses.iter().filter(|egress| egress.address.parse::<IpAddr>().is_ok());
         let endpoint = |egress: &super::ZoneEgress| Endpoint {
             address: egress.address.clone(),
             port: egress.port,
             weight: 1,
             is_last_resort: false,
-            tags: self.resources.get(&destination.key).map(|r| r.meta.labels.clone()).unwrap_or_default(),
+            tags: self.view.resources.get(&self.destination.key).map(|r| r.meta.labels.clone()).unwrap_or_default(),
             locality: None,
         };
         reachable.map(endpoint).collect()
@@ -284,23 +298,23 @@ impl MeshView {
 
     /// Whether the mesh has every Secret that the TLS of an external service names, with what it takes.
     fn has_secrets_of(&self, spec: &MeshExternalService) -> bool {
-        secrets_of(spec).all(|(name, takes)| self.secret_material(name, takes).is_some())
+        secrets_of(spec).all(|(name, takes)| self.view.secret_material(name, takes).is_some())
     }
 
     /// For a MeshMultiZoneService: the members that may answer, whether each is available, and the SPIFFE IDs of all members.
-    fn members(&self, destination: &Destination) -> (Vec<(&Destination, bool)>, Arc<BTreeSet<String>>) {
-        let Details::MultiZone(selected) = &destination.details else { return Default::default() };
+    fn members(&self) -> (Vec<(&Destination, bool)>, Arc<BTreeSet<String>>) {
+        let Details::MultiZone(selected) = &self.destination.details else { return Default::default() };
         let mut called = Vec::new();
         let mut ids = BTreeSet::new();
-        for member in selected.iter().filter_map(|kri| self.destinations.by_kri(kri)) {
+        for member in selected.iter().filter_map(|kri| self.view.destinations.by_kri(kri)) {
             let Details::Service { available, spiffe_ids, .. } = &member.details else { continue };
             ids.extend(spiffe_ids.iter().cloned());
             // An unavailable member that has identities has instances, which may only have lost their control plane.
-            let endpoints = self.endpoints_of(&member.key).filter(|_| *available || !spiffe_ids.is_empty());
+            let endpoints = self.view.endpoints_of(&member.key).filter(|_| *available || !spiffe_ids.is_empty());
             // Callers would reject a new instance until the leader has written its identity.
             let has_plaintext = endpoints.is_some_and(|it| it.ports.iter().any(|it| it.port.has_plaintext));
             let lacks_identity =
-                member.is_local && !has_plaintext && spiffe_ids.is_empty() && !self.identities.is_empty();
+                member.is_local && !has_plaintext && spiffe_ids.is_empty() && !self.view.identities.is_empty();
             called.extend(endpoints.map(|_| (&**member, *available && !lacks_identity)));
         }
         (called, Arc::new(ids))

@@ -17,12 +17,12 @@ use policy::{Policy, PolicyTargets};
 
 use super::dataplanes::DataplaneEntry;
 use super::destinations::{Destination, Details};
-use super::endpoints::{DestinationEndpoints, secrets_of};
+use super::endpoints::{DestinationEndpoints, EndpointResolver, ServiceInstances, secrets_of};
 use super::identities::zone_egresses;
 use super::policies::PolicyChanges;
 use super::reduced::ReducedViews;
 use super::scope::ScopeChanges;
-use super::vips::{addressing, is_headless};
+use super::vips::{addressing, is_headless, with_confirmed_addresses};
 use super::{MeshView, Touched, ViewSettings, affected};
 
 pub(super) fn fold(before: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
@@ -196,7 +196,7 @@ impl<'a> Fold<'a> {
 
     fn destination(&mut self, key: &Key, after: Option<&Arc<Resource>>) {
         let read = after.and_then(|resource| match Destination::read(resource) {
-            Ok(destination) => Some(Arc::new(self.view.with_confirmed_addresses(destination))),
+            Ok(destination) => Some(Arc::new(with_confirmed_addresses(&self.view, destination))),
             Err(why) => {
                 self.view.invalid.insert(key.clone(), why.to_string());
                 None
@@ -379,7 +379,10 @@ impl<'a> Fold<'a> {
 
     /// Reads the services that have Pods without sidecars again, because MeshTLS decides whether these get calls.
     fn refresh_plaintext(&mut self) {
-        let mixed = self.view.destinations().filter(|it| self.view.pods_without_sidecar(it).next().is_some());
+        let mixed = self
+            .view
+            .destinations()
+            .filter(|it| ServiceInstances::new(&self.view, it).pods_without_sidecar().next().is_some());
         let mixed: Vec<_> = mixed.filter_map(|service| self.view.resources.get(&service.key)).cloned().collect();
         for service in &mixed {
             self.stale.insert(service.key.clone());
@@ -411,7 +414,7 @@ impl<'a> Fold<'a> {
         let Some(destination) = self.view.destinations.get(key).cloned() else {
             return self.view.destination_endpoints.remove(key).is_some();
         };
-        let resolved = self.view.resolve_endpoints(&destination);
+        let resolved = EndpointResolver::new(&self.view, &destination).resolve();
         if self.view.destination_endpoints.get(key) == Some(&resolved) {
             return false;
         }

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use model::kinds::config::{ANNOUNCEMENT_FOR_PROXIES, VIRTUAL_RANGES};
-use model::kinds::mesh_identity::{self, IdentityRequirement, SelectedProxies};
+use model::kinds::mesh_identity::{self, IdentityRequirement, MeshIdentity, SelectedProxies};
 use model::kinds::mesh_suspension::MeshSuspension;
 use model::kinds::references::{Material, is_own_secret};
 use model::kinds::secret::Secret;
@@ -184,7 +184,12 @@ impl MeshView {
         self.dataplanes.len()
     }
 
-    /// Those of these dataplanes that exist, by name.
+    /// At least one wanted dataplane for each pair of [`super::name_workload`] and SPIFFE ID, in no particular order.
+    pub fn sample_workloads(&self, is_wanted: impl Fn(&DataplaneEntry) -> bool) -> Vec<&Arc<DataplaneEntry>> {
+        self.dataplanes.workloads.sample(self.identities(), is_wanted)
+    }
+
+    /// The touched dataplanes that exist, by name.
     pub fn list_touched(&self, touched: &Touched) -> Vec<&Arc<DataplaneEntry>> {
         match touched {
             Touched::None => Vec::new(),
@@ -196,6 +201,16 @@ impl MeshView {
     /// The dataplanes that are zone ingresses or egresses.
     pub fn zone_proxies(&self) -> impl Iterator<Item = &Arc<DataplaneEntry>> {
         self.dataplanes.zone_proxies()
+    }
+
+    /// Whether a dataplane is a Pod of this zone. A cluster can also have machines.
+    pub fn is_pod(&self, entry: &DataplaneEntry) -> bool {
+        self.settings.kubernetes && !model::labels::is_universal(&entry.labels)
+    }
+
+    /// Whether a dataplane is a machine in a zone on Kubernetes.
+    pub fn is_machine_in_cluster(&self, entry: &DataplaneEntry) -> bool {
+        self.settings.kubernetes && !self.is_pod(entry)
     }
 
     /// The destination with this identifier. The section is ignored.
@@ -254,6 +269,12 @@ impl MeshView {
         mesh_identity::spiffe_id(self.identity_of(dataplane)?, &dataplane.labels, &self.settings.zone).ok()
     }
 
+    /// Whether the MeshIdentity of a dataplane issues certificates.
+    pub fn gets_certificate(&self, entry: &DataplaneEntry) -> bool {
+        let identity = self.identity_of(entry).and_then(|identity| identity.spec::<MeshIdentity>());
+        identity.is_some_and(|identity| identity.provider.is_some())
+    }
+
     /// The CAs (PEM) by trust domain.
     pub fn trusted_cas(&self) -> &Arc<BTreeMap<String, Vec<String>>> {
         &self.trusted_cas
@@ -282,6 +303,10 @@ impl MeshView {
     /// The virtual addresses and names of all destinations. The pointer changes when any of them changes, or the scope of a proxy.
     pub(crate) fn vips(&self) -> &Arc<OnceLock<vips::Outbounds>> {
         &self.vips
+    }
+
+    pub(crate) fn service_addresses(&self) -> &ServiceAddresses {
+        self.service_addresses.get_or_init(|| ServiceAddresses::collect(self))
     }
 
     /// Whether callers send their tags to destinations, as Kuma's do in a mesh with a MeshFaultInjection. Nothing here

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::kinds::dataplane::{Dataplane, OutboundRef, ReachableBackendRef};
-use model::kinds::mesh_identity::{self, MeshIdentity};
+use model::kinds::mesh_identity;
 use model::kinds::mesh_scope::{ScopeConf, ScopeMode, ScopeRef};
 use model::{Kind, Labels, registry};
 use policy::Shadow;
@@ -42,7 +42,7 @@ pub struct ReachableBackends {
     pub all: bool,
     /// Destinations by labels.
     pub refs: Vec<BackendSelector>,
-    /// It can also call the destinations that permit one of these SPIFFE IDs.
+    /// The dataplane can also call the destinations that permit one of these SPIFFE IDs.
     pub spiffe_ids: Vec<String>,
     /// Whether it can call nothing because it has no scope at all, rather than an empty one.
     pub is_missing: bool,
@@ -60,45 +60,37 @@ impl ReachableBackends {
         }
         Some(Self { refs, ..Self::default() })
     }
-}
 
-impl MeshView {
     /// The destinations that a dataplane can call. Its own list comes first, then MeshScopes, then `defaults.restrictOutbound`.
-    pub(super) fn resolve_scope(&self, entry: &DataplaneEntry, shadow: Shadow) -> ReachableBackends {
+    pub(super) fn resolve(view: &MeshView, entry: &DataplaneEntry, shadow: Shadow) -> Self {
         if let Some(own) = &entry.own_backends {
             return own.clone();
         }
         let rules =
-            self.policies.rules_for(registry::MESH_SCOPE).map(|kind_rules| kind_rules.rules(&entry.subject, shadow));
+            view.policies.rules_for(registry::MESH_SCOPE).map(|kind_rules| kind_rules.rules(&entry.subject, shadow));
         let Some(conf) = rules.and_then(|rules| rules.proxy?.conf.typed::<ScopeConf>().ok()) else {
-            let is_missing = self.settings.restricts_outbound;
-            return ReachableBackends { all: !is_missing, is_missing, ..ReachableBackends::default() };
+            let is_missing = view.settings.restricts_outbound;
+            return Self { all: !is_missing, is_missing, ..Self::default() };
         };
         let spiffe_ids = match conf.mode {
             Some(ScopeMode::All) => None,
-            Some(ScopeMode::Permitted) => self.possible_ids(entry),
+            Some(ScopeMode::Permitted) => list_possible_ids(view, entry),
             Some(ScopeMode::Matched | ScopeMode::Unknown(_)) | None => Some(Vec::new()),
         };
         let Some(spiffe_ids) = spiffe_ids else {
-            return ReachableBackends { all: true, ..ReachableBackends::default() };
+            return Self { all: true, ..Self::default() };
         };
         let refs = distinct(conf.refs.iter().flatten().filter_map(select_for_scope));
-        ReachableBackends { refs, spiffe_ids, ..ReachableBackends::default() }
+        Self { refs, spiffe_ids, ..Self::default() }
     }
+}
 
-    /// The SPIFFE IDs that a proxy may present; `None` if they are unknown. There can be several, because a proxy keeps its
-    /// certificate until a more specific MeshIdentity is ready.
-    fn possible_ids(&self, entry: &DataplaneEntry) -> Option<Vec<String>> {
-        let selecting = self.identities().filter(|identity| mesh_identity::selects(identity, &entry.labels));
-        let ids = selecting.map(|identity| mesh_identity::spiffe_id(identity, &entry.labels, &self.settings.zone).ok());
-        self.gets_certificate(entry).then(|| ids.collect())?
-    }
-
-    /// Whether the MeshIdentity of a dataplane issues certificates.
-    pub fn gets_certificate(&self, entry: &DataplaneEntry) -> bool {
-        let identity = self.identity_of(entry).and_then(|identity| identity.spec::<MeshIdentity>());
-        identity.is_some_and(|identity| identity.provider.is_some())
-    }
+/// The SPIFFE IDs that a proxy may present; `None` if they are unknown. There can be several, because a proxy keeps its
+/// certificate until a more specific MeshIdentity is ready.
+fn list_possible_ids(view: &MeshView, entry: &DataplaneEntry) -> Option<Vec<String>> {
+    let selecting = view.identities().filter(|identity| mesh_identity::selects(identity, &entry.labels));
+    let ids = selecting.map(|identity| mesh_identity::spiffe_id(identity, &entry.labels, &view.settings.zone).ok());
+    view.gets_certificate(entry).then(|| ids.collect())?
 }
 
 /// The destinations that a MeshScope refers to.

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use model::Fault;
 use model::labels::IS_HEADLESS_SERVICE;
 
-use super::destinations::{Destination, Details, Port};
-use super::{DataplaneEntry, MeshView};
+use super::MeshView;
+use super::destinations::{Destination, Destinations, Details, Port};
+use super::endpoints::ServiceInstances;
 use crate::generators::outbound::OutboundListener;
 use crate::proxy_config::digest::{InputsHash, digest};
 
@@ -17,7 +18,7 @@ use crate::proxy_config::digest::{InputsHash, digest};
 pub struct Outbounds {
     /// In the order of [`MeshView::destinations`].
     pub list: Arc<Vec<OutboundListener>>,
-    /// Those without a listener, because their address has one already. Their DNS names resolve.
+    /// The outbounds without a listener, because their address has one already. Their DNS names resolve.
     pub names_only: Arc<Vec<OutboundListener>>,
     /// Why outbounds are left out.
     pub unapplied: Vec<Fault>,
@@ -31,6 +32,30 @@ impl Outbounds {
     pub(crate) fn new(list: Vec<OutboundListener>, names_only: Vec<OutboundListener>, unapplied: Vec<Fault>) -> Self {
         let hash = digest((&list, &names_only, &unapplied));
         Self { list: Arc::new(list), names_only: Arc::new(names_only), unapplied, hash, hostnames: 0 }
+    }
+
+    /// Envoy refuses a second listener for an address, and several headless Services can lead to the same port of a Pod.
+    /// The first one counts, but a cluster IP comes before the address of a Pod. Kubernetes gives a cluster IP to one Service at
+    /// a time, so the older of two has released it.
+    pub(super) fn one_for_each_address(all: &Destinations, list: Vec<OutboundListener>) -> Self {
+        let rank =
+            |index: usize| all.by_kri(&list[index].destination).filter(|d| !is_headless(d)).map(|d| d.creation_time);
+        let mut owners = BTreeMap::new();
+        for (index, outbound) in list.iter().enumerate() {
+            let owner = owners.entry((&outbound.address, outbound.port)).or_insert(index);
+            if *owner != index && rank(index) > rank(*owner) {
+                *owner = index;
+            }
+        }
+        let kept: BTreeSet<_> = owners.into_values().collect();
+        let destinations = list.iter().filter_map(|outbound| all.by_kri(&outbound.destination));
+        let hostnames = digest(destinations.map(|it| (it.vips.first(), &it.hostnames)).collect::<Vec<_>>());
+        let mut listeners = Vec::new();
+        let mut names_only = Vec::new();
+        for (index, outbound) in list.into_iter().enumerate() {
+            if kept.contains(&index) { listeners.push(outbound) } else { names_only.push(outbound) }
+        }
+        Self { hostnames, ..Self::new(listeners, names_only, Vec::new()) }
     }
 }
 
@@ -58,67 +83,24 @@ pub(super) fn is_headless(service: &Destination) -> bool {
     service.labels.get(IS_HEADLESS_SERVICE).is_some_and(|label| label == "true")
 }
 
-impl MeshView {
-    /// A headless service has its addresses only while the Dataplane of its Pod confirms them. The address of a former Pod may
-    /// belong to somebody else already, whose calls must not be taken.
-    pub(super) fn with_confirmed_addresses(&self, mut service: Destination) -> Destination {
-        let Details::Service { selector, .. } = &service.details else { return service };
-        let Some(pod) = selector.dataplane_ref.as_ref().filter(|_| service.is_local && is_headless(&service)) else {
-            return service;
-        };
-        let address = self.dataplanes.get(&pod.name).and_then(|entry| entry.spec.address().parse::<IpAddr>().ok());
-        let is_confirmed = address.is_some_and(|address| {
-            // A Dataplane has only the first address of a dual-stack Pod.
-            let vips = service.vips.iter().filter_map(|vip| vip.parse::<IpAddr>().ok());
-            let mut of_family = vips.filter(|vip| vip.is_ipv4() == address.is_ipv4()).peekable();
-            of_family.peek().is_none() || of_family.any(|vip| vip == address)
-        });
-        // A Pod without a sidecar is reached through the passthrough. A listener without endpoints prevents that.
-        let is_blocked = address.is_none() && self.plaintext_forbidden_by(&service).is_some();
-        if !is_confirmed && !is_blocked {
-            service.vips.clear();
-        }
-        service
+/// A headless service has its addresses only while the Dataplane of its Pod confirms them. The address of a former Pod may
+/// belong to somebody else already, whose calls must not be taken.
+pub(super) fn with_confirmed_addresses(view: &MeshView, mut service: Destination) -> Destination {
+    let Details::Service { selector, .. } = &service.details else { return service };
+    let Some(pod) = selector.dataplane_ref.as_ref().filter(|_| service.is_local && is_headless(&service)) else {
+        return service;
+    };
+    let address = view.dataplanes.get(&pod.name).and_then(|entry| entry.spec.address().parse::<IpAddr>().ok());
+    let is_confirmed = address.is_some_and(|address| {
+        // A Dataplane has only the first address of a dual-stack Pod.
+        let vips = service.vips.iter().filter_map(|vip| vip.parse::<IpAddr>().ok());
+        let mut of_family = vips.filter(|vip| vip.is_ipv4() == address.is_ipv4()).peekable();
+        of_family.peek().is_none() || of_family.any(|vip| vip == address)
+    });
+    // A Pod without a sidecar is reached through the passthrough. A listener without endpoints prevents that.
+    let is_blocked = address.is_none() && ServiceInstances::new(view, &service).plaintext_forbidden_by().is_some();
+    if !is_confirmed && !is_blocked {
+        service.vips.clear();
     }
-
-    /// Envoy refuses a second listener for an address, and several headless Services can lead to the same port of a Pod.
-    /// The first one counts, but a cluster IP comes before the address of a Pod. Kubernetes gives a cluster IP to one Service at
-    /// a time, so the older of two has released it.
-    pub(crate) fn one_for_each_address(&self, list: Vec<OutboundListener>) -> Outbounds {
-        let rank = |index: usize| {
-            self.destination(&list[index].destination).filter(|d| !is_headless(d)).map(|d| d.creation_time)
-        };
-        let mut owners = BTreeMap::new();
-        for (index, outbound) in list.iter().enumerate() {
-            let owner = owners.entry((&outbound.address, outbound.port)).or_insert(index);
-            if *owner != index && rank(index) > rank(*owner) {
-                *owner = index;
-            }
-        }
-        let kept: BTreeSet<_> = owners.into_values().collect();
-        let destinations = list.iter().filter_map(|outbound| self.destination(&outbound.destination));
-        let hostnames = digest(destinations.map(|it| (it.vips.first(), &it.hostnames)).collect::<Vec<_>>());
-        let mut listeners = Vec::new();
-        let mut names_only = Vec::new();
-        for (index, outbound) in list.into_iter().enumerate() {
-            if kept.contains(&index) { listeners.push(outbound) } else { names_only.push(outbound) }
-        }
-        Outbounds { hostnames, ..Outbounds::new(listeners, names_only, Vec::new()) }
-    }
-
-    /// The known addresses of a proxy's machine. Headless services have them too, also the second one of a dual-stack Pod.
-    /// An outbound there would take inbound connections of anonymous clients, and give them the identity of the proxy.
-    pub(crate) fn own_addresses<'a>(&'a self, entry: &'a DataplaneEntry) -> BTreeSet<&'a str> {
-        let Some(networking) = &entry.spec.networking else { return BTreeSet::new() };
-        let of_inbounds = networking.inbound.iter().map(|inbound| networking.inbound_address(inbound));
-        let headless = self.destinations.list_for_dataplane(entry.name()).filter(|service| is_headless(service));
-        let of_services = headless.flat_map(|service| &service.vips).map(String::as_str);
-        of_inbounds.chain([entry.spec.address()]).chain(of_services).collect()
-    }
-
-    /// The outbounds of a proxy that can call every destination.
-    pub(crate) fn all_outbounds(&self) -> Outbounds {
-        let all = || self.one_for_each_address(self.destinations().flat_map(|d| vip_outbounds(d, &d.ports)).collect());
-        self.vips.get_or_init(all).clone()
-    }
+    service
 }

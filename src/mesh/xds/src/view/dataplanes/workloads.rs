@@ -8,7 +8,6 @@ use model::kinds::mesh_identity::MeshIdentity;
 use model::labels::{NAMESPACE, SERVICE_ACCOUNT, WORKLOAD, ZONE};
 
 use super::{DataplaneEntry, name_workload};
-use crate::MeshView;
 use crate::proxy_config::digest::{InputsHash, digest};
 
 /// The labels that the members of a group have in common.
@@ -16,7 +15,7 @@ const SHARED_LABELS: [&str; 4] = [NAMESPACE, SERVICE_ACCOUNT, WORKLOAD, ZONE];
 
 /// The dataplanes by group and name.
 #[derive(Clone, Debug, Default)]
-pub(super) struct WorkloadIndex(OrdMap<(InputsHash, Arc<str>), Arc<DataplaneEntry>>);
+pub(in crate::view) struct WorkloadIndex(OrdMap<(InputsHash, Arc<str>), Arc<DataplaneEntry>>);
 
 impl WorkloadIndex {
     pub(super) fn replace(&mut self, old: Option<&Arc<DataplaneEntry>>, new: Option<&Arc<DataplaneEntry>>) {
@@ -25,26 +24,28 @@ impl WorkloadIndex {
         }
         self.0.extend(new.map(|new| (locate(new), Arc::clone(new))));
     }
-}
 
-fn locate(entry: &DataplaneEntry) -> (InputsHash, Arc<str>) {
-    let name = entry.name();
-    let labels = SHARED_LABELS.map(|key| entry.labels.get(key));
-    (digest((name_workload(&entry.labels, name), labels, entry.spec.is_zone_proxy().then_some(name))), Arc::clone(name))
-}
-
-impl MeshView {
-    /// At least one wanted dataplane for each pair of [`name_workload`] and SPIFFE ID, in no particular order.
-    pub fn sample_workloads(&self, is_wanted: impl Fn(&DataplaneEntry) -> bool) -> Vec<&Arc<DataplaneEntry>> {
-        let takes_all = self.identities().any(|identity| reads_other_labels(identity));
+    /// The first wanted member of each group, or all wanted ones if one of these MeshIdentities may tell members apart.
+    pub(in crate::view) fn sample<'a>(
+        &self,
+        mut identities: impl Iterator<Item = &'a Arc<Resource>>,
+        is_wanted: impl Fn(&DataplaneEntry) -> bool,
+    ) -> Vec<&Arc<DataplaneEntry>> {
+        let takes_all = identities.any(|identity| reads_other_labels(identity));
         let mut last = None;
-        let first = self.dataplanes.workloads.0.iter().filter(|((group, _), entry)| {
+        let first = self.0.iter().filter(|((group, _), entry)| {
             let is_taken = (takes_all || last != Some(*group)) && is_wanted(entry);
             last = is_taken.then_some(*group).or(last);
             is_taken
         });
         first.map(|(_, entry)| entry).collect()
     }
+}
+
+fn locate(entry: &DataplaneEntry) -> (InputsHash, Arc<str>) {
+    let name = entry.name();
+    let labels = SHARED_LABELS.map(|key| entry.labels.get(key));
+    (digest((name_workload(&entry.labels, name), labels, entry.spec.is_zone_proxy().then_some(name))), Arc::clone(name))
 }
 
 /// Whether a MeshIdentity may treat the members of a group differently.

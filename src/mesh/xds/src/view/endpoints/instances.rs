@@ -13,70 +13,78 @@ use model::kinds::mesh_service::{EndpointState, MeshServiceSelector, PodEndpoint
 use super::endpoint_of;
 use crate::generators::outbound::Endpoint;
 use crate::view::MeshView;
-use crate::view::dataplanes::{DataplaneEntry, HashedEndpoint};
+use crate::view::dataplanes::{DataplaneEntry, Dataplanes, HashedEndpoint};
 use crate::view::destinations::{Destination, Details, Port};
 
 /// An inbound as an endpoint, with its dataplane.
 pub(in crate::view) type Instance<'a> = (&'a DataplaneEntry, &'a HashedEndpoint);
 
-impl MeshView {
-    /// The endpoints that Kubernetes or `instancesWithoutSidecar` lists for a service. They are no part of [`Destination`], whose
+/// The instances of one service in a view, with and without sidecars.
+pub(in crate::view) struct ServiceInstances<'a, 's> {
+    pub(super) view: &'a MeshView,
+    pub(super) service: &'s Destination,
+    /// The endpoints that Kubernetes or `instancesWithoutSidecar` lists for the service. They are no part of [`Destination`], whose
     /// changes cost more.
-    pub(in crate::view) fn listed_endpoints(&self, service: &Destination) -> Option<&ServiceEndpoints> {
-        ServiceEndpoints::from_service(self.resources.get(&service.key)?).or_else(|| self.listed_machines(service))
-    }
+    pub(in crate::view) listed: Option<&'a ServiceEndpoints>,
+}
 
-    /// The inbound of a listed Pod; `None` if it has no sidecar, or its Dataplane lacks the address or the port.
-    pub(in crate::view) fn listed_instance(&self, pod: &PodEndpoint, port: u16) -> Option<Instance<'_>> {
-        let entry = self.dataplanes.get(&pod.name).filter(|entry| pod.is_served_by(&entry.spec, port))?;
-        instances(entry, |inbound| inbound.port == u32::from(port)).next()
+impl<'a, 's> ServiceInstances<'a, 's> {
+    pub(in crate::view) fn new(view: &'a MeshView, service: &'s Destination) -> Self {
+        let mut instances = Self { view, service, listed: None };
+        let resource = view.resources.get(&service.key);
+        instances.listed =
+            resource.and_then(|it| ServiceEndpoints::from_service(it).or_else(|| instances.listed_machines()));
+        instances
     }
 
     /// The state of the endpoints of a port that get calls, with or without sidecars; `None` if none does.
-    pub(in crate::view) fn called_state(&self, service: &Destination, port: &Port) -> Option<EndpointState> {
-        let listed = self.listed_endpoints(service).into_iter().flat_map(|listed| listed.list_for_port(&port.section));
-        let usable = listed.filter(|(pod, port)| self.listed_instance(pod, *port).is_some());
-        let usable = usable.chain(self.plaintext_pods(service, port));
-        let selected = self.selected_instances(service, port).first().map(|_| EndpointState::Ready);
+    pub(in crate::view) fn called_state(&self, port: &Port) -> Option<EndpointState> {
+        let listed = self.listed.into_iter().flat_map(|listed| listed.list_for_port(&port.section));
+        let usable = listed.filter(|(pod, port)| find_listed_instance(&self.view.dataplanes, pod, *port).is_some());
+        let usable = usable.chain(self.plaintext_pods(port));
+        let selected = self.selected_instances(port).first().map(|_| EndpointState::Ready);
         EndpointState::called(usable.map(|(pod, _)| pod.state).chain(selected))
     }
 
-    /// The inbounds that get the calls to a port of a service.
-    pub(in crate::view) fn called_instances(&self, service: &Destination, port: &Port) -> Vec<Instance<'_>> {
-        let Some(listed) = self.listed_endpoints(service).filter(|listed| !listed.partial) else {
-            return self.selected_instances(service, port);
+    /// The inbounds that get the calls to a port of the service.
+    pub(in crate::view) fn called_instances(&self, port: &Port) -> Vec<Instance<'a>> {
+        let Some(listed) = self.listed.filter(|listed| !listed.partial) else {
+            return self.selected_instances(port);
         };
-        let state = self.called_state(service, port);
+        let state = self.called_state(port);
         let called = listed.list_for_port(&port.section).filter(|(pod, _)| Some(pod.state) == state);
-        let mut called: Vec<_> = called.filter_map(|(pod, port)| self.listed_instance(pod, port)).collect();
+        let mut called: Vec<_> =
+            called.filter_map(|(pod, port)| find_listed_instance(&self.view.dataplanes, pod, port)).collect();
         // A Pod has two entries while the ports of its Service change.
         called.dedup_by_key(|(_, (_, hash))| *hash);
         called
     }
 
-    /// The dataplanes of this zone that get the calls to a port of a MeshService, each with its endpoint.
-    pub fn instances_of(&self, service: &Destination, port: &Port) -> Vec<(&DataplaneEntry, &Endpoint)> {
-        let called = service.is_local.then(|| self.called_instances(service, port));
-        called.into_iter().flatten().map(|(entry, (endpoint, _))| (entry, endpoint)).collect()
-    }
-
     /// The inbounds that get calls because the selector matches them; none if Kubernetes lists all endpoints.
-    pub(super) fn selected_instances(&self, service: &Destination, port: &Port) -> Vec<Instance<'_>> {
-        let (Details::Service { selector, .. }, Some(target)) = (&service.details, &port.target) else {
+    pub(super) fn selected_instances(&self, port: &Port) -> Vec<Instance<'a>> {
+        let (Details::Service { selector, .. }, Some(target)) = (&self.service.details, &port.target) else {
             return Vec::new();
         };
-        if self.listed_endpoints(service).is_some_and(|listed| !listed.partial) {
+        if self.listed.is_some_and(|listed| !listed.partial) {
             return Vec::new();
         }
         let is_called = |inbound: &Inbound| inbound.is_ready_for(target);
-        let found = self.selected_dataplanes(selector).into_iter().flat_map(|entry| instances(entry, is_called));
+        let found = self.view.selected_dataplanes(selector).into_iter().flat_map(|entry| instances(entry, is_called));
         let selected = select_endpoints(found.collect(), |(entry, _)| entry.presence());
         if !selected.is_empty() {
             return selected;
         }
-        let joining = self.list_last_joined_machines(service, port).into_iter();
+        let joining = self.list_last_joined_machines(port).into_iter();
         let listening = joining.filter(|entry| entry.presence() == Presence::Serving);
         listening.flat_map(|entry| instances(entry, |inbound| inbound.is_target_port(target))).collect()
+    }
+}
+
+impl MeshView {
+    /// The dataplanes of this zone that get the calls to a port of a MeshService, each with its endpoint.
+    pub fn instances_of(&self, service: &Destination, port: &Port) -> Vec<(&DataplaneEntry, &Endpoint)> {
+        let called = service.is_local.then(|| ServiceInstances::new(self, service).called_instances(port));
+        called.into_iter().flatten().map(|(entry, (endpoint, _))| (entry, endpoint)).collect()
     }
 
     /// The ports of MeshServices that lead to a dataplane, ready or not, by service. Each comes with the port of its inbound.
@@ -85,7 +93,7 @@ impl MeshView {
         let mut served = Vec::new();
         let candidates: BTreeSet<_> = self.destinations.candidates(name, &entry.labels).collect();
         for service in candidates.into_iter().filter_map(|key| self.destinations.get(key)) {
-            let listed = self.listed_endpoints(service).filter(|listed| !listed.partial);
+            let listed = ServiceInstances::new(self, service).listed.filter(|listed| !listed.partial);
             let is_selected = service.selects(name, &entry.labels);
             for port in &service.ports {
                 let is_target = |inbound: &&Inbound| match listed {
@@ -109,6 +117,16 @@ impl MeshView {
         let selected = self.dataplanes.select(labels.match_labels.as_ref().unwrap_or(&Labels::new()));
         selected.iter().filter_map(|name| self.dataplanes.get(name)).collect()
     }
+}
+
+/// The inbound of a listed Pod; `None` if it has no sidecar, or its Dataplane lacks the address or the port.
+pub(in crate::view) fn find_listed_instance<'a>(
+    dataplanes: &'a Dataplanes,
+    pod: &PodEndpoint,
+    port: u16,
+) -> Option<Instance<'a>> {
+    let entry = dataplanes.get(&pod.name).filter(|entry| pod.is_served_by(&entry.spec, port))?;
+    instances(entry, |inbound| inbound.port == u32::from(port)).next()
 }
 
 fn instances(entry: &DataplaneEntry, is_wanted: impl Fn(&Inbound) -> bool) -> impl Iterator<Item = Instance<'_>> {

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use model::kinds::dataplane::Presence;
 use model::kinds::mesh_service::{PodEndpoint, ServiceEndpoints};
 
-use crate::view::MeshView;
+use super::ServiceInstances;
 use crate::view::dataplanes::DataplaneEntry;
-use crate::view::destinations::{Destination, Details, Port};
+use crate::view::destinations::{Details, Port};
 
 /// A listed machine behind one port of a service.
 pub(in crate::view) struct ListedMachine<'a> {
@@ -22,20 +22,19 @@ pub(in crate::view) struct ListedMachine<'a> {
     pub(in crate::view) dataplane: Option<&'a DataplaneEntry>,
 }
 
-impl MeshView {
-    /// The `instancesWithoutSidecar` of a service; `None` if it has none.
-    pub(in crate::view) fn listed_machines(&self, service: &Destination) -> Option<&ServiceEndpoints> {
-        self.destinations.listed_machines.get(&service.key).map(|listed| &**listed)
+impl<'a> ServiceInstances<'a, '_> {
+    /// The `instancesWithoutSidecar` of the service; `None` if it has none.
+    pub(in crate::view) fn listed_machines(&self) -> Option<&'a ServiceEndpoints> {
+        self.view.destinations.listed_machines.get(&self.service.key).map(|listed| &**listed)
     }
 
     /// The listed machines behind a port. Only the Dataplanes that the service selects count, because a proxy can claim any
     /// address, and must not take an instance away from another workload.
-    pub(in crate::view) fn list_machines(&self, service: &Destination, port: &Port) -> Vec<ListedMachine<'_>> {
-        let (Some(listed), Details::Service { selector, .. }) = (self.listed_machines(service), &service.details)
-        else {
+    pub(in crate::view) fn list_machines(&self, port: &Port) -> Vec<ListedMachine<'a>> {
+        let (Some(listed), Details::Service { selector, .. }) = (self.listed_machines(), &self.service.details) else {
             return Vec::new();
         };
-        let inbounds = self.selected_dataplanes(selector).into_iter().flat_map(|entry| {
+        let inbounds = self.view.selected_dataplanes(selector).into_iter().flat_map(|entry| {
             entry.spec.inbounds().iter().filter_map(move |inbound| {
                 Some(((entry.spec.networking.as_ref()?.inbound_address(inbound), inbound.port), &**entry))
             })
@@ -49,10 +48,10 @@ impl MeshView {
     }
 
     /// The listed machines that get calls in plaintext, unless a MeshTLS forbids it. Each comes with its own port.
-    pub(super) fn list_plaintext_machines(&self, service: &Destination, port: &Port) -> Vec<(&PodEndpoint, u16)> {
-        let mut machines = self.list_machines(service, port);
+    pub(super) fn list_plaintext_machines(&self, port: &Port) -> Vec<(&'a PodEndpoint, u16)> {
+        let mut machines = self.list_machines(port);
         let has_other_instances =
-            machines.iter().any(|it| it.dataplane.is_none()) || !self.selected_instances(service, port).is_empty();
+            machines.iter().any(|it| it.dataplane.is_none()) || !self.selected_instances(port).is_empty();
         let is_starting =
             |entry: &DataplaneEntry| entry.presence() == Presence::Pending && entry.spec.drain().is_none();
         machines.retain(|it| it.dataplane.is_none_or(|entry| !has_other_instances && is_starting(entry)));
@@ -60,8 +59,8 @@ impl MeshView {
     }
 
     /// The Dataplanes of the listed machines that are not drained; empty while any listed machine has none.
-    pub(super) fn list_last_joined_machines(&self, service: &Destination, port: &Port) -> Vec<&DataplaneEntry> {
-        let joined: Option<Vec<_>> = self.list_machines(service, port).into_iter().map(|it| it.dataplane).collect();
+    pub(super) fn list_last_joined_machines(&self, port: &Port) -> Vec<&'a DataplaneEntry> {
+        let joined: Option<Vec<_>> = self.list_machines(port).into_iter().map(|it| it.dataplane).collect();
         joined.into_iter().flatten().filter(|entry| entry.spec.drain().is_none()).collect()
     }
 }

@@ -7,6 +7,7 @@ use model::FaultReason::{PlaintextEndpoints, PlaintextForbidden};
 use model::kinds::mesh_service::EndpointState;
 use model::labels::SERVICE_NAME;
 
+use crate::view::endpoints::ServiceInstances;
 use crate::view::vips::is_headless;
 use crate::view::{Destination, MeshView};
 
@@ -15,12 +16,13 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Fault>) {
     let mut by_service = BTreeMap::new();
     let keys: BTreeSet<_> = view.destinations.with_plaintext().collect();
     for service in keys.into_iter().filter_map(|key| view.destinations.get(key)) {
-        if view.listed_machines(service).is_some() {
-            found.extend(report_machines(view, service));
+        let instances = ServiceInstances::new(view, service);
+        if instances.listed_machines().is_some() {
+            found.extend(report_machines(view, service, &instances));
             continue;
         }
-        let is_forbidden = view.plaintext_forbidden_by(service).is_some();
-        let called = view.pods_without_sidecar(service).filter(|pod| pod.state != EndpointState::NotReady);
+        let is_forbidden = instances.plaintext_forbidden_by().is_some();
+        let called = instances.pods_without_sidecar().filter(|pod| pod.state != EndpointState::NotReady);
         // A Pod in the network of its node cannot have a sidecar, so it is no problem as long as it gets calls.
         for pod in called.filter(|pod| is_forbidden || !pod.host_network) {
             let name = service.labels.get(SERVICE_NAME).map_or(&*service.kri.name, String::as_str);
@@ -32,19 +34,20 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Fault>) {
 }
 
 fn report(view: &MeshView, service: &Destination, name: &str, pods: &BTreeSet<&str>) -> Option<Fault> {
+    let instances = ServiceInstances::new(view, service);
     let count = pods.len();
     let first = pods.first()?;
     let namespace = &service.kri.namespace;
     let has_sidecars = pods.iter().all(|pod| view.dataplanes.get(pod).is_some());
     let (cause, remedy) = if has_sidecars {
         ("exclude a port from their sidecar", "remove the port from traffic.kuma.io/exclude-inbound-ports")
-    } else if view.pods_without_sidecar(service).all(|pod| pod.host_network) {
+    } else if instances.pods_without_sidecar().all(|pod| pod.host_network) {
         ("use the network of their node", "annotate the Service with kuma.io/ignore: \"true\"")
     } else {
         ("have no sidecar", "restart them with sidecar injection enabled")
     };
     let subject = format!("Pods of the Service {name} {cause} ({count}, such as {first:?})");
-    if let Some(policy) = view.plaintext_forbidden_by(service) {
+    if let Some(policy) = instances.plaintext_forbidden_by() {
         let message = format!(
             "{subject} and get no calls from the mesh, because the MeshTLS {:?} is Strict; {remedy}, or exempt the \
              namespace with a Permissive MeshTLS in the system namespace",
@@ -65,13 +68,13 @@ fn report(view: &MeshView, service: &Destination, name: &str, pods: &BTreeSet<&s
 }
 
 /// Reports the listed machines that have no sidecar, and those that have joined and should leave the list.
-fn report_machines(view: &MeshView, service: &Destination) -> Option<Fault> {
-    let machines = service.ports.iter().flat_map(|port| view.list_machines(service, port));
+fn report_machines(view: &MeshView, service: &Destination, instances: &ServiceInstances<'_, '_>) -> Option<Fault> {
+    let machines = service.ports.iter().flat_map(|port| instances.list_machines(port));
     let unjoined = machines.filter(|machine| machine.dataplane.is_none());
     let unjoined = BTreeSet::from_iter(unjoined.map(|machine| machine.endpoint.address.as_str()));
-    let listed = view.pods_without_sidecar(service).map(|machine| machine.address.as_str());
+    let listed = instances.pods_without_sidecar().map(|machine| machine.address.as_str());
     let joined = BTreeSet::from_iter(listed.filter(|address| !unjoined.contains(address)));
-    let policy = view.plaintext_forbidden_by(service).filter(|_| !unjoined.is_empty());
+    let policy = instances.plaintext_forbidden_by().filter(|_| !unjoined.is_empty());
     let of_unjoined = describe_addresses(&unjoined).map(|addresses| match policy {
         Some(policy) => format!(
             "instances have no sidecar ({addresses}) and get no calls from the mesh, because the MeshTLS {:?} is Strict: \

@@ -20,7 +20,7 @@ use model::{Fault, Resource, sni};
 
 use crate::protocol::Protocol;
 use crate::view::destinations::protocol_or_tcp;
-use crate::view::endpoints::secrets_of;
+use crate::view::endpoints::{ServiceInstances, find_listed_instance, secrets_of};
 use crate::view::vips::is_headless;
 use crate::view::{Destination, Details, MeshView};
 
@@ -121,10 +121,10 @@ fn instance_without_http(view: &MeshView, service: &Destination) -> Option<Fault
 
 /// Reports a Pod that Kubernetes would call, and the mesh cannot. Headless services also list Pods that are still starting.
 fn pod_without_inbound(view: &MeshView, service: &Destination) -> Option<Fault> {
-    let listed = view.listed_endpoints(service).filter(|_| !is_headless(service))?;
+    let listed = ServiceInstances::new(view, service).listed.filter(|_| !is_headless(service))?;
     let ready = listed.pods.iter().filter(|pod| pod.state == EndpointState::Ready && !pod.without_sidecar);
     let mut ports = ready.flat_map(|pod| pod.ports.values().map(move |port| (pod, *port)));
-    let (pod, port) = ports.find(|(pod, port)| view.listed_instance(pod, *port).is_none())?;
+    let (pod, port) = ports.find(|(pod, port)| find_listed_instance(&view.dataplanes, pod, *port).is_none())?;
     let message = format!(
         "the ready Pod {:?} gets no calls, because it has no Dataplane with the port {port} in this mesh; see the events of \
          the Pod, and its label kuma.io/mesh",
@@ -134,8 +134,8 @@ fn pod_without_inbound(view: &MeshView, service: &Destination) -> Option<Fault> 
 }
 
 fn offline_endpoints(view: &MeshView, service: &Destination) -> Option<Fault> {
-    let ports = service.ports.iter().filter(|_| service.is_local);
-    let called = ports.flat_map(|port| view.called_instances(service, port)).map(|(entry, _)| entry);
+    let instances = service.is_local.then(|| ServiceInstances::new(view, service))?;
+    let called = service.ports.iter().flat_map(|port| instances.called_instances(port)).map(|(entry, _)| entry);
     let offline: BTreeSet<_> =
         called.filter(|it| it.presence().offline_since().is_some()).map(|it| it.name()).collect();
     let count = offline.len();

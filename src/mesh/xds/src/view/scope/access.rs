@@ -13,7 +13,8 @@ use policy::permissions::PortPermissions;
 use policy::target_ref::service_kind;
 use policy::{ByInbound, InboundKey, Policy};
 
-use super::callers::{Callers, may_select, terminated};
+use super::callers::{Callers, list_enforced_rules, may_select, terminated};
+use crate::view::endpoints::{ServiceInstances, find_listed_instance};
 use crate::view::{DataplaneEntry, Destination, Details, MeshView, Port};
 
 /// The permitted callers of all destinations.
@@ -42,7 +43,7 @@ impl AccessTable {
     ) -> BTreeSet<Key> {
         for name in dataplanes {
             match view.dataplanes.get(name) {
-                Some(entry) => self.listeners.insert(Arc::clone(name), view.enforced_rules(entry)),
+                Some(entry) => self.listeners.insert(Arc::clone(name), list_enforced_rules(view, entry)),
                 None => self.listeners.remove(name),
             };
             for entry in [before, view].into_iter().filter_map(|view| view.dataplanes.get(name)) {
@@ -75,6 +76,21 @@ impl AccessTable {
             found.extend((0..=id.len()).filter_map(|len| self.by_prefix.get(id.get(..len)?)).flatten().cloned());
         }
         self.with_routed(found)
+    }
+
+    /// The ports of a destination that one of these SPIFFE IDs may call, directly or through a route.
+    pub(super) fn permitted_ports<'a>(
+        &self,
+        service: &'a Destination,
+        ids: &[String],
+    ) -> impl Iterator<Item = &'a Port> {
+        let callers = |key: &Key| self.ports.get(key);
+        let backends = self.backends.get(&service.key).into_iter().flatten();
+        let has_backend = backends.filter_map(callers).flat_map(|ports| ports.values()).any(|port| port.includes(ids));
+        let own = callers(&service.key);
+        service.ports.iter().filter(move |port| {
+            has_backend || own.and_then(|own| own.get(&port.number)).is_some_and(|callers| callers.includes(ids))
+        })
     }
 
     /// The [`Callers::prefixes`] of a destination and of the backends of its routes.
@@ -140,7 +156,7 @@ impl AccessTable {
             && let Some(labels) = selector.dataplane_labels.as_ref().and_then(|labels| labels.match_labels.as_ref())
         {
             self.without_instances.insert(key.clone(), Arc::new(labels.clone()));
-            return view.possible_callers(labels);
+            return Callers::for_future_dataplane(&view.policies, labels);
         }
         let server_name = (key.kind == MESH_EXTERNAL_SERVICE).then(|| sni::server_name(&service.port_kri(port)).ok());
         Callers::from_listeners(listeners.into_iter(), server_name.flatten())
@@ -170,8 +186,11 @@ pub(super) fn list_listeners<'a>(
                 let inbounds = entry.spec.inbounds().iter().filter(|inbound| inbound.is_target_port(target));
                 found.extend(inbounds.map(|inbound| locate(entry, &inbound.address, inbound.port)));
             }
-            for (pod, port) in view.listed_endpoints(service).iter().flat_map(|it| it.list_for_port(&port.section)) {
-                found.extend(view.listed_instance(pod, port).map(|(entry, _)| locate(entry, "", port.into())));
+            let listed = ServiceInstances::new(view, service).listed;
+            for (pod, port) in listed.iter().flat_map(|it| it.list_for_port(&port.section)) {
+                found.extend(
+                    find_listed_instance(&view.dataplanes, pod, port).map(|(entry, _)| locate(entry, "", port.into())),
+                );
                 // Nothing enforces permissions there.
                 found.extend(pod.without_sidecar.then_some(None));
             }
@@ -212,21 +231,4 @@ fn route_backends(view: &MeshView) -> BTreeMap<Key, BTreeSet<Key>> {
         }
     }
     all
-}
-
-impl MeshView {
-    /// The ports of a destination that one of these SPIFFE IDs may call, directly or through a route.
-    pub(super) fn permitted_ports<'a>(
-        &self,
-        service: &'a Destination,
-        ids: &[String],
-    ) -> impl Iterator<Item = &'a Port> {
-        let callers = |key: &Key| self.access.as_ref()?.ports.get(key);
-        let backends = self.access.iter().filter_map(|table| table.backends.get(&service.key)).flatten();
-        let has_backend = backends.filter_map(callers).flat_map(|ports| ports.values()).any(|port| port.includes(ids));
-        let own = callers(&service.key);
-        service.ports.iter().filter(move |port| {
-            has_backend || own.and_then(|own| own.get(&port.number)).is_some_and(|callers| callers.includes(ids))
-        })
-    }
 }

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use model::Key;
 
+use super::cluster_access::find_cluster_ranges;
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::view::MeshView;
 use crate::view::vips::is_headless;
@@ -19,7 +20,7 @@ pub(crate) struct ServiceAddresses {
     pub(crate) by_port: BTreeMap<Option<u16>, Vec<IpNet>>,
     /// A hash of `by_port`.
     pub(crate) hash: InputsHash,
-    /// What a machine in a cluster redirects besides the virtual ranges.
+    /// The ranges that a machine in a cluster redirects besides the virtual ranges.
     pub(crate) cluster_ranges: BTreeSet<IpNet>,
 }
 
@@ -32,19 +33,18 @@ pub(super) fn addresses_of(view: &MeshView, key: &Key) -> Vec<(Option<u16>, IpAd
     addresses.flat_map(|ip| ports.iter().map(move |port| (*port, ip))).collect()
 }
 
-impl MeshView {
-    pub(crate) fn service_addresses(&self) -> &ServiceAddresses {
-        self.service_addresses.get_or_init(|| {
-            let ranges = Vec::from_iter(self.settings.all_virtual_ranges().copied());
-            let mut by_port = BTreeMap::from([(None, ranges)]);
-            for (port, address) in self.destinations().flat_map(|service| addresses_of(self, &service.key)) {
-                by_port.entry(port).or_default().push(address.into());
-            }
-            for ranges in by_port.values_mut() {
-                ranges.sort_unstable();
-                ranges.dedup();
-            }
-            ServiceAddresses { hash: digest(&by_port), by_port, cluster_ranges: self.find_cluster_ranges() }
-        })
+impl ServiceAddresses {
+    pub(in crate::view) fn collect(view: &MeshView) -> Self {
+        let ranges = Vec::from_iter(view.settings.all_virtual_ranges().copied());
+        let mut by_port = BTreeMap::from([(None, ranges)]);
+        for (port, address) in view.destinations().flat_map(|service| addresses_of(view, &service.key)) {
+            by_port.entry(port).or_default().push(address.into());
+        }
+        for ranges in by_port.values_mut() {
+            ranges.sort_unstable();
+            ranges.dedup();
+        }
+        let cluster_ranges = find_cluster_ranges(view.destinations(), &view.settings);
+        Self { hash: digest(&by_port), by_port, cluster_ranges }
     }
 }

@@ -7,7 +7,7 @@ use model::{Kri, sni};
 use policy::{InboundRule, InboundRules};
 
 use super::access::list_listeners;
-use super::callers::Callers;
+use super::callers::{Callers, list_enforced_rules};
 use crate::policies::authorizers::{AuthorizationCheck, Authorizer, AuthorizerError};
 use crate::protocol::Protocol;
 use crate::view::{DataplaneEntry, Details, MeshView};
@@ -96,7 +96,7 @@ impl MeshView {
         let listeners = list_listeners(self, service, service.port(&kri.section)?);
         let is_denied = !listeners.is_empty()
             && listeners.into_iter().all(|listener| {
-                let rules = listener.and_then(|(server, key)| self.enforced_rules(server).get(&key).cloned());
+                let rules = listener.and_then(|(server, key)| list_enforced_rules(self, server).get(&key).cloned());
                 !Callers::from_listeners([rules.as_ref()].into_iter(), server_name.clone()).includes(id.as_slice())
             });
         is_denied.then(|| AuthorizerError::NotPermitted(id.unwrap_or_else(|| "a proxy without an identity".to_owned())))

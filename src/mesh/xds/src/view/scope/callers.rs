@@ -12,7 +12,7 @@ use policy::permissions::{MeshCaller, PermissionGrant, PortPermissions};
 use policy::selection::required_labels;
 use policy::{ByInbound, InboundKey, Policy, Shadow};
 
-use crate::view::{DataplaneEntry, MeshView};
+use crate::view::{DataplaneEntry, MeshView, Policies};
 
 /// A SPIFFE ID with a terminator, so that indexes can treat an exact match as a prefix.
 pub(super) fn terminated(id: &str) -> String {
@@ -31,7 +31,7 @@ pub(super) fn may_select(policy: &Policy, labels: &Labels) -> bool {
 pub(super) enum Callers {
     /// Permissions are unknown, or not enforced.
     Anyone,
-    /// Those that at least one of the listeners allows.
+    /// The callers that at least one of the listeners allows.
     Allowed {
         listeners: Vec<PortPermissions>,
         /// The SNI that callers send, for an external service.
@@ -55,6 +55,23 @@ impl Callers {
         if listeners.is_empty() { Self::Anyone } else { Self::Allowed { listeners, server_name } }
     }
 
+    /// Who may call a future dataplane with these labels: all that one of the permissions allows which can select it.
+    pub(super) fn for_future_dataplane(policies: &Policies, labels: &Labels) -> Self {
+        /// With more, the permissions select by other labels, and together allow nearly all.
+        const PERMISSIONS_MAX: usize = 32;
+        let [tls, permissions] = [MESH_TLS, MESH_TRAFFIC_PERMISSION].map(|kind| {
+            let all = policies.for_kind(kind).into_iter().flat_map(|set| set.policies());
+            all.filter(|policy| may_select(policy, labels))
+        });
+        let mut modes = tls.flat_map(|policy| &policy.spec.rules).filter_map(|rule| rule.conf.typed::<TlsConf>().ok());
+        let listeners = permissions.map(|policy| PortPermissions::from_policy(policy).without_invalid_rules());
+        let listeners: Vec<PortPermissions> = listeners.take(PERMISSIONS_MAX + 1).collect();
+        if listeners.len() > PERMISSIONS_MAX || modes.any(|conf| conf.mode == Some(TlsMode::Permissive)) {
+            return Self::Anyone;
+        }
+        Self::Allowed { listeners, server_name: None }
+    }
+
     /// The [`terminated`] SPIFFE ID of every caller starts with one of these.
     pub(super) fn prefixes(&self) -> Vec<String> {
         let Self::Allowed { listeners, .. } = self else { return vec![String::new()] };
@@ -74,40 +91,21 @@ impl Callers {
     }
 }
 
-impl MeshView {
-    /// Who may call a future dataplane with these labels: all that one of the permissions allows which can select it.
-    pub(super) fn possible_callers(&self, labels: &Labels) -> Callers {
-        /// With more, the permissions select by other labels, and together allow nearly all.
-        const PERMISSIONS_MAX: usize = 32;
-        let [tls, permissions] = [MESH_TLS, MESH_TRAFFIC_PERMISSION].map(|kind| {
-            let all = self.policies.for_kind(kind).into_iter().flat_map(|set| set.policies());
-            all.filter(|policy| may_select(policy, labels))
-        });
-        let mut modes = tls.flat_map(|policy| &policy.spec.rules).filter_map(|rule| rule.conf.typed::<TlsConf>().ok());
-        let listeners = permissions.map(|policy| PortPermissions::from_policy(policy).without_invalid_rules());
-        let listeners: Vec<PortPermissions> = listeners.take(PERMISSIONS_MAX + 1).collect();
-        if listeners.len() > PERMISSIONS_MAX || modes.any(|conf| conf.mode == Some(TlsMode::Permissive)) {
-            return Callers::Anyone;
-        }
-        Callers::Allowed { listeners, server_name: None }
+/// The rules of each listener of a dataplane that enforces permissions for all its clients.
+pub(super) fn list_enforced_rules(view: &MeshView, entry: &DataplaneEntry) -> ByInbound<PortPermissions> {
+    if !view.gets_certificate(entry) {
+        return ByInbound::default();
     }
-
-    /// The rules of each listener of a dataplane that enforces permissions for all its clients.
-    pub(super) fn enforced_rules(&self, entry: &DataplaneEntry) -> ByInbound<PortPermissions> {
-        if !self.gets_certificate(entry) {
-            return ByInbound::default();
-        }
-        let [tls, permissions] = [MESH_TLS, MESH_TRAFFIC_PERMISSION].map(|kind| {
-            self.policies
-                .rules_for(kind)
-                .map(|kind_rules| kind_rules.rules(&entry.subject, Shadow::Excluded).inbound)
-                .unwrap_or_default()
-        });
-        let is_strict = |key: &&InboundKey| !tls.get(key).is_some_and(|rules| rules.is_permissive());
-        let with_rules = |key: &InboundKey| {
-            let rules = permissions.get(key).into_iter().flat_map(|inbound| &inbound.rules);
-            (key.clone(), PortPermissions::new(rules, entry.find_port_role(key)).without_invalid_rules())
-        };
-        entry.subject.inbounds().map(|(key, _)| key).filter(is_strict).map(with_rules).collect()
-    }
+    let [tls, permissions] = [MESH_TLS, MESH_TRAFFIC_PERMISSION].map(|kind| {
+        view.policies
+            .rules_for(kind)
+            .map(|kind_rules| kind_rules.rules(&entry.subject, Shadow::Excluded).inbound)
+            .unwrap_or_default()
+    });
+    let is_strict = |key: &&InboundKey| !tls.get(key).is_some_and(|rules| rules.is_permissive());
+    let with_rules = |key: &InboundKey| {
+        let rules = permissions.get(key).into_iter().flat_map(|inbound| &inbound.rules);
+        (key.clone(), PortPermissions::new(rules, entry.find_port_role(key)).without_invalid_rules())
+    };
+    entry.subject.inbounds().map(|(key, _)| key).filter(is_strict).map(with_rules).collect()
 }

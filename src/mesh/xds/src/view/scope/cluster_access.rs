@@ -1,13 +1,14 @@
-//! What a machine needs to call the Services of the cluster that it has joined: their DNS names, and the ranges to redirect.
+//! The DNS names and the ranges to redirect with which a machine calls the Services of the cluster that it has joined.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ipnet::IpNet;
 use model::labels::{SERVICE_NAME, STATEFUL_SET_POD_NAME};
 
 use crate::view::vips::is_headless;
-use crate::view::{DataplaneEntry, Destination, MeshView};
+use crate::view::{Destination, ViewSettings};
 
 /// A name without `.svc`, such as `web.shop`, is left out, because a namespace could take the name of any website with it.
 const DOMAINS: [&str; 2] = ["svc", "svc.cluster.local"];
@@ -16,28 +17,24 @@ const DOMAINS: [&str; 2] = ["svc", "svc.cluster.local"];
 /// recommends no larger ones.
 const SERVICE_RANGE_PREFIX: (u8, u8) = (12, 108);
 
-impl MeshView {
-    /// Whether a dataplane is a machine in a zone on Kubernetes.
-    pub fn is_machine_in_cluster(&self, entry: &DataplaneEntry) -> bool {
-        self.settings.kubernetes && !self.is_pod(entry)
-    }
-
-    /// The ranges with the cluster IPs of all services, and the addresses of the Pods of headless Services.
-    pub(super) fn find_cluster_ranges(&self) -> BTreeSet<IpNet> {
-        let mut cluster_ips = Vec::new();
-        let mut ranges = BTreeSet::new();
-        for service in self.destinations().filter(|service| find_service_name(service).is_some()) {
-            let addresses = service.vips.iter().filter_map(|vip| vip.parse::<IpAddr>().ok());
-            let addresses = addresses.filter(|address| self.settings.is_remote(*address));
-            if is_headless(service) {
-                ranges.extend(addresses.map(IpNet::from));
-            } else {
-                cluster_ips.extend(addresses);
-            }
+/// The ranges with the cluster IPs of all services, and the addresses of the Pods of headless Services.
+pub(super) fn find_cluster_ranges<'a>(
+    services: impl Iterator<Item = &'a Arc<Destination>>,
+    settings: &ViewSettings,
+) -> BTreeSet<IpNet> {
+    let mut cluster_ips = Vec::new();
+    let mut ranges = BTreeSet::new();
+    for service in services.filter(|service| find_service_name(service).is_some()) {
+        let addresses = service.vips.iter().filter_map(|vip| vip.parse::<IpAddr>().ok());
+        let addresses = addresses.filter(|address| settings.is_remote(*address));
+        if is_headless(service) {
+            ranges.extend(addresses.map(IpNet::from));
+        } else {
+            cluster_ips.extend(addresses);
         }
-        ranges.extend(cover(cluster_ips));
-        ranges
     }
+    ranges.extend(cover(cluster_ips));
+    ranges
 }
 
 /// The name of the Kubernetes Service of this zone that a destination was generated for.

@@ -12,7 +12,7 @@ use policy::target_ref::includes;
 use super::callers::terminated;
 use super::instances::AddressTable;
 use crate::proxy_config::digest::{InputsHash, digest};
-use crate::view::vips::vip_outbounds;
+use crate::view::vips::{is_headless, vip_outbounds};
 use crate::view::{
     DESTINATION_KINDS, DataplaneEntry, Destination, MeshView, Outbounds, Port, ReachableBackends, Touched,
 };
@@ -152,7 +152,23 @@ impl MeshView {
             let ports = self.ports_in(&group.scope).into_iter();
             ports.flat_map(|(destination, port)| vip_outbounds(destination, std::slice::from_ref(port))).collect()
         };
-        group.outbounds.get_or_init(|| self.one_for_each_address(list())).clone()
+        group.outbounds.get_or_init(|| Outbounds::one_for_each_address(&self.destinations, list())).clone()
+    }
+
+    /// The outbounds of a proxy that can call every destination.
+    pub(crate) fn all_outbounds(&self) -> Outbounds {
+        let list = || self.destinations().flat_map(|service| vip_outbounds(service, &service.ports)).collect();
+        self.vips.get_or_init(|| Outbounds::one_for_each_address(&self.destinations, list())).clone()
+    }
+
+    /// The known addresses of a proxy's machine. Headless services have them too, also the second one of a dual-stack Pod.
+    /// An outbound there would take inbound connections of anonymous clients, and give them the identity of the proxy.
+    pub(crate) fn own_addresses<'a>(&'a self, entry: &'a DataplaneEntry) -> BTreeSet<&'a str> {
+        let Some(networking) = &entry.spec.networking else { return BTreeSet::new() };
+        let of_inbounds = networking.inbound.iter().map(|inbound| networking.inbound_address(inbound));
+        let headless = self.destinations.list_for_dataplane(entry.name()).filter(|service| is_headless(service));
+        let of_services = headless.flat_map(|service| &service.vips).map(String::as_str);
+        of_inbounds.chain([entry.spec.address()]).chain(of_services).collect()
     }
 
     /// The instances whose addresses a dataplane calls with mTLS.
@@ -169,7 +185,7 @@ impl MeshView {
     fn group_of(&self, entry: &DataplaneEntry, shadow: Shadow) -> Group {
         let id = self.scopes.by_dataplane.get(entry.name()).filter(|_| shadow == Shadow::Excluded);
         id.and_then(|id| self.scopes.groups.get(id)).cloned().unwrap_or_else(|| Group {
-            scope: Arc::new(self.resolve_scope(entry, shadow)),
+            scope: Arc::new(ReachableBackends::resolve(self, entry, shadow)),
             members: OrdSet::new(),
             outbounds: Arc::default(),
             instances: Arc::default(),
@@ -186,7 +202,7 @@ impl MeshView {
             self.destinations().for_each(|service| service.ports.iter().for_each(|port| add(service, port)));
         } else if let Some(table) = &self.access {
             for service in table.candidates(&scope.spiffe_ids).iter().filter_map(|key| self.destinations.get(key)) {
-                self.permitted_ports(service, &scope.spiffe_ids).for_each(|port| add(service, port));
+                table.permitted_ports(service, &scope.spiffe_ids).for_each(|port| add(service, port));
             }
         }
         for reference in &scope.refs {
@@ -211,7 +227,10 @@ impl MeshView {
                         .any(|r| r.kind == destination.key.kind && includes(&destination.labels, &r.labels))
                     || has_address
                         && !scope.spiffe_ids.is_empty()
-                        && self.permitted_ports(destination, &scope.spiffe_ids).next().is_some()
+                        && self
+                            .access
+                            .as_ref()
+                            .is_some_and(|table| table.permitted_ports(destination, &scope.spiffe_ids).next().is_some())
             };
             let prefixes =
                 self.access.iter().filter(|_| has_address).flat_map(|table| table.prefixes(&destination.key));

@@ -93,11 +93,6 @@ impl MeshedInstances {
 }
 
 impl MeshView {
-    /// Whether a dataplane is a Pod of this zone. A cluster can also have machines.
-    pub fn is_pod(&self, entry: &DataplaneEntry) -> bool {
-        self.settings.kubernetes && !model::labels::is_universal(&entry.labels)
-    }
-
     /// The SPIFFE IDs that the table of a caller has for an address; `None` if it lacks the instance, or the port bypasses its
     /// sidecar.
     pub fn find_ids_at(&self, caller: &DataplaneEntry, address: IpAddr, port: u16) -> Option<BTreeSet<String>> {

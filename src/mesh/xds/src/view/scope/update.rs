@@ -9,7 +9,7 @@ use model::{Key, Kind};
 use policy::{Policy, Shadow};
 
 use super::addresses::addresses_of;
-use crate::view::{MeshView, Touched};
+use crate::view::{MeshView, ReachableBackends, Touched};
 
 /// The changes of a batch that matter for scopes, besides policies.
 #[derive(Debug, Default)]
@@ -33,7 +33,9 @@ impl ScopeChanges {
         touched: &mut Touched,
     ) {
         for name in self.affected(policies, &[MESH_SCOPE], view) {
-            let Some(scope) = view.dataplane(&name).map(|entry| view.resolve_scope(entry, Shadow::Excluded)) else {
+            let Some(scope) =
+                view.dataplane(&name).map(|entry| ReachableBackends::resolve(view, entry, Shadow::Excluded))
+            else {
                 view.scopes.remove(&name);
                 continue;
             };
@@ -114,7 +116,9 @@ fn follow_access(destinations: &BTreeSet<Key>, before: &MeshView, view: &mut Mes
         for id in prefixes.into_iter().flat_map(|prefix| before.scopes.with_prefix(prefix)) {
             let Some(group) = before.scopes.groups.get(id).filter(|_| !changed.contains(id)) else { continue };
             let ids = &group.scope.spiffe_ids;
-            if before.permitted_ports(service, ids).ne(view.permitted_ports(service, ids)) {
+            let [old, new] = [&before.access, &view.access]
+                .map(|access| access.iter().flat_map(|table| table.permitted_ports(service, ids)));
+            if old.ne(new) {
                 group.touch(touched);
                 changed.insert(*id);
             }
