@@ -61,7 +61,7 @@ impl ProxyContext<'_> {
         self.preserve_source_addresses(set);
         if part == Part::Passthrough {
             problems.unapplied.extend(self.divert_calls_to_instances(set));
-            self.prepare_passthrough(set);
+            self.on_demand.prepare_passthrough(set);
         }
         let left_out = remove_invalid(set);
         if self.inputs.metadata.reports_calls() {

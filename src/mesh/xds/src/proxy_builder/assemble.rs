@@ -5,6 +5,7 @@ use std::sync::Arc;
 use model::registry::MESH_PROXY_PATCH;
 use model::{Fault, FaultReason};
 
+use super::base_resources::OnDemand;
 use super::context::ProxyContext;
 use crate::mesh_cache::{AccessPart, DocumentsPart, EncodedPart, EndpointsPart, OutboundPart, Problems};
 use crate::proxy_config::digest::InputsHash;
@@ -89,7 +90,7 @@ impl ProxyParts {
         config.grants = access.map(|part| Arc::clone(&part.grants));
         config.authorizers = proxy.list_authorizers().iter().map(|it| it.name_cluster()).collect();
         config.is_patched = proxy.rules.get(&MESH_PROXY_PATCH).is_some_and(|rules| !rules.policies.is_empty());
-        config.withholds_services = proxy.withholds_unused_services();
+        config.withholds_services = proxy.on_demand == OnDemand::WithholdsServices;
         config.unapplied = self.unapplied(proxy, &config);
         former.filter(|former| former.shares_all(&config)).cloned().unwrap_or_else(|| Arc::new(config))
     }

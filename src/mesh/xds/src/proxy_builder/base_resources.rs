@@ -12,7 +12,10 @@ use model::address::is_ipv6;
 use model::kinds::dataplane::ListenerType;
 use model::{Fault, FaultReason, Key, registry};
 
+pub(super) use self::access::share_access;
+use self::direct_access::DirectAccess;
 pub(super) use self::instance_addresses::address_table;
+pub(super) use self::on_demand::OnDemand;
 use super::context::ProxyContext;
 use super::{IdentitySource, WorkloadIdentity};
 use crate::bootstrap::Feature;
@@ -31,7 +34,7 @@ use crate::view::Details;
 impl ProxyContext<'_> {
     /// Whether the base part depends on other dataplanes, or on destinations that the proxy does not call.
     pub(super) fn depends_on_others(&self) -> bool {
-        !self.zone_listeners.is_empty() || !self.direct_access_services().is_empty()
+        !self.zone_listeners.is_empty() || DirectAccess::for_proxy(self).is_some()
     }
 
     /// The base part is not shared, so its key leaves out the Dataplane and the inputs of the proxy.
@@ -44,10 +47,8 @@ impl ProxyContext<'_> {
             let secrets = self.view.list_kind(registry::SECRET).chain(self.view.identities());
             digest(secrets.map(|it| (&it.key, &it.meta.labels, it.spec.json())).collect::<Vec<_>>())
         });
-        self.key(
-            Part::ExtendedBase,
-            (self.view.ports_version(), &self.trust_domains, secrets, self.direct_access_key()),
-        )
+        let direct_access = DirectAccess::for_proxy(self).map(|access| access.hash_inputs());
+        self.key(Part::ExtendedBase, (self.view.ports_version(), &self.trust_domains, secrets, direct_access))
     }
 
     pub(super) fn base_part(&self) -> EncodedPart {
@@ -63,7 +64,9 @@ impl ProxyContext<'_> {
     pub(super) fn base_resources(&self, unapplied: &mut Vec<Fault>) -> ResourceSet {
         let mut set = self.admin(unapplied);
         unapplied.extend(self.source_address_problems());
-        set.append(self.direct_access());
+        if let Some(access) = DirectAccess::for_proxy(self) {
+            set.append(access.generate());
+        }
         self.zone_ingress(&mut set);
         self.zone_egress(&mut set, unapplied);
         set
@@ -146,7 +149,7 @@ impl ProxyContext<'_> {
         })
     }
 
-    /// Its endpoints are added later.
+    /// The endpoints of its clusters are added later.
     fn zone_ingress(&self, set: &mut ResourceSet) {
         for listener in zone_listeners(&self.entry.spec, ListenerType::ZoneIngress) {
             let offered = self.view.destinations().filter(|destination| match destination.details {

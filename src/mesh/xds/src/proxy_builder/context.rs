@@ -6,6 +6,7 @@ use std::sync::Arc;
 use model::kinds::dataplane::{Dataplane, ListenerType, TransparentProxying};
 use model::{Labels, Resource, registry};
 
+use super::base_resources::OnDemand;
 use super::policy_inputs::{ProxyRules, hash_proxy_conf};
 use super::proxy_cache::Last;
 use super::{ProxyInputs, reachable_destinations};
@@ -19,7 +20,7 @@ use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::listener::ZoneListener;
 use crate::mesh_cache::SharedParts;
-use crate::policies::authorizers::AuthorizationCheck;
+use crate::policies::authorizers::{AuthorizationCheck, Authorizer};
 use crate::policies::mesh_proxy_patch::Patches;
 use crate::policies::{ProxyTraits, UnappliedPolicies, mesh_tls};
 use crate::proxy_config::digest::InputsHash;
@@ -46,6 +47,7 @@ pub(super) struct ProxyContext<'a> {
     pub(super) authorization_checks: Vec<Vec<AuthorizationCheck>>,
     pub(super) zone_listeners: Vec<ZoneListener>,
     pub(super) passthrough: Option<transparent_proxy::TransparentProxyInputs>,
+    pub(super) on_demand: OnDemand,
     pub(super) trust_domains: BTreeSet<String>,
     pub(super) rules: ProxyRules,
     pub(super) otel_backends: Vec<Arc<Resource>>,
@@ -110,6 +112,7 @@ impl<'a> ProxyContext<'a> {
             authorization_checks: rules.list_authorization_checks(view, entry),
             zone_listeners: listeners,
             passthrough: None,
+            on_demand: OnDemand::Unsupported,
             patches,
             values: Arc::clone(last.map_or(ProxyValues::none(), |last| &last.values)),
             common_inputs: 0,
@@ -125,6 +128,9 @@ impl<'a> ProxyContext<'a> {
     /// Sets the fields that are derived from the others.
     fn complete(&mut self, needs_values: bool) {
         self.passthrough = self.passthrough_inputs();
+        if self.passthrough.is_some() {
+            self.on_demand = OnDemand::choose(self.inputs, self.patches.as_deref(), &self.rules);
+        }
         if needs_values {
             self.values = Arc::new(self.traits().own_values());
         }
@@ -161,6 +167,10 @@ impl<'a> ProxyContext<'a> {
 
     pub(super) fn internal(&self) -> &InternalAddresses {
         &self.outbound_traits.internal
+    }
+
+    pub(super) fn list_authorizers(&self) -> BTreeSet<&Authorizer> {
+        self.authorization_checks.iter().flatten().flat_map(|check| &check.authorizer).collect()
     }
 
     /// The part of the context that policies can read.

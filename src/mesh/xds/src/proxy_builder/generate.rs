@@ -7,8 +7,9 @@ use model::Kri;
 use model::labels::GATEWAY;
 
 use super::assemble::{Adapted, Keyed, ProxyParts};
-use super::base_resources::address_table;
+use super::base_resources::{address_table, share_access};
 use super::context::ProxyContext;
+use super::endpoints::{ingress_endpoints, outbound_endpoints};
 use super::inputs::ProxyInputs;
 use super::proxy_cache::{Extent, Last, ProxyCache, is_same};
 use crate::mesh_cache::EncodedPart;
@@ -88,18 +89,22 @@ impl ProxyContext<'_> {
             }),
             secrets: with_same_secrets.map_or_else(|| own(Self::secret_part), |last| Arc::clone(&last.parts.secrets)),
             // Listeners that patches add to the base part can use the clusters of outbounds.
-            endpoints: self.outbound_endpoints(
+            endpoints: outbound_endpoints(
+                self,
                 &outbounds.part.shared.all.eds,
                 &base.part.labels,
                 former.map(|it| &it.endpoints),
             ),
-            ingress_endpoints: self
-                .ingress_endpoints(&base.part.eds, former.and_then(|it| it.ingress_endpoints.as_ref())),
+            ingress_endpoints: ingress_endpoints(
+                self,
+                &base.part.eds,
+                former.and_then(|it| it.ingress_endpoints.as_ref()),
+            ),
             base,
             outbounds,
             access: None,
         };
-        parts.access = self.access_part(&parts, former.and_then(|it| it.access.as_ref()));
+        parts.access = share_access(self, &parts, former.and_then(|it| it.access.as_ref()));
         parts
     }
 }

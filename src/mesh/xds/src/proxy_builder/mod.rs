@@ -9,6 +9,7 @@
 
 mod apply_policies;
 mod assemble;
+mod authorizers;
 mod base_resources;
 mod call_log;
 mod context;

@@ -1,7 +1,6 @@
 //! The listeners and clusters of outbounds. Each outbound is shared by all proxies with the same rules for its destination,
 //! and the list of them by all proxies with the same destinations and rules.
 
-mod authorizers;
 mod route_inputs;
 
 use std::collections::BTreeSet;
@@ -11,8 +10,11 @@ use model::{Fault, FaultReason, Kind, Kri, registry};
 use policy::Rules;
 use policy::backend::{self, Unresolved};
 
+use self::route_inputs::hash_route_inputs;
 use super::assemble::Adapted;
+use super::authorizers::share_authorizer;
 use super::context::ProxyContext;
+use super::gateway::GatewayInstance;
 use super::policy_inputs::hash_destination_rules;
 use crate::generators::outbound::OutboundListener;
 use crate::mesh_cache::{
@@ -30,7 +32,8 @@ use crate::resource_set::ResourceSet;
 impl ProxyContext<'_> {
     pub(super) fn outbounds_key(&self) -> InputsHash {
         let rules = self.destination_rules().map(|rules| (rules.kind, hash_destination_rules(&rules.to)));
-        let destinations = (self.outbounds.hash, self.list_authorizers(), self.hash_gateway_inputs());
+        let gateway = GatewayInstance::for_proxy(self).map(|gateway| gateway.hash_inputs());
+        let destinations = (self.outbounds.hash, self.list_authorizers(), gateway);
         digest((destinations, self.view.ports_version(), self.outbound_inputs(), rules.collect::<Vec<_>>()))
     }
 
@@ -81,13 +84,12 @@ impl ProxyContext<'_> {
                 each.push(resources);
             }
         }
-        each.extend(
-            self.share_gateway(&mut lookups.gateway_routes)
-                .into_iter()
-                .inspect(|it| problems.add(&it.encoded.problems)),
-        );
+        if let Some(gateway) = GatewayInstance::for_proxy(self) {
+            let resources = gateway.share(&mut lookups.gateway_routes);
+            each.extend(resources.into_iter().inspect(|it| problems.add(&it.encoded.problems)));
+        }
         for authorizer in self.list_authorizers() {
-            each.extend(self.share_authorizer(authorizer, &each).inspect(|it| problems.add(&it.encoded.problems)));
+            each.extend(share_authorizer(self, authorizer, &each).inspect(|it| problems.add(&it.encoded.problems)));
         }
         problems.unapplied.sort();
         problems.unapplied.dedup();
@@ -119,7 +121,7 @@ impl ProxyContext<'_> {
     ) -> Option<Arc<OutboundResources>> {
         let port = self.view.port(&outbound.destination)?;
         let rules = self.rules_digest(self.destination_rules(), &outbound.destination);
-        let routes = self.route_inputs(&outbound.destination, rules, &mut lookups.backends);
+        let routes = hash_route_inputs(self, &outbound.destination, rules, &mut lookups.backends);
         let key = digest((outbound, port.client_hash, inputs, patches.is_some(), rules, routes));
         let shared = |key| self.shared().outbounds.get_or_make(key, || self.make_outbound(outbound, patches));
         let first = shared(key);

@@ -17,7 +17,7 @@ impl ProxyContext<'_> {
         let ports: Vec<_> = self.inbounds.iter().map(|inbound| inbound.port).collect();
         let ports = (ports, self.ports_without_source_address(), self.entry.has_declared_ports_only());
         let refused = self.refused_addresses().map(|addresses| addresses.hash);
-        let matchers = (self.calls_instances(), self.can_hold_connections());
+        let matchers = (self.calls_instances(), self.on_demand.can_hold_connections());
         self.key(Part::Passthrough, (&self.passthrough, ports, refused, matchers, is_ipv6(self.entry.spec.address())))
     }
 

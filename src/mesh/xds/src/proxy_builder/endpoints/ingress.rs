@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::kinds::dataplane::ListenerType;
+use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
 use model::{Fault, FaultReason, Kri, Resource, registry};
@@ -17,7 +17,6 @@ use super::{EndpointSource, Selection};
 use crate::envoy::canonical_ip;
 use crate::generators::dataplane::zone_listeners;
 use crate::generators::outbound::Endpoint;
-use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::resource_set::Origin;
 use crate::view::MeshView;
@@ -38,7 +37,13 @@ pub(super) struct UsableAddresses<'a> {
     view: &'a MeshView,
 }
 
-impl UsableAddresses<'_> {
+impl<'a> UsableAddresses<'a> {
+    pub(super) fn new(view: &'a MeshView, ingress: &Dataplane) -> Self {
+        let listeners = zone_listeners(ingress, ListenerType::ZoneIngress);
+        let scope = AddressScope::new(view.settings(), listeners.iter().map(|listener| listener.address.as_str()));
+        Self { of_ingresses: list_ingress_addresses(view), scope, view }
+    }
+
     pub(super) fn key(&self) -> InputsHash {
         digest((&self.of_ingresses, self.scope))
     }
@@ -70,21 +75,12 @@ impl EndpointSource for UsableAddresses<'_> {
     }
 }
 
-impl ProxyContext<'_> {
-    pub(super) fn ingress_source(&self) -> UsableAddresses<'_> {
-        let listeners = zone_listeners(&self.entry.spec, ListenerType::ZoneIngress);
-        let scope = self.address_scope(listeners.iter().map(|listener| listener.address.as_str()));
-        UsableAddresses { of_ingresses: self.ingress_addresses(), scope, view: self.view }
-    }
-
-    /// Where zone ingresses are reached.
-    fn ingress_addresses(&self) -> BTreeSet<(IpAddr, u16)> {
-        let listeners =
-            self.view.zone_proxies().flat_map(|other| zone_listeners(&other.spec, ListenerType::ZoneIngress));
-        let own_zone = |resource: &&Arc<Resource>| resource.label(ORIGIN) != Some(ORIGIN_GLOBAL);
-        let own = self.view.list_kind(registry::MESH_ZONE_ADDRESS).filter(own_zone);
-        let specs = own.filter_map(|resource| resource.spec::<MeshZoneAddress>());
-        let public = specs.flat_map(MeshZoneAddress::endpoints).map(|(ip, port)| (ip.to_canonical(), port));
-        listeners.filter_map(|listener| Some((canonical_ip(&listener.address)?, listener.port))).chain(public).collect()
-    }
+/// Where zone ingresses are reached.
+fn list_ingress_addresses(view: &MeshView) -> BTreeSet<(IpAddr, u16)> {
+    let listeners = view.zone_proxies().flat_map(|other| zone_listeners(&other.spec, ListenerType::ZoneIngress));
+    let own_zone = |resource: &&Arc<Resource>| resource.label(ORIGIN) != Some(ORIGIN_GLOBAL);
+    let own = view.list_kind(registry::MESH_ZONE_ADDRESS).filter(own_zone);
+    let specs = own.filter_map(|resource| resource.spec::<MeshZoneAddress>());
+    let public = specs.flat_map(MeshZoneAddress::endpoints).map(|(ip, port)| (ip.to_canonical(), port));
+    listeners.filter_map(|listener| Some((canonical_ip(&listener.address)?, listener.port))).chain(public).collect()
 }

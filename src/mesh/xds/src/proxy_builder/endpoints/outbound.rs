@@ -39,6 +39,17 @@ pub(super) enum AddressScope {
 }
 
 impl AddressScope {
+    /// The scope of a proxy that is reached at these addresses.
+    pub(super) fn new<'a>(settings: &ViewSettings, own: impl IntoIterator<Item = &'a str>) -> Self {
+        if settings.allows_local_endpoints {
+            Self::Any
+        } else if own.into_iter().all(|address| canonical_ip(address).is_some_and(|ip| ip.is_loopback())) {
+            Self::RemoteAndLoopback
+        } else {
+            Self::Remote
+        }
+    }
+
     pub(super) fn contains(self, address: IpAddr, settings: &ViewSettings) -> bool {
         match self {
             Self::Remote => settings.is_remote(address),
@@ -59,74 +70,9 @@ pub(super) struct UsableEndpoints<'a> {
     takes_ipv6: bool,
     scope: AddressScope,
     location: CallerLocation<'a>,
-    /// Its MeshLoadBalancingStrategies.
+    /// The MeshLoadBalancingStrategies of the proxy.
     balancing: Option<&'a Rules>,
     drains: Option<&'a Rules>,
-}
-
-impl ProxyContext<'_> {
-    /// The known addresses of the proxy's machine if an outbound listens at all of them; otherwise none.
-    fn addresses_with_outbounds(&self) -> Vec<IpAddr> {
-        if !self.bound_outbounds().any(|listener| is_unspecified(&listener.address)) {
-            return Vec::new();
-        }
-        self.view.own_addresses(self.entry).into_iter().filter_map(canonical_ip).collect()
-    }
-
-    /// `kuma-dp` does not count `::1` as an IPv6 address of its machine.
-    fn takes_ipv6_endpoints(&self) -> bool {
-        self.inputs.metadata.ipv6_enabled || is_ipv6(self.entry.spec.address())
-    }
-
-    /// That of a proxy that is reached at these addresses.
-    pub(super) fn address_scope<'a>(&self, own: impl IntoIterator<Item = &'a str>) -> AddressScope {
-        if self.view.settings().allows_local_endpoints {
-            AddressScope::Any
-        } else if own.into_iter().all(|address| canonical_ip(address).is_some_and(|ip| ip.is_loopback())) {
-            AddressScope::RemoteAndLoopback
-        } else {
-            AddressScope::Remote
-        }
-    }
-
-    fn outbound_scope(&self) -> AddressScope {
-        self.address_scope([self.entry.spec.address()])
-    }
-
-    /// The listeners of a transparent proxy have no sockets.
-    fn bound_outbounds(&self) -> impl Iterator<Item = &OutboundListener> {
-        self.outbound_traits.bind_to_port.then(|| self.outbounds.list.iter()).into_iter().flatten()
-    }
-
-    /// Hash of the inputs of [`Self::usable_endpoints`].
-    pub(super) fn usable_endpoints_key(&self) -> InputsHash {
-        let listeners =
-            self.outbound_traits.bind_to_port.then(|| (self.outbounds.hash, self.addresses_with_outbounds()));
-        digest((listeners, self.identity.is_some(), self.takes_ipv6_endpoints(), self.outbound_scope()))
-    }
-
-    pub(super) fn usable_endpoints<'a>(&'a self, location: CallerLocation<'a>) -> UsableEndpoints<'a> {
-        let mut listeners: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        let own = self.addresses_with_outbounds();
-        for listener in self.bound_outbounds() {
-            let addresses = listeners.entry(listener.port).or_default();
-            addresses.extend(canonical_ip(&listener.address));
-            if is_unspecified(&listener.address) {
-                addresses.extend(&own);
-            }
-        }
-        listeners.values_mut().for_each(|addresses| addresses.sort_unstable());
-        UsableEndpoints {
-            view: self.view,
-            listeners,
-            has_identity: self.identity.is_some(),
-            takes_ipv6: self.takes_ipv6_endpoints(),
-            scope: self.outbound_scope(),
-            location,
-            balancing: self.rules.get(&MESH_LOAD_BALANCING_STRATEGY),
-            drains: self.rules.get(&MESH_DRAIN),
-        }
-    }
 }
 
 impl EndpointSource for UsableEndpoints<'_> {
@@ -153,7 +99,37 @@ impl EndpointSource for UsableEndpoints<'_> {
     }
 }
 
-impl UsableEndpoints<'_> {
+impl<'a> UsableEndpoints<'a> {
+    /// Hash of the inputs of [`Self::new`].
+    pub(super) fn hash_inputs(proxy: &ProxyContext<'_>) -> InputsHash {
+        let listeners =
+            proxy.outbound_traits.bind_to_port.then(|| (proxy.outbounds.hash, list_addresses_with_outbounds(proxy)));
+        digest((listeners, proxy.identity.is_some(), takes_ipv6_endpoints(proxy), choose_scope(proxy)))
+    }
+
+    pub(super) fn new(proxy: &'a ProxyContext<'_>, location: CallerLocation<'a>) -> Self {
+        let mut listeners: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let own = list_addresses_with_outbounds(proxy);
+        for listener in list_bound_outbounds(proxy) {
+            let addresses = listeners.entry(listener.port).or_default();
+            addresses.extend(canonical_ip(&listener.address));
+            if is_unspecified(&listener.address) {
+                addresses.extend(&own);
+            }
+        }
+        listeners.values_mut().for_each(|addresses| addresses.sort_unstable());
+        Self {
+            view: proxy.view,
+            listeners,
+            has_identity: proxy.identity.is_some(),
+            takes_ipv6: takes_ipv6_endpoints(proxy),
+            scope: choose_scope(proxy),
+            location,
+            balancing: proxy.rules.get(&MESH_LOAD_BALANCING_STRATEGY),
+            drains: proxy.rules.get(&MESH_DRAIN),
+        }
+    }
+
     /// `is_remote` saves parsing its address.
     fn is_usable(&self, endpoint: &Endpoint, is_remote: bool) -> bool {
         let has_usable_family = self.takes_ipv6 || !is_ipv6(&endpoint.address);
@@ -178,6 +154,28 @@ impl UsableEndpoints<'_> {
         let listens_at = |address| addresses.binary_search(&address).is_ok();
         listens_at(address) || address.is_loopback() && listens_at(any)
     }
+}
+
+/// The known addresses of the proxy's machine if an outbound listens at all of them; otherwise none.
+fn list_addresses_with_outbounds(proxy: &ProxyContext<'_>) -> Vec<IpAddr> {
+    if !list_bound_outbounds(proxy).any(|listener| is_unspecified(&listener.address)) {
+        return Vec::new();
+    }
+    proxy.view.own_addresses(proxy.entry).into_iter().filter_map(canonical_ip).collect()
+}
+
+/// `kuma-dp` does not count `::1` as an IPv6 address of its machine.
+fn takes_ipv6_endpoints(proxy: &ProxyContext<'_>) -> bool {
+    proxy.inputs.metadata.ipv6_enabled || is_ipv6(proxy.entry.spec.address())
+}
+
+fn choose_scope(proxy: &ProxyContext<'_>) -> AddressScope {
+    AddressScope::new(proxy.view.settings(), [proxy.entry.spec.address()])
+}
+
+/// The listeners of a transparent proxy have no sockets.
+fn list_bound_outbounds<'a>(proxy: &'a ProxyContext<'_>) -> impl Iterator<Item = &'a OutboundListener> {
+    proxy.outbound_traits.bind_to_port.then(|| proxy.outbounds.list.iter()).into_iter().flatten()
 }
 
 fn is_unspecified(address: &str) -> bool {

@@ -1,4 +1,4 @@
-//! What policies add to a listener of a gateway.
+//! The filters, loggers and tracer that policies add to a listener of a gateway.
 
 use std::collections::HashMap;
 use std::slice::from_ref;
@@ -34,25 +34,25 @@ pub(super) struct ListenerRules {
     pub(super) tracing: Option<Tracing>,
 }
 
-impl ProxyContext<'_> {
-    /// `index` is the position of the listener in its MeshGateway.
-    pub(super) fn apply_listener_rules(
-        &self,
+impl ListenerRules {
+    /// Applies the policies of a proxy to a listener. `index` is the position of the listener in its MeshGateway.
+    pub(super) fn apply(
+        proxy: &ProxyContext<'_>,
         index: usize,
         listener: &GatewayListener,
         unapplied: &mut UnappliedPolicies,
-    ) -> ListenerRules {
+    ) -> Self {
         let inbounds = &[as_inbound(listener)];
-        let traits = InboundTraits { labels: self.labels(), transparent: false, internal: self.internal() };
+        let traits = InboundTraits { labels: proxy.labels(), transparent: false, internal: proxy.internal() };
         let mut set = ResourceSet::new();
         set.add_listener(inbound::listener(&inbounds[0], &traits));
-        let authorization_checks = self.authorization_checks.get(index).map(from_ref).unwrap_or_default();
+        let authorization_checks = proxy.authorization_checks.get(index).map(from_ref).unwrap_or_default();
         // Without an identity, the inbound gets neither the mTLS nor the permissions of the mesh.
-        let proxy = ProxyTraits { inbounds, authorization_checks, identity: None, ..self.traits() };
-        policies::apply(Part::Inbounds, &self.rules, &proxy, &mut set, unapplied);
+        let proxy_traits = ProxyTraits { inbounds, authorization_checks, identity: None, ..proxy.traits() };
+        policies::apply(Part::Inbounds, &proxy.rules, &proxy_traits, &mut set, unapplied);
         let filters =
             Vec::from_iter(set.listeners.into_values().flat_map(|it| it.chains).flat_map(|chain| chain.filters));
-        let mut rules = ListenerRules { is_closed: filters.is_empty(), ..ListenerRules::default() };
+        let mut rules = Self { is_closed: filters.is_empty(), ..Self::default() };
         for filter in filters {
             match filter {
                 NetworkFilter::Hcm(hcm) => rules.take_http(*hcm),
@@ -63,21 +63,6 @@ impl ProxyContext<'_> {
         rules
     }
 
-    /// The loggers for the HTTP calls to all destinations.
-    pub(super) fn list_outbound_loggers(&self, unapplied: &mut UnappliedPolicies) -> Vec<AccessLog> {
-        let mut set = ResourceSet::new();
-        let to_mesh = OutboundListener::new("", 0, Kri::mesh(self.view.mesh()));
-        set.add_listener(http_listener(&to_mesh, Protocol::Http, &self.outbound_traits, Vec::new()));
-        policies::apply(Part::Outbound, &self.rules, &self.traits(), &mut set, unapplied);
-        set.listeners
-            .values_mut()
-            .flat_map(ListenerResource::hcms_mut)
-            .flat_map(|hcm| hcm.access_log.drain(..))
-            .collect()
-    }
-}
-
-impl ListenerRules {
     fn take_http(&mut self, mut hcm: HttpConnectionManager) {
         // Routes for particular workloads come first, and match no client of a gateway.
         self.filter_configs
@@ -87,6 +72,15 @@ impl ListenerRules {
         self.filters.checks.extend(hcm.http_filters.into_iter().filter_map(take_check));
         (self.loggers, self.tracing) = (hcm.access_log, hcm.tracing);
     }
+}
+
+/// The loggers for the HTTP calls to all destinations.
+pub(super) fn list_outbound_loggers(proxy: &ProxyContext<'_>, unapplied: &mut UnappliedPolicies) -> Vec<AccessLog> {
+    let mut set = ResourceSet::new();
+    let to_mesh = OutboundListener::new("", 0, Kri::mesh(proxy.view.mesh()));
+    set.add_listener(http_listener(&to_mesh, Protocol::Http, &proxy.outbound_traits, Vec::new()));
+    policies::apply(Part::Outbound, &proxy.rules, &proxy.traits(), &mut set, unapplied);
+    set.listeners.values_mut().flat_map(ListenerResource::hcms_mut).flat_map(|hcm| hcm.access_log.drain(..)).collect()
 }
 
 /// `None` for the filters that each gateway has, and for those that apply to particular workloads.

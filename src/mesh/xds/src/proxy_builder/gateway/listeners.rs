@@ -9,7 +9,7 @@ use model::{Fault, Key};
 use policy::selection::gateway_routes::GatewayRouteIndex;
 use policy::{Policy, RuleOrigin};
 
-use super::inbound_rules::ListenerRules;
+use super::inbound_rules::{ListenerRules, list_outbound_loggers};
 use crate::envoy::accesslog::AccessLog;
 use crate::envoy::route::VirtualHost;
 use crate::generators::gateway::{
@@ -29,11 +29,12 @@ use crate::resource_set::{Chain, NetworkFilter, Origin, ResourceSet};
 use crate::split::take_routes;
 use crate::view::GatewayEntry;
 
-/// What the listeners are made of.
+/// The inputs of the listeners.
 pub(super) struct GatewayListeners<'a> {
     pub(super) proxy: &'a ProxyContext<'a>,
     pub(super) gateway: &'a GatewayEntry,
-    /// Its routes, lowest precedence first.
+    pub(super) bind_address: &'a str,
+    /// The routes of the gateway, lowest precedence first.
     pub(super) policies: &'a [Arc<Policy>],
     pub(super) routes: BTreeMap<&'a Key, &'a GatewayRoute>,
 }
@@ -51,12 +52,12 @@ impl<'a> GatewayListeners<'a> {
     pub(super) fn build(&self) -> (ResourceSet, Vec<Fault>) {
         let conf = &self.gateway.spec.conf;
         let mut unapplied = UnappliedPolicies::default();
-        let outbound_loggers = self.proxy.list_outbound_loggers(&mut unapplied);
+        let outbound_loggers = list_outbound_loggers(self.proxy, &mut unapplied);
         let find = |it: &RuleOrigin| self.routes.get(&it.policy.resource.key)?.items.get(it.rule_index);
         let attachable = GatewayRouteIndex::new(self.policies);
         let mut ports = BTreeMap::<_, Vec<_>>::new();
         for (index, listener) in conf.listeners.iter().enumerate() {
-            let mut rules = self.proxy.apply_listener_rules(index, listener, &mut unapplied);
+            let mut rules = ListenerRules::apply(self.proxy, index, listener, &mut unapplied);
             rules.loggers.extend(outbound_loggers.iter().filter(|_| listener.is_http()).cloned());
             let hosts = attachable.attach(conf, listener).into_iter();
             let hosts = hosts.map(|(name, items)| (name, items.iter().filter_map(find).collect())).collect();
@@ -65,8 +66,7 @@ impl<'a> GatewayListeners<'a> {
         let mut set = ResourceSet::new();
         for sections in ports.values() {
             let chains = self.build_chains(sections, &mut set);
-            let bind_address = self.proxy.choose_bind_address();
-            set.add_listener(build_listener(bind_address, sections[0].listener, chains));
+            set.add_listener(build_listener(self.bind_address, sections[0].listener, chains));
         }
         if let Some(it) = conf.backend_certificate.as_ref().and_then(|secret| self.gateway.certificate(secret)) {
             set.add_secret(

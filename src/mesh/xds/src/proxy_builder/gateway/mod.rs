@@ -11,3 +11,5 @@ mod routes;
 mod rules;
 #[cfg(test)]
 mod tests;
+
+pub(super) use part::GatewayInstance;

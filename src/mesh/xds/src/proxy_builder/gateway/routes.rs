@@ -10,7 +10,7 @@ use model::{Fault, FaultReason, Kri};
 use policy::Policy;
 use policy::backend::list_in_policy;
 
-use super::rules::{describe_matches, match_verified_address};
+use super::rules::{describe_matches, hash_users, match_verified_address};
 use crate::envoy::route::route::Action;
 use crate::envoy::{duration, seconds};
 use crate::generators::envoy_builders::workload_http_options;
@@ -51,34 +51,39 @@ impl<'a> RuleOutbounds<'a> {
     }
 }
 
-impl ProxyContext<'_> {
+/// Builds one route for an instance of a gateway.
+pub(super) struct RouteBuilder<'a> {
+    pub(super) proxy: &'a ProxyContext<'a>,
+    /// The MeshHTTPRoute or MeshTCPRoute.
+    pub(super) policy: &'a Policy,
+    pub(super) client: &'a BackendClient<'a>,
+}
+
+impl<'a> RouteBuilder<'a> {
     /// `inputs` is the hash of what all outbounds depend on.
-    pub(super) fn share_gateway_route(
-        &self,
-        policy: &Policy,
-        client: &BackendClient<'_>,
-        inputs: InputsHash,
-    ) -> Arc<GatewayRoute> {
+    pub(super) fn share(&self, inputs: InputsHash) -> Arc<GatewayRoute> {
+        let Self { proxy, policy, client } = *self;
         let mut hasher = InputsHasher::default();
-        let of_route = self.rules_digest(self.destination_rules(), &policy.kri);
+        let of_route = proxy.rules_digest(proxy.destination_rules(), &policy.kri);
         (inputs, client, policy.cache_key(), policy.resource.spec.json(), of_route).hash(&mut hasher);
-        self.hash_users(policy).hash(&mut hasher);
+        hash_users(proxy.view, policy).hash(&mut hasher);
         for backend in list_in_policy(policy) {
             let port =
-                self.view.resolve(&policy.kri.namespace, &policy.kri, &backend).and_then(|kri| self.view.port(&kri));
-            port.map(|it| (it.client_hash, self.rules_digest(self.destination_rules(), &it.port.kri)))
+                proxy.view.resolve(&policy.kri.namespace, &policy.kri, &backend).and_then(|kri| proxy.view.port(&kri));
+            port.map(|it| (it.client_hash, proxy.rules_digest(proxy.destination_rules(), &it.port.kri)))
                 .hash(&mut hasher);
         }
         let key = hasher.digest();
-        self.shared().gateway_routes.get_or_make(key, || self.make_gateway_route(key, policy, client))
+        proxy.shared().gateway_routes.get_or_make(key, || self.build(key))
     }
 
-    fn make_gateway_route(&self, key: InputsHash, policy: &Policy, client: &BackendClient<'_>) -> GatewayRoute {
-        self.shared().count(|count| &mut count.generated_outbounds);
-        let RuleOutbounds { mut set, rules, host_filters, mut unapplied } = self.generate_rules(policy, client);
-        unapplied.extend(self.call_external_services_directly(client, &mut set));
+    fn build(&self, key: InputsHash) -> GatewayRoute {
+        let Self { proxy, policy, client } = *self;
+        proxy.shared().count(|count| &mut count.generated_outbounds);
+        let RuleOutbounds { mut set, rules, host_filters, mut unapplied } = self.generate_rules();
+        unapplied.extend(self.call_external_services_directly(&mut set));
         client.budget.limit_backends(&mut set);
-        let mut problems = self.edit(Part::Outbound, &self.traits(), self.patches.as_deref(), &mut set);
+        let mut problems = proxy.edit(Part::Outbound, &proxy.traits(), proxy.patches.as_deref(), &mut set);
         problems.unapplied.extend(unapplied);
         close_unused_connections(&mut set);
         let mut items = Vec::from_iter(policy.spec.to.iter().map(|_| RouteItem::default()));
@@ -88,25 +93,26 @@ impl ProxyContext<'_> {
             let Some((listener, item)) = listeners.get_mut(&position.to_string()).zip(items.get_mut(item)) else {
                 continue;
             };
-            self.end_idle_streams(&policy.kri, listener);
+            self.end_idle_streams(listener);
             if let Some(rule) = rule {
                 let hosts = listener.route_configs_mut().flat_map(|config| config.virtual_hosts.drain(..));
                 item.http.extend(describe_matches(rule, hosts));
             }
             item.tcp = listener.tcp_proxies_mut().next().map(|proxy| Box::new(std::mem::take(proxy)));
         }
-        GatewayRoute { key, clusters: Arc::new(OutboundResources::without_address(self.encode(set, problems))), items }
+        GatewayRoute { key, clusters: Arc::new(OutboundResources::without_address(proxy.encode(set, problems))), items }
     }
 
-    fn generate_rules<'p>(&self, policy: &'p Policy, client: &BackendClient<'_>) -> RuleOutbounds<'p> {
-        let traits = &self.outbound_traits;
-        let identity = self.identity.as_ref();
-        let inputs = OutboundInputs { outbounds: &[], traits, identity, destinations: self.view };
+    fn generate_rules(&self) -> RuleOutbounds<'a> {
+        let Self { proxy, policy, client } = *self;
+        let traits = &proxy.outbound_traits;
+        let identity = proxy.identity.as_ref();
+        let inputs = OutboundInputs { outbounds: &[], traits, identity, destinations: proxy.view };
         let mut all = RuleOutbounds::default();
-        let mesh = Kri::mesh(self.view.mesh());
+        let mesh = Kri::mesh(proxy.view.mesh());
         for (item, to) in policy.resource.spec::<MeshHttpRoute>().into_iter().flat_map(|spec| &spec.to).enumerate() {
             let source = RuleSource::new(policy, item);
-            let host_filters = to.default.as_ref().map(|settings| self.build_filters(policy, settings, &mut all));
+            let host_filters = to.default.as_ref().map(|settings| self.build_filters(settings, &mut all));
             all.host_filters.push(host_filters.unwrap_or_default());
             for rule in &to.rules {
                 let (mut listener, errors) = generate_rule(&inputs, client, &mesh, (rule, &source), &mut all.set);
@@ -117,7 +123,7 @@ impl ProxyContext<'_> {
                         format!("spec.to[{item}]: requests fail: {why}"),
                     )
                 }));
-                self.add_rule_filters(policy, &rule.default, &mut listener, &mut all);
+                self.add_rule_filters(&rule.default, &mut listener, &mut all);
                 listener.routes_mut().for_each(match_verified_address);
                 all.add(item, Some(rule), listener);
             }
@@ -133,15 +139,16 @@ impl ProxyContext<'_> {
     }
 
     /// Replaces the clusters that lead to a zone egress, for the external services that name this gateway in `directGateways`.
-    fn call_external_services_directly(&self, client: &BackendClient<'_>, set: &mut ResourceSet) -> Vec<Fault> {
+    fn call_external_services_directly(&self, set: &mut ResourceSet) -> Vec<Fault> {
+        let Self { proxy, client, .. } = *self;
         let mut faults = Vec::new();
         for (name, resource) in &mut set.clusters {
             let destination = resource.destination.as_ref();
-            let Some((stored, spec)) = destination.and_then(|it| self.view.find_direct_service(it, client.gateway))
+            let Some((stored, spec)) = destination.and_then(|it| proxy.view.find_direct_service(it, client.gateway))
             else {
                 continue;
             };
-            let cluster = external_destination(stored, spec, |name, takes| self.view.secret_material(name, takes))
+            let cluster = external_destination(stored, spec, |name, takes| proxy.view.secret_material(name, takes))
                 .map_err(|why| why.to_string())
                 .and_then(|it| {
                     build_external_cluster(name, &it, client.has_ipv6_address, client.system_ca_path)
@@ -160,10 +167,11 @@ impl ProxyContext<'_> {
     }
 
     /// The default MeshTimeout of a mesh turns this timeout off for the sake of sidecars. Any other one decides.
-    fn end_idle_streams(&self, route: &Kri, listener: &mut ListenerResource) {
-        let rule = self.rules.get(&MESH_TIMEOUT).zip(listener.destination.as_ref()).and_then(|(rules, backend)| {
-            rules.to.for_route(route, backend).or_else(|| rules.to.for_destination(backend).cloned())
-        });
+    fn end_idle_streams(&self, listener: &mut ListenerResource) {
+        let rule =
+            self.proxy.rules.get(&MESH_TIMEOUT).zip(listener.destination.as_ref()).and_then(|(rules, backend)| {
+                rules.to.for_route(&self.policy.kri, backend).or_else(|| rules.to.for_destination(backend).cloned())
+            });
         let mut written = rule.iter().flat_map(|rule| &rule.origin).filter(|item| !item.policy.is_default);
         if written.any(|item| !item.policy.spec.to[item.rule_index].conf["http"]["streamIdleTimeout"].is_null()) {
             return;

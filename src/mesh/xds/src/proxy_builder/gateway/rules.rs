@@ -8,38 +8,27 @@ use model::kinds::mesh_http_route::{GatewaySettings, HttpRouteRule, HttpRouteRul
 use model::{Fault, FaultReason};
 use policy::Policy;
 
-use super::routes::RuleOutbounds;
+use super::routes::{RouteBuilder, RuleOutbounds};
 use crate::envoy::route::{Route, VirtualHost};
 use crate::generators::authorization::{build_failing_filter, build_filters, list_protected_headers};
 use crate::generators::envoy_builders::protected_headers::ProtectedHeaders;
 use crate::generators::gateway::{GatewayFilters, HostRule, ROUTED_ADDRESS_HEADER};
 use crate::protocol::Protocol;
-use crate::proxy_builder::context::ProxyContext;
+use crate::proxy_builder::authorizers::add_authorizer_cluster;
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::resource_set::ListenerResource;
+use crate::view::MeshView;
 
-impl ProxyContext<'_> {
-    /// A hash of the users in the Secrets of a route.
-    pub(super) fn hash_users(&self, policy: &Policy) -> InputsHash {
-        let settings = policy.resource.spec().into_iter().flat_map(MeshHttpRoute::list_gateway_settings);
-        digest(Vec::from_iter(
-            settings.flat_map(|it| &it.basic_auth).map(|secret| self.view.read_users(policy, secret).ok()),
-        ))
-    }
-
+impl RouteBuilder<'_> {
     /// A check that cannot be made refuses all requests. Adds the cluster of the authorization service to `all`.
-    pub(super) fn build_filters(
-        &self,
-        policy: &Policy,
-        settings: &GatewaySettings,
-        all: &mut RuleOutbounds<'_>,
-    ) -> GatewayFilters {
+    pub(super) fn build_filters(&self, settings: &GatewaySettings, all: &mut RuleOutbounds<'_>) -> GatewayFilters {
+        let Self { proxy, policy, .. } = *self;
         let mut filters = GatewayFilters::new(settings);
         let mut fail = |filters: &mut GatewayFilters, reason, message: String| {
             all.unapplied.push(Fault::new(&policy.resource.key, reason, message));
             filters.checks.push(build_failing_filter());
         };
-        match settings.basic_auth.as_ref().map(|secret| (secret.name(), self.view.read_users(policy, secret))) {
+        match settings.basic_auth.as_ref().map(|secret| (secret.name(), proxy.view.read_users(policy, secret))) {
             Some((_, Ok(users))) => filters.require_password(users),
             Some((name, Err(why))) => {
                 fail(
@@ -52,9 +41,9 @@ impl ProxyContext<'_> {
         }
         let Some(conf) = &settings.external_auth else { return filters };
         filters.protected_headers.extend(list_protected_headers(conf).map(str::to_owned));
-        match self.view.resolve_authorizer(&policy.kri.namespace, conf) {
+        match proxy.view.resolve_authorizer(&policy.kri.namespace, conf) {
             Ok(authorizer) => {
-                self.add_authorizer_cluster(&authorizer, &mut all.set);
+                add_authorizer_cluster(proxy, &authorizer, &mut all.set);
                 filters.checks.extend(build_filters(&[(Arc::new(conf.clone()), authorizer.name_cluster())], false));
             }
             Err(why) => {
@@ -67,12 +56,11 @@ impl ProxyContext<'_> {
     /// `listener` has the routes of the rule.
     pub(super) fn add_rule_filters(
         &self,
-        policy: &Policy,
         rule: &HttpRouteRuleConf,
         listener: &mut ListenerResource,
         all: &mut RuleOutbounds<'_>,
     ) {
-        let mut filters = self.build_filters(policy, &rule.gateway, all);
+        let mut filters = self.build_filters(&rule.gateway, all);
         // The limit of the hostname would end long streams of a client.
         if listener.protocol == Protocol::Grpc {
             filters.max_body_bytes.get_or_insert(0);
@@ -82,6 +70,12 @@ impl ProxyContext<'_> {
         protect_changed_headers(rule).add_to_routes(&mut filter_configs);
         listener.routes_mut().for_each(|route| route.typed_per_filter_config.extend(filter_configs.clone()));
     }
+}
+
+/// A hash of the users in the Secrets of a route.
+pub(super) fn hash_users(view: &MeshView, policy: &Policy) -> InputsHash {
+    let settings = policy.resource.spec().into_iter().flat_map(MeshHttpRoute::list_gateway_settings);
+    digest(Vec::from_iter(settings.flat_map(|it| &it.basic_auth).map(|secret| view.read_users(policy, secret).ok())))
 }
 
 /// Servers in the style of CGI would read a client's `x_tenant` as the `x-tenant` that the rule sets or removes.

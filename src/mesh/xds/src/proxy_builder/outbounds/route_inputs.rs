@@ -14,33 +14,31 @@ use crate::proxy_builder::policy_inputs::hash_each_target;
 use crate::proxy_config::digest::{InputsHash, InputsHasher, digest};
 use crate::view::MeshView;
 
-impl ProxyContext<'_> {
-    /// Their hash; `None` if the destination has no routes. `rules` is the hash of its rules. Shared values are added to `used`.
-    pub(super) fn route_inputs(
-        &self,
-        called: &Kri,
-        rules: InputsHash,
-        used: &mut Vec<Arc<InputsHash>>,
-    ) -> Option<InputsHash> {
-        let routes = ROUTES.map(|kind| self.rules.get(&kind)?.to.compute(called));
-        let items: Vec<_> = routes.into_iter().flatten().flat_map(|rule| &rule.origin).collect();
-        if items.is_empty() {
-            return None;
-        }
-        let key = digest((self.view.ports_version(), called, rules));
-        let backends = self.shared().backends.get_or_make(key, || backends(self.view, called, &items));
-        let mut hasher = InputsHasher::default();
-        backends.hash(&mut hasher);
-        used.push(backends);
-        for rules in self.destination_rules() {
-            let digests = hash_each_target(&rules.to);
-            for route in items.iter().map(|item| &item.policy.kri) {
-                let sections = digests.range(route..).take_while(|(kri, _)| kri.with_section("") == *route);
-                sections.for_each(|section| (rules.kind, section).hash(&mut hasher));
-            }
-        }
-        Some(hasher.digest())
+/// `None` if the destination has no routes. `rules` is the hash of its rules. Shared values are added to `used`.
+pub(super) fn hash_route_inputs(
+    proxy: &ProxyContext<'_>,
+    called: &Kri,
+    rules: InputsHash,
+    used: &mut Vec<Arc<InputsHash>>,
+) -> Option<InputsHash> {
+    let routes = ROUTES.map(|kind| proxy.rules.get(&kind)?.to.compute(called));
+    let items: Vec<_> = routes.into_iter().flatten().flat_map(|rule| &rule.origin).collect();
+    if items.is_empty() {
+        return None;
     }
+    let key = digest((proxy.view.ports_version(), called, rules));
+    let backends = proxy.shared().backends.get_or_make(key, || backends(proxy.view, called, &items));
+    let mut hasher = InputsHasher::default();
+    backends.hash(&mut hasher);
+    used.push(backends);
+    for rules in proxy.destination_rules() {
+        let digests = hash_each_target(&rules.to);
+        for route in items.iter().map(|item| &item.policy.kri) {
+            let sections = digests.range(route..).take_while(|(kri, _)| kri.with_section("") == *route);
+            sections.for_each(|section| (rules.kind, section).hash(&mut hasher));
+        }
+    }
+    Some(hasher.digest())
 }
 
 /// The hash of what the backends of these items resolve to. After the merge, a backend of one item can have the namespace of another.
