@@ -15,6 +15,7 @@ fn exceptions() -> BTreeMap<String, usize> {
     all.extend(directories::too_full());
     all.extend(directories::logic_in_mod_files());
     all.extend(types::named_twice());
+    all.extend(types::with_scattered_methods());
     all.extend(imports::circles());
     all
 }
@@ -36,8 +37,8 @@ fn exceptions_only_become_fewer() {
     assert!(
         grown.is_empty(),
         "a file has at most 500 lines, a function 100, a directory 15 files; `mod.rs` holds no logic, a public type has a \
-         name of its own, and neither files of different directories nor top-level modules import each other in a circle: \
-         {grown:#?}"
+         name of its own, a type has methods in at most 12 files, and neither files of different directories nor top-level \
+         modules import each other in a circle: {grown:#?}"
     );
     if std::env::var_os(UPDATE).is_some() {
         let text: String = found.iter().map(|(what, count)| format!("{count} {what}\n")).collect();
