@@ -9,6 +9,7 @@
 
 mod apply_policies;
 mod assemble;
+mod authorizers;
 mod base_resources;
 mod call_log;
 mod context;
@@ -17,8 +18,6 @@ mod gateway;
 mod generate;
 mod inbounds;
 mod inputs;
-mod mesh_cache;
-mod outbound_resources;
 mod outbounds;
 mod policy_inputs;
 mod proxy_cache;
@@ -29,6 +28,4 @@ mod tests;
 pub(crate) use context::redirection_of;
 pub use generate::generate;
 pub use inputs::{IdentitySource, ListenerForm, ProxyInputs, WorkloadIdentity};
-pub use mesh_cache::Counters;
-pub(crate) use mesh_cache::MeshCache;
 pub use proxy_cache::ProxyCache;

@@ -1,7 +1,6 @@
 //! The listeners and clusters of outbounds. Each outbound is shared by all proxies with the same rules for its destination,
 //! and the list of them by all proxies with the same destinations and rules.
 
-mod authorizers;
 mod route_inputs;
 
 use std::collections::BTreeSet;
@@ -11,44 +10,30 @@ use model::{Fault, FaultReason, Kind, Kri, registry};
 use policy::Rules;
 use policy::backend::{self, Unresolved};
 
-use super::assemble::{Adapted, EncodedPart, Problems};
+use self::route_inputs::hash_route_inputs;
+use super::assemble::Adapted;
+use super::authorizers::share_authorizer;
 use super::context::ProxyContext;
-use super::gateway::GatewayRoute;
-use super::mesh_cache::{InputsHash, digest};
-use super::outbound_resources::{OutboundResources, find_variant, list_runtime_keys};
+use super::gateway::GatewayInstance;
 use super::policy_inputs::hash_destination_rules;
 use crate::generators::outbound::OutboundListener;
+use crate::mesh_cache::{
+    EncodedPart, Lookups, OutboundPart, OutboundResources, Problems, find_variant, list_runtime_keys,
+};
 use crate::policies::destinations::OutboundInputs;
 use crate::policies::mesh_http_route::{self, HttpRules};
 use crate::policies::mesh_proxy_patch::{Patches, added_len_max};
 use crate::policies::mesh_tcp_route::{self, TcpRules};
 use crate::policies::{Part, Reads};
 use crate::proxy_config::Layer;
+use crate::proxy_config::digest::{InputsHash, digest};
 use crate::resource_set::ResourceSet;
-
-/// All outbounds of a proxy.
-#[derive(Debug)]
-pub(crate) struct OutboundPart {
-    pub(super) all: EncodedPart,
-    /// Ordered by address.
-    each: Vec<Arc<OutboundResources>>,
-    /// For a proxy that loads services on demand.
-    pub(super) runtime_keys: Arc<[String]>,
-    _lookups: Lookups,
-}
-
-/// Shared values that were needed to find the outbounds. They are kept for the next list.
-#[derive(Debug, Default)]
-struct Lookups {
-    outbounds: Vec<Arc<OutboundResources>>,
-    backends: Vec<Arc<InputsHash>>,
-    gateway_routes: Vec<Arc<GatewayRoute>>,
-}
 
 impl ProxyContext<'_> {
     pub(super) fn outbounds_key(&self) -> InputsHash {
         let rules = self.destination_rules().map(|rules| (rules.kind, hash_destination_rules(&rules.to)));
-        let destinations = (self.outbounds.hash, self.list_authorizers(), self.hash_gateway_inputs());
+        let gateway = GatewayInstance::for_proxy(self).map(|gateway| gateway.hash_inputs());
+        let destinations = (self.outbounds.hash, self.list_authorizers(), gateway);
         digest((destinations, self.view.ports_version(), self.outbound_inputs(), rules.collect::<Vec<_>>()))
     }
 
@@ -99,13 +84,12 @@ impl ProxyContext<'_> {
                 each.push(resources);
             }
         }
-        each.extend(
-            self.share_gateway(&mut lookups.gateway_routes)
-                .into_iter()
-                .inspect(|it| problems.add(&it.encoded.problems)),
-        );
+        if let Some(gateway) = GatewayInstance::for_proxy(self) {
+            let resources = gateway.share(&mut lookups.gateway_routes);
+            each.extend(resources.into_iter().inspect(|it| problems.add(&it.encoded.problems)));
+        }
         for authorizer in self.list_authorizers() {
-            each.extend(self.share_authorizer(authorizer, &each).inspect(|it| problems.add(&it.encoded.problems)));
+            each.extend(share_authorizer(self, authorizer, &each).inspect(|it| problems.add(&it.encoded.problems)));
         }
         problems.unapplied.sort();
         problems.unapplied.dedup();
@@ -137,7 +121,7 @@ impl ProxyContext<'_> {
     ) -> Option<Arc<OutboundResources>> {
         let port = self.view.port(&outbound.destination)?;
         let rules = self.rules_digest(self.destination_rules(), &outbound.destination);
-        let routes = self.route_inputs(&outbound.destination, rules, &mut lookups.backends);
+        let routes = hash_route_inputs(self, &outbound.destination, rules, &mut lookups.backends);
         let key = digest((outbound, port.client_hash, inputs, patches.is_some(), rules, routes));
         let shared = |key| self.shared().outbounds.get_or_make(key, || self.make_outbound(outbound, patches));
         let first = shared(key);

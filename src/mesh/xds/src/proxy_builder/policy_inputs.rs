@@ -10,12 +10,12 @@ use policy::{InboundRules, MeshRules, ProxyConf, ResourceRules, RuleOrigin, Rule
 use prost::Message;
 
 use super::context::ProxyContext;
-use super::mesh_cache::{InputsHash, digest};
 use super::proxy_cache::points_to;
 use crate::bootstrap::Feature;
+use crate::policies::authorizers::AuthorizationCheck;
 use crate::policies::{POLICIES, Part, Reads};
-use crate::proxy_config::digest::InputsHasher;
-use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView, Policies};
+use crate::proxy_config::digest::{InputsHash, InputsHasher, digest};
+use crate::view::{DataplaneEntry, MeshView, Policies};
 
 /// The rules of all policies for one Dataplane, by kind.
 #[derive(Debug, Default)]
@@ -50,7 +50,7 @@ impl ProxyRules {
         shadow: Shadow,
         listeners: &[(&str, u16)],
     ) {
-        view.cache.shared.count(|count| &mut count.matched);
+        view.shared_parts.count(|count| &mut count.matched);
         let policies = view.policies();
         let current = view.policies().rule_versions();
         if self.versions.iter().map(|(kind, _)| kind).ne(current.keys()) {
@@ -153,10 +153,7 @@ impl ProxyContext<'_> {
         let mut hasher = InputsHasher::default();
         let tls = (&self.identity, self.upstream_tls.as_ref().map(Message::encode_to_vec));
         let has_values = self.values.placeholders().map(str::is_empty);
-        let reports = (
-            self.inputs.metadata.reports_calls(),
-            [Feature::HandshakeReports, Feature::LossReports].map(|it| self.has(it)),
-        );
+        let reports = (self.inputs.metadata.reports_calls(), self.has(Feature::LossReports));
         let features = (self.inputs.metadata.has_old_envoy(), reports, self.inputs.form);
         (tls, self.internal(), has_values, features, self.inputs.metadata.verifies_tokens_per_route())
             .hash(&mut hasher);

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use model::kinds::config::{ANNOUNCEMENT_FOR_PROXIES, VIRTUAL_RANGES};
-use model::kinds::mesh_identity::{self, IdentityRequirement, SelectedProxies};
+use model::kinds::mesh_identity::{self, IdentityRequirement, MeshIdentity, SelectedProxies};
 use model::kinds::mesh_suspension::MeshSuspension;
 use model::kinds::references::{Material, is_own_secret};
 use model::kinds::secret::Secret;
@@ -13,10 +14,12 @@ use model::{Change, Key, Kind, Kri, Resource, Scope, registry};
 
 use super::dataplanes::{DataplaneEntry, Dataplanes, GatewayEntry};
 use super::destinations::Destinations;
+use super::reduced::ReducedViews;
 use super::scope::{AccessTable, MeshedInstances, ScopeGroups, ServiceAddresses};
-use super::versions::Versions;
 use super::{Destination, DestinationEndpoints, Policies, PortEndpoints, Touched, ViewSettings, ZoneEgress};
 use super::{fold, identities, staged, vips};
+use crate::mesh_cache::versions::Versions;
+use crate::mesh_cache::{Counters, EndpointsVersion, PortsVersion, SharedParts};
 use crate::redact::Redactor;
 use identities::{Identities, Trust};
 
@@ -55,7 +58,8 @@ pub struct MeshView {
     /// Virtual addresses of all destinations, computed on first use.
     pub(super) vips: Arc<OnceLock<vips::Outbounds>>,
     /// The cache that all proxies of the mesh share.
-    pub(crate) cache: crate::proxy_builder::MeshCache,
+    pub(crate) shared_parts: Arc<SharedParts>,
+    pub(super) reduced: ReducedViews,
     /// Invalid resources, with the reason. They are ignored.
     pub(super) invalid: OrdMap<Key, String>,
     pub(super) staged: Option<staged::StagedView>,
@@ -85,7 +89,8 @@ impl MeshView {
             access: None,
             service_addresses: Arc::default(),
             vips: Arc::default(),
-            cache: crate::proxy_builder::MeshCache::default(),
+            shared_parts: Arc::default(),
+            reduced: ReducedViews::default(),
             invalid: OrdMap::new(),
             staged: None,
         }
@@ -126,7 +131,7 @@ impl MeshView {
 
     /// The same view without these resources. It is computed once for all proxies that need it.
     pub fn without(&self, keys: &BTreeSet<Key>) -> Arc<Self> {
-        self.cache.reduced(keys, || {
+        self.reduced.get_or_make(keys, || {
             let stored = keys.iter().filter_map(|key| self.resource(key));
             self.fold(&stored.map(to_deletion).collect::<Vec<_>>()).0
         })
@@ -179,7 +184,12 @@ impl MeshView {
         self.dataplanes.len()
     }
 
-    /// Those of these dataplanes that exist, by name.
+    /// At least one wanted dataplane for each pair of [`super::name_workload`] and SPIFFE ID, in no particular order.
+    pub fn sample_workloads(&self, is_wanted: impl Fn(&DataplaneEntry) -> bool) -> Vec<&Arc<DataplaneEntry>> {
+        self.dataplanes.workloads.sample(self.identities(), is_wanted)
+    }
+
+    /// The touched dataplanes that exist, by name.
     pub fn list_touched(&self, touched: &Touched) -> Vec<&Arc<DataplaneEntry>> {
         match touched {
             Touched::None => Vec::new(),
@@ -191,6 +201,16 @@ impl MeshView {
     /// The dataplanes that are zone ingresses or egresses.
     pub fn zone_proxies(&self) -> impl Iterator<Item = &Arc<DataplaneEntry>> {
         self.dataplanes.zone_proxies()
+    }
+
+    /// Whether a dataplane is a Pod of this zone. A cluster can also have machines.
+    pub fn is_pod(&self, entry: &DataplaneEntry) -> bool {
+        self.settings.kubernetes && !model::labels::is_universal(&entry.labels)
+    }
+
+    /// Whether a dataplane is a machine in a zone on Kubernetes.
+    pub fn is_machine_in_cluster(&self, entry: &DataplaneEntry) -> bool {
+        self.settings.kubernetes && !self.is_pod(entry)
     }
 
     /// The destination with this identifier. The section is ignored.
@@ -249,6 +269,12 @@ impl MeshView {
         mesh_identity::spiffe_id(self.identity_of(dataplane)?, &dataplane.labels, &self.settings.zone).ok()
     }
 
+    /// Whether the MeshIdentity of a dataplane issues certificates.
+    pub fn gets_certificate(&self, entry: &DataplaneEntry) -> bool {
+        let identity = self.identity_of(entry).and_then(|identity| identity.spec::<MeshIdentity>());
+        identity.is_some_and(|identity| identity.provider.is_some())
+    }
+
     /// The CAs (PEM) by trust domain.
     pub fn trusted_cas(&self) -> &Arc<BTreeMap<String, Vec<String>>> {
         &self.trusted_cas
@@ -277,6 +303,10 @@ impl MeshView {
     /// The virtual addresses and names of all destinations. The pointer changes when any of them changes, or the scope of a proxy.
     pub(crate) fn vips(&self) -> &Arc<OnceLock<vips::Outbounds>> {
         &self.vips
+    }
+
+    pub(crate) fn service_addresses(&self) -> &ServiceAddresses {
+        self.service_addresses.get_or_init(|| ServiceAddresses::collect(self))
     }
 
     /// Whether callers send their tags to destinations, as Kuma's do in a mesh with a MeshFaultInjection. Nothing here
@@ -316,6 +346,34 @@ impl MeshView {
     /// Invalid resources, with the reason. They are ignored.
     pub fn invalid(&self) -> impl Iterator<Item = (&Key, &str)> {
         self.invalid.iter().map(|(key, why)| (key, why.as_str()))
+    }
+
+    /// The version of all destinations, apart from their endpoints.
+    pub fn ports_version(&self) -> PortsVersion {
+        self.versions.ports()
+    }
+
+    /// The version of all endpoints.
+    pub fn endpoints_version(&self) -> EndpointsVersion {
+        self.versions.endpoints()
+    }
+
+    /// The destinations, without section, that may have had other endpoints in that version. One can occur several times.
+    /// `None` if the version is too old, or if this view does not descend from it.
+    pub fn endpoints_changed_since(&self, former: EndpointsVersion) -> Option<impl Iterator<Item = &Kri>> {
+        self.versions.list_changed_since(former)
+    }
+
+    /// The resources that differ from those of another view.
+    pub(super) fn list_changed_since<'a>(&'a self, previous: &'a Self) -> impl Iterator<Item = &'a Key> {
+        previous.resources.diff(&self.resources).map(|item| match item {
+            DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. } => key,
+        })
+    }
+
+    /// Counts the work done so far for the proxies of this mesh.
+    pub fn counters(&self) -> Counters {
+        self.shared_parts.counters()
     }
 
     /// The same view, built from scratch. Used by tests, and when views are verified.

@@ -3,48 +3,39 @@
 
 use std::sync::Arc;
 
+use crate::encode::encode_grants;
+use crate::mesh_cache::AccessPart;
 use crate::names::TRUST_BUNDLE;
 use crate::proxy_builder::assemble::{Keyed, ProxyParts};
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_builder::inputs::ListenerForm;
-use crate::proxy_builder::mesh_cache::digest;
-use crate::proxy_config::{ChainGrants, EncodedResource, Layer, VersionedResource, encode_grants};
+use crate::proxy_config::digest::digest;
+use crate::proxy_config::{Layer, VersionedResource};
 
-#[derive(Debug)]
-pub(crate) struct AccessPart {
-    pub(crate) secrets: Layer,
-    pub(crate) runtime: Layer,
-    pub(crate) grants: Arc<[Arc<ChainGrants>]>,
-    /// The key has its address and those of the grants, so they must not be reused.
-    _bundle: Option<Arc<EncodedResource>>,
-}
-
-impl ProxyContext<'_> {
-    /// `None` for whole listeners.
-    pub(in crate::proxy_builder) fn access_part(
-        &self,
-        parts: &ProxyParts,
-        former: Option<&Keyed<Arc<AccessPart>>>,
-    ) -> Option<Keyed<Arc<AccessPart>>> {
-        if self.inputs.form == ListenerForm::Whole {
-            return None;
-        }
-        let bundle = parts.secrets.secrets.get(TRUST_BUNDLE).map(|bundle| &bundle.resource);
-        let grants = || parts.with_calls().flat_map(|part| &part.grants);
-        let on_demand = if self.loads_on_demand() { &*parts.outbounds.part.shared.runtime_keys } else { &[] };
-        let make = || {
-            let grants: Arc<[_]> = grants().cloned().collect();
-            let identities = parts.with_calls().flat_map(|part| &part.identities);
-            let secrets = identities.filter_map(|accepted| Some(accepted.with_trust_bundle(bundle?)));
-            AccessPart {
-                secrets: secrets.map(|secret| VersionedResource::new(Arc::new(secret))).collect(),
-                runtime: Layer::from_ordered(vec![self.share(encode_grants(&grants, on_demand))]),
-                grants,
-                _bundle: bundle.cloned(),
-            }
-        };
-        // Accepted identities are made together with the grants of their chain.
-        let key = digest((grants().map(Arc::as_ptr).collect::<Vec<_>>(), bundle.map(Arc::as_ptr), on_demand));
-        Some(Keyed::renew(former, key, |key| self.shared().access.get_or_make(key, make)))
+/// `None` for whole listeners.
+pub(in crate::proxy_builder) fn share_access(
+    proxy: &ProxyContext<'_>,
+    parts: &ProxyParts,
+    former: Option<&Keyed<Arc<AccessPart>>>,
+) -> Option<Keyed<Arc<AccessPart>>> {
+    if proxy.inputs.form == ListenerForm::Whole {
+        return None;
     }
+    let bundle = parts.secrets.secrets.get(TRUST_BUNDLE).map(|bundle| &bundle.resource);
+    let grants = || parts.with_calls().flat_map(|part| &part.grants);
+    let on_demand = if proxy.on_demand.is_enabled() { &*parts.outbounds.part.shared.runtime_keys } else { &[] };
+    let make = || {
+        let grants: Arc<[_]> = grants().cloned().collect();
+        let identities = parts.with_calls().flat_map(|part| &part.identities);
+        let secrets = identities.filter_map(|accepted| Some(accepted.with_trust_bundle(bundle?)));
+        AccessPart {
+            secrets: secrets.map(|secret| VersionedResource::new(Arc::new(secret))).collect(),
+            runtime: Layer::from_ordered(vec![proxy.share(encode_grants(&grants, on_demand))]),
+            grants,
+            _bundle: bundle.cloned(),
+        }
+    };
+    // Accepted identities are made together with the grants of their chain.
+    let key = digest((grants().map(Arc::as_ptr).collect::<Vec<_>>(), bundle.map(Arc::as_ptr), on_demand));
+    Some(Keyed::renew(former, key, |key| proxy.shared().access.get_or_make(key, make)))
 }

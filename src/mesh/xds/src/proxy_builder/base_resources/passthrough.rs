@@ -4,11 +4,11 @@ use model::address::is_ipv6;
 use model::registry;
 
 use crate::generators::transparent_proxy;
+use crate::mesh_cache::EncodedPart;
 use crate::policies::Part;
 use crate::policies::instance_addresses::tunnel;
-use crate::proxy_builder::assemble::EncodedPart;
 use crate::proxy_builder::context::ProxyContext;
-use crate::proxy_builder::mesh_cache::InputsHash;
+use crate::proxy_config::digest::InputsHash;
 use crate::resource_set::ResourceSet;
 use crate::view::scope::ServiceAddresses;
 
@@ -17,7 +17,7 @@ impl ProxyContext<'_> {
         let ports: Vec<_> = self.inbounds.iter().map(|inbound| inbound.port).collect();
         let ports = (ports, self.ports_without_source_address(), self.entry.has_declared_ports_only());
         let refused = self.refused_addresses().map(|addresses| addresses.hash);
-        let matchers = (self.calls_instances(), self.can_hold_connections());
+        let matchers = (self.calls_instances(), self.on_demand.can_hold_connections());
         self.key(Part::Passthrough, (&self.passthrough, ports, refused, matchers, is_ipv6(self.entry.spec.address())))
     }
 

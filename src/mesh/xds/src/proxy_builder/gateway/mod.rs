@@ -12,4 +12,4 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use routes::GatewayRoute;
+pub(super) use part::GatewayInstance;
