@@ -11,9 +11,10 @@ use crate::mesh::{MESH, Mesh, Profile, pod_name, workload};
 /// which would distort comparisons. The current one uses it only for a warning.
 pub(crate) const MEMORY_BYTES: u64 = 64 << 30;
 
-/// Earlier versions of the control plane ignore it, and send whole listeners.
 const SPLIT_LISTENERS: &str = "feature-split-listeners";
 const CALL_REPORTS: &str = "feature-call-reports-2";
+/// With this flag, the previous release generates the same listeners as this one, which comparisons need.
+const HANDSHAKE_REPORTS: &str = "feature-handshake-reports";
 
 pub(super) fn node(mesh: Mesh, pod: usize, role: Role) -> Node {
     let mut metadata = if mesh.profile == Profile::Bare || role == Role::Probe { bare() } else { injected(pod) };
@@ -50,7 +51,7 @@ pub(super) fn build_bootstrap_request(mesh: Mesh, pod: usize, token: &str) -> Va
         "dataplaneToken": token,
         "dataplaneResource": mesh.dataplane(pod).to_string(),
         "version": {"kumaDp": {"version": "3.0.0"}, "envoy": {"version": sandbox::envoy::VERSION}},
-        "features": [SPLIT_LISTENERS, CALL_REPORTS],
+        "features": [SPLIT_LISTENERS, CALL_REPORTS, HANDSHAKE_REPORTS],
         "workdir": "/tmp",
         "readinessPort": 9902,
     })
@@ -69,6 +70,7 @@ fn bare() -> Value {
         "feature-reuse-port",
         SPLIT_LISTENERS,
         CALL_REPORTS,
+        HANDSHAKE_REPORTS,
     ];
     json!({"workdir": "/tmp", "features": features})
 }
@@ -89,7 +91,7 @@ fn injected(pod: usize) -> Value {
         "features": [
             "feature-tcp-accesslog-via-named-pipe", "feature-otel-via-kuma-dp",
             "feature-transparent-proxy-in-dataplane-metadata", "feature-strict-inbound-ports", "feature-reuse-port",
-            "feature-connection-limit", "feature-drop-empty-tags", SPLIT_LISTENERS, CALL_REPORTS,
+            "feature-connection-limit", "feature-drop-empty-tags", SPLIT_LISTENERS, CALL_REPORTS, HANDSHAKE_REPORTS,
         ],
         "transparentProxy": {
             "ipFamilyMode": "dualstack",
