@@ -1,7 +1,7 @@
 //! `GET /check`: everything that is wrong now, with remedies. `GET /findings`: what has been wrong, and when.
 
 use api_types::checks::CheckReport;
-use api_types::{CheckItem, Finding, FindingList};
+use api_types::{CheckItem, FindingList, RecordedFinding};
 use diagnostics::{CheckLimit, CheckRequest};
 use model::registry::MESH;
 use rbac::{AccessVerb, MeshFilter, Right};
@@ -86,7 +86,7 @@ async fn list_findings(call: Call) -> Answer {
     let readable = call.readable_meshes();
     let with_calls = select_meshes_with_calls(&call);
     let may_see_control_plane = call.permissions.allows(&Right::new(AccessVerb::ViewControlPlane, ""));
-    let is_visible = |finding: &Finding| match &*finding.mesh {
+    let is_visible = |finding: &RecordedFinding| match &*finding.mesh {
         "" => readable == MeshFilter::All && may_see_control_plane,
         mesh if finding.needs_stats_right() => with_calls.contains(mesh),
         mesh => readable.contains(mesh),

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use api_types::Finding;
+use api_types::RecordedFinding;
 use api_types::checks::CheckSeverity;
 use call_stats::{PASSTHROUGH, PortSnapshot, RETENTION_S, ReportedPort, SeriesSubject, Timeline};
 use model::Timestamp;
@@ -28,13 +28,13 @@ const BASELINES_MAX: usize = 8;
 pub struct Ledger {
     pub(crate) open: Vec<OpenFinding>,
     /// In the order of their ends.
-    pub(crate) ended: Vec<Finding>,
+    pub(crate) ended: Vec<RecordedFinding>,
     pub(crate) announcements: Vec<Announcement>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct OpenFinding {
-    pub(crate) finding: Finding,
+    pub(crate) finding: RecordedFinding,
     pub(crate) source: FindingSource,
     pub(crate) baselines: Option<PortBaselines>,
 }
@@ -53,7 +53,7 @@ pub(crate) enum FindingSource {
 
 impl FindingSource {
     /// Whether a finding of this source comes from a zone, and is not about the limits of the global control plane.
-    pub(crate) fn has_copied(&self, finding: &Finding) -> bool {
+    pub(crate) fn has_copied(&self, finding: &RecordedFinding) -> bool {
         matches!(self, Self::Zone(zone) if *zone == finding.zone)
     }
 }
@@ -93,22 +93,22 @@ impl PortBaselines {
 
 impl Ledger {
     /// The open findings that this control plane has found itself.
-    pub fn list_open(&self) -> impl Iterator<Item = &Finding> {
+    pub fn list_open(&self) -> impl Iterator<Item = &RecordedFinding> {
         self.open.iter().filter(|open| !open.source.has_copied(&open.finding)).map(|open| &open.finding)
     }
 
     /// The ended findings that the control plane of this zone has found itself. `zone` is empty for a global one.
-    pub fn list_ended<'a>(&'a self, zone: &'a str) -> impl Iterator<Item = &'a Finding> {
+    pub fn list_ended<'a>(&'a self, zone: &'a str) -> impl Iterator<Item = &'a RecordedFinding> {
         self.ended.iter().filter(move |finding| !zone.is_empty() || finding.zone.is_empty())
     }
 
     /// The open and the ended findings, including copies of those of zones.
-    pub(crate) fn list_all(&self) -> impl Iterator<Item = &Finding> {
+    pub(crate) fn list_all(&self) -> impl Iterator<Item = &RecordedFinding> {
         self.open.iter().map(|open| &open.finding).chain(&self.ended)
     }
 
     /// Puts open findings first, and of those errors and root causes. Ended ones follow, newest first.
-    pub fn sort_for_readers(findings: &mut [Finding]) {
+    pub fn sort_for_readers(findings: &mut [RecordedFinding]) {
         findings.sort_by_key(|it| {
             (it.end.is_some(), it.end.is_none().then(|| (it.severity, it.is_effect())), Reverse(it.start))
         });
@@ -117,7 +117,7 @@ impl Ledger {
     /// Adds the baselines of open findings to the calls of their ports, and marks those as suspect. After an hour, the calls
     /// with a warning are the new normal state.
     pub fn attach_baselines(&self, ports: &mut [PortSnapshot], now: Timestamp) {
-        let is_current = |finding: &Finding| {
+        let is_current = |finding: &RecordedFinding| {
             finding.severity == CheckSeverity::Error || now.as_second() - finding.start.as_second() < RETENTION_S.into()
         };
         let current = self.open.iter().filter(|open| is_current(&open.finding));
@@ -137,8 +137,8 @@ impl Ledger {
     }
 
     /// Whether a finding may start. One mesh or zone, and the outside hosts that a proxy names, cannot displace the others.
-    pub(crate) fn has_room(&self, source: &FindingSource, new: &Finding) -> bool {
-        let is_outside = |finding: &Finding| finding.service.as_deref() == Some(PASSTHROUGH);
+    pub(crate) fn has_room(&self, source: &FindingSource, new: &RecordedFinding) -> bool {
+        let is_outside = |finding: &RecordedFinding| finding.service.as_deref() == Some(PASSTHROUGH);
         let is_copy = matches!(source, FindingSource::Zone(_));
         let alike = Vec::from_iter(self.open.iter().filter(|open| open.finding.severity == new.severity));
         let of_group = alike.iter().filter(|open| {
@@ -168,7 +168,8 @@ impl Ledger {
 
     pub(crate) fn end(&mut self, id: &str, time: Timestamp) {
         let ended = self.open.extract_if(.., |open| open.finding.id == id);
-        self.ended.extend(ended.map(|open| Finding { end: Some(time.max(open.finding.start)), ..open.finding }));
+        self.ended
+            .extend(ended.map(|open| RecordedFinding { end: Some(time.max(open.finding.start)), ..open.finding }));
     }
 
     /// Drops the oldest ended findings until it is within its limits, and if that is not enough the baselines.
@@ -179,8 +180,9 @@ impl Ledger {
         }
         let mut bytes = measure_json(self);
         let last_end = self.ended.iter().filter_map(|it| it.end).max().unwrap_or_default();
-        let is_old =
-            |finding: &Finding| finding.end.is_some_and(|end| last_end.as_second() - end.as_second() > ENDED_KEPT_S);
+        let is_old = |finding: &RecordedFinding| {
+            finding.end.is_some_and(|end| last_end.as_second() - end.as_second() > ENDED_KEPT_S)
+        };
         for severity in [CheckSeverity::Warning, CheckSeverity::Error] {
             self.ended.retain(|finding| {
                 let is_dropped = bytes > BYTES_MAX && finding.severity == severity && is_old(finding);

@@ -6,7 +6,7 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use api_types::checks::{CheckReport, codes};
-use api_types::{CheckItem, Finding};
+use api_types::{CheckItem, RecordedFinding};
 use futures::FutureExt;
 use model::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -53,7 +53,7 @@ pub struct PeerMonitor {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ZoneFindings {
-    pub items: Vec<Finding>,
+    pub items: Vec<RecordedFinding>,
     /// Whether the zone notifies somebody itself.
     pub has_receivers: bool,
 }

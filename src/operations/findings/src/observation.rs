@@ -1,7 +1,7 @@
 //! Gives the items of a check their stable identities.
 
 use api_types::checks::{CheckCode, CheckFinding, CheckReport, codes};
-use api_types::{CheckItem, Finding, NamedResource, ProblemDetail};
+use api_types::{CheckItem, NamedResource, ProblemDetail, RecordedFinding};
 use call_stats::PASSTHROUGH;
 use model::registry::DATAPLANE;
 use model::{Kri, Timestamp};
@@ -23,7 +23,7 @@ const ID_PREFIX_LEN: usize = 12;
 #[derive(Clone, Debug)]
 pub(crate) struct Observation {
     /// The finding that it starts if it lasts.
-    pub(crate) finding: Finding,
+    pub(crate) finding: RecordedFinding,
     pub(crate) baselines: Option<PortBaselines>,
     /// Whether its calls have failed too briefly to start a finding. It still keeps an open one from ending.
     pub(crate) is_brief: bool,
@@ -65,7 +65,7 @@ pub(crate) fn observe(report: &CheckReport<CheckItem>, zone: &str, state: &State
 
 /// The finding of a zone as its global control plane shows it. A zone cannot speak for another one, fill the store, send a time
 /// that receivers refuse, or suggest a command that changes anything there.
-pub fn confine_to_zone(zone: &str, finding: Finding) -> Finding {
+pub fn confine_to_zone(zone: &str, finding: RecordedFinding) -> RecordedFinding {
     let name = |text: &str| shorten(text, DETAIL_LEN_MAX);
     let resource =
         |it: NamedResource| NamedResource { kind: name(&it.kind), mesh: name(&it.mesh), name: name(&it.name) };
@@ -74,7 +74,7 @@ pub fn confine_to_zone(zone: &str, finding: Finding) -> Finding {
         detail.label != ProblemDetail::COMMAND
             || arguments.is_some_and(|text| text.split(' ').all(ProblemDetail::is_safe_argument))
     };
-    Finding {
+    RecordedFinding {
         id: bind_to_zone(zone, &finding.id),
         incident: bind_to_zone(zone, &finding.incident),
         code: name(&finding.code),
@@ -129,7 +129,7 @@ fn describe(
         None => destination.map(|it| Kri::from_resource(it).to_string()),
     };
     let proxy = (!item.dataplane.is_empty()).then(|| ProblemDetail::new("Proxy", &item.dataplane));
-    let finding = Finding {
+    let finding = RecordedFinding {
         incident: id.clone(),
         id,
         code: group.code.clone(),

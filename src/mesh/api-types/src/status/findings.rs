@@ -11,7 +11,7 @@ use crate::{NamedResource, ProblemDetail, UnreachablePeer};
 /// The open findings with root causes first, and then the ended ones, newest first.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct FindingList {
-    pub items: Vec<Finding>,
+    pub items: Vec<RecordedFinding>,
     /// The zones that did not answer.
     pub unknown: Vec<UnreachablePeer>,
 }
@@ -20,7 +20,8 @@ pub struct FindingList {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Finding {
+#[schemars(rename = "Finding")]
+pub struct RecordedFinding {
     /// The ID is the same each time that the problem occurs.
     pub id: String,
     /// The `id` of the finding that is its root cause, or else its own. Notifications are grouped by it.
@@ -53,7 +54,7 @@ pub struct Finding {
     pub end: Option<Timestamp>,
 }
 
-impl Finding {
+impl RecordedFinding {
     /// Whether it is the effect of another finding.
     pub fn is_effect(&self) -> bool {
         self.incident != self.id

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::checks::{CheckReport, codes};
-use api_types::{CheckItem, Finding, FindingList};
+use api_types::{CheckItem, FindingList, RecordedFinding};
 use findings::{Evaluator, Ledger, PeerMonitor, ZoneFindings, confine_to_zone};
 use model::registry::DATAPLANE;
 use oidc::OidcAuthenticator;
@@ -52,7 +52,7 @@ impl Inspector {
         ZoneFindings { items, has_receivers: self.status.has_receivers }
     }
 
-    fn list_own_findings(&self, state: &State, with_ended: bool) -> Vec<Finding> {
+    fn list_own_findings(&self, state: &State, with_ended: bool) -> Vec<RecordedFinding> {
         let ledger = self.ledger.read(state);
         let ended = ledger.list_ended(self.status.site.zone().unwrap_or_default()).filter(|_| with_ended);
         ledger.list_open().chain(ended).cloned().collect()
@@ -62,7 +62,7 @@ impl Inspector {
     pub(crate) async fn check_receivers(&self, state: &State) -> Vec<CheckItem> {
         let findings = self.list_findings(state, false).await.items.into_iter();
         let failures = findings.filter(|finding| finding.code == codes::RECEIVER_UNREACHABLE.name);
-        let to_item = |Finding { zone, message, start, .. }| {
+        let to_item = |RecordedFinding { zone, message, start, .. }| {
             let zone = if self.status.site.zone().is_some() { "" } else { &zone };
             CheckItem { since: Some(start), ..CheckItem::new(zone, message) }
         };

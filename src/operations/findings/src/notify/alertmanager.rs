@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api_types::Finding;
+use api_types::RecordedFinding;
 use api_types::checks::CheckSeverity;
 use model::Timestamp;
 use serde::Serialize;
@@ -38,10 +38,16 @@ pub(super) struct PostedAlerts {
 
 impl PostedAlerts {
     /// The findings that have ended since the last post, and all open ones; nothing if there is no news and no repeat is due.
-    pub(super) fn list_due<'a>(&self, ledger: &'a Ledger, format: &MessageFormat, now: Timestamp) -> Vec<&'a Finding> {
+    pub(super) fn list_due<'a>(
+        &self,
+        ledger: &'a Ledger,
+        format: &MessageFormat,
+        now: Timestamp,
+    ) -> Vec<&'a RecordedFinding> {
         let is_repeat_due = self.last_post.is_none_or(|last| now.as_second().abs_diff(last.as_second()) >= REPEAT_S);
-        let is_new = |finding: &Finding| !self.known.contains(&(finding.id.clone(), finding.start, finding.end));
-        let is_due = |finding: &&Finding| match finding.end {
+        let is_new =
+            |finding: &RecordedFinding| !self.known.contains(&(finding.id.clone(), finding.start, finding.end));
+        let is_due = |finding: &&RecordedFinding| match finding.end {
             None => true,
             // A problem that has returned has the same labels, so its earlier end would resolve it.
             Some(end) => {
@@ -58,12 +64,12 @@ impl PostedAlerts {
     }
 }
 
-fn has_returned(ledger: &Ledger, ended: &Finding) -> bool {
+fn has_returned(ledger: &Ledger, ended: &RecordedFinding) -> bool {
     ledger.open.iter().any(|open| list_labels(&open.finding) == list_labels(ended))
 }
 
 /// The labels identify an alert, so they come only from fields that never change.
-fn list_labels(finding: &Finding) -> BTreeMap<&'static str, &str> {
+fn list_labels(finding: &RecordedFinding) -> BTreeMap<&'static str, &str> {
     let service = finding.service.as_deref();
     let labels = [
         ("alertname", finding.code.as_str()),
@@ -79,7 +85,7 @@ fn list_labels(finding: &Finding) -> BTreeMap<&'static str, &str> {
     labels.into_iter().filter(|(_, value)| !value.is_empty()).collect()
 }
 
-pub(super) fn to_alert<'a>(finding: &'a Finding, format: &MessageFormat, now: Timestamp) -> Alert<'a> {
+pub(super) fn to_alert<'a>(finding: &'a RecordedFinding, format: &MessageFormat, now: Timestamp) -> Alert<'a> {
     let lines = finding.details.iter().map(ToString::to_string).chain([format!("Remedy: {}", finding.remedy)]);
     let annotations = [
         ("summary", finding.summarize()),

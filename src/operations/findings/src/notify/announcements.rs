@@ -1,7 +1,7 @@
 //! Tracks the incidents that each webhook knows. An incident is a root cause with its effects. It is announced once when its first finding
 //! starts, and once when its last finding ends.
 
-use api_types::Finding;
+use api_types::RecordedFinding;
 use serde::Serialize;
 
 use super::format::MessageFormat;
@@ -17,11 +17,11 @@ pub(super) enum IncidentState {
 /// The findings of an incident. There is at least one, and the root cause comes first.
 pub(super) struct Incident<'a> {
     pub(super) id: &'a str,
-    pub(super) findings: Vec<&'a Finding>,
+    pub(super) findings: Vec<&'a RecordedFinding>,
 }
 
 impl Announcement {
-    fn collect_findings<'a>(&self, ledger: &'a Ledger, format: &MessageFormat) -> Vec<&'a Finding> {
+    fn collect_findings<'a>(&self, ledger: &'a Ledger, format: &MessageFormat) -> Vec<&'a RecordedFinding> {
         let own = ledger.list_all().filter(|it| it.incident == self.incident && format.includes(it));
         let mut findings = Vec::from_iter(own.filter(|it| it.end.is_none() || it.start >= self.start));
         findings.sort_by_key(|finding| (finding.is_effect(), finding.start));

@@ -1,6 +1,6 @@
 //! The settings that all notifications share.
 
-use api_types::Finding;
+use api_types::RecordedFinding;
 use api_types::checks::CheckSeverity;
 
 pub(super) struct MessageFormat {
@@ -11,7 +11,7 @@ pub(super) struct MessageFormat {
 }
 
 impl MessageFormat {
-    pub(super) fn includes(&self, finding: &Finding) -> bool {
+    pub(super) fn includes(&self, finding: &RecordedFinding) -> bool {
         finding.severity <= self.severity
     }
 

@@ -1,6 +1,6 @@
 //! The bodies for webhooks, and for the incoming webhooks of Slack: <https://api.slack.com/messaging/webhooks>.
 
-use api_types::Finding;
+use api_types::RecordedFinding;
 use api_types::checks::CheckSeverity;
 use serde::Serialize;
 
@@ -23,7 +23,7 @@ pub(super) struct WebhookMessage<'a> {
 struct WebhookIncident<'a> {
     id: &'a str,
     summary: String,
-    findings: &'a [&'a Finding],
+    findings: &'a [&'a RecordedFinding],
 }
 
 #[derive(Serialize)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api_types::Finding;
+use api_types::RecordedFinding;
 use api_types::checks::CheckSeverity;
 use futures::future::join_all;
 use model::Timestamp;
@@ -57,7 +57,7 @@ impl Notifier {
     }
 
     /// Whether the severity of a finding is notified.
-    pub(crate) fn includes(&self, finding: &Finding) -> bool {
+    pub(crate) fn includes(&self, finding: &RecordedFinding) -> bool {
         self.format.includes(finding)
     }
 

@@ -1,7 +1,7 @@
 //! `kumactl get findings`: the problems that have lasted, in all meshes.
 
 use anyhow::{Result, ensure};
-use api_types::{Finding, FindingList};
+use api_types::{FindingList, RecordedFinding};
 use jiff::Timestamp;
 
 use crate::cli::Format;
@@ -58,7 +58,7 @@ fn format_list(FindingList { items, unknown }: &FindingList, format: Format, now
     table(format, &headers, rows) + &partial_note(unknown)
 }
 
-fn format_details(finding: &Finding, now: Timestamp) -> String {
+fn format_details(finding: &RecordedFinding, now: Timestamp) -> String {
     let end = finding.end.map_or_else(|| "still open".to_owned(), |_| date(finding.end));
     let mut lines = vec![
         format!("Start: {}", date(Some(finding.start))),
@@ -72,7 +72,7 @@ fn format_details(finding: &Finding, now: Timestamp) -> String {
     lines.iter().fold(title + "\n", |text, line| text + "  " + &clean(line) + "\n")
 }
 
-fn format_duration(finding: &Finding, now: Timestamp) -> String {
+fn format_duration(finding: &RecordedFinding, now: Timestamp) -> String {
     ago(Some(finding.start), finding.end.unwrap_or(now).max(finding.start))
 }
 
