@@ -1,8 +1,8 @@
 //! `GET /check`: everything that is wrong now, with remedies. `GET /findings`: what has been wrong, and when.
 
 use api_types::checks::CheckReport;
-use api_types::{CheckItem, FindingList, RecordedFinding};
-use diagnostics::{CheckLimit, CheckRequest};
+use api_types::{FindingList, RecordedFinding};
+use diagnostics::{CheckLimit, CheckRequest, needs_stats_right};
 use model::registry::MESH;
 use rbac::{AccessVerb, MeshFilter, Right};
 use store::State;
@@ -22,7 +22,7 @@ pub(crate) fn add(routes: &mut Routes) {
         .query::<String>("timeout", "Waits less than usual for each replica and zone, such as `500ms`.")
         .query::<String>("mesh", "Only the problems of this mesh, and those that leave a part of it unknown.")
         .query::<String>("service", "With `mesh`: only the problems of this service, its instances, and its calls.")
-        .returns::<CheckReport<CheckItem>>();
+        .returns::<CheckReport>();
     routes
         .get_forwarded("/findings", Needs::ReadSomeMesh, list_findings)
         .summary("List the problems that have lasted, with their start and end")
@@ -48,13 +48,12 @@ async fn answer(call: Call) -> Answer {
         meshes_with_calls: restrict(select_meshes_with_calls(&call)),
         settings: may_see_settings.then_some(&call.settings().config),
         oidc: &call.settings().oidc,
-        items_max: items_max.filter(|_| limit.is_none()),
+        limit,
         timeout,
     };
     let mut report = Box::pin(call.api.inspector.check(request)).await?;
-    if let Some(limit) = limit {
-        limit.apply(&mut report);
-        report.findings.iter_mut().for_each(|finding| finding.items.truncate(items_max.unwrap_or(usize::MAX)));
+    if let Some(items_max) = items_max {
+        report.shorten(items_max);
     }
     Ok(json::response(&report))
 }
@@ -88,7 +87,7 @@ async fn list_findings(call: Call) -> Answer {
     let may_see_control_plane = call.permissions.allows(&Right::new(AccessVerb::ViewControlPlane, ""));
     let is_visible = |finding: &RecordedFinding| match &*finding.mesh {
         "" => readable == MeshFilter::All && may_see_control_plane,
-        mesh if finding.needs_stats_right() => with_calls.contains(mesh),
+        mesh if needs_stats_right(&finding.code) => with_calls.contains(mesh),
         mesh => readable.contains(mesh),
     };
     list.items

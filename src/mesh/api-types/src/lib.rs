@@ -8,11 +8,11 @@
 //! | directory | what it contains |
 //! |---|---|
 //! | `answers` | explanations, previews, live traffic, the search, and the lists of services, proxies and policies |
-//! | `checks` | the codes of `kumactl check`, with their meanings and remedies |
+//! | `checks` | findings and their codes, the body of `GET /check`, and the checks that `kumactl` runs itself |
 //! | `control_plane` | the identity of a control plane, its replicas, its Raft group, credentials and the rotation of CAs |
 //! | `drain.rs` | the maintenance of an instance, and its open connections |
 //! | `history.rs` | the writes of users, and their rollbacks |
-//! | `status` | faults, the propagation of a write, checks, zones, and the replicas and zones that did not answer |
+//! | `status` | faults, the propagation of a write, recorded findings, zones, and the replicas and zones that did not answer |
 //! | `tokens.rs` | join tokens and revocation |
 //! | `users.rs` | the tokens that users have issued, and the revocation of users |
 //! | `writes.rs` | several writes in one transaction or in stages (`POST /apply`) |
@@ -48,7 +48,6 @@ pub use control_plane::replicas::*;
 pub use control_plane::rotation::*;
 pub use drain::*;
 pub use history::*;
-pub use status::check::*;
 pub use status::faults::*;
 pub use status::findings::*;
 pub use status::impact::*;

@@ -6,7 +6,7 @@
 //!
 //! | module | what it contains |
 //! |---|---|
-//! | `check` | the list of the checks that `kumactl check` runs, and their continuous evaluation for findings |
+//! | `check` | the checks that `kumactl check` runs, the catalog of their codes, and their continuous evaluation for findings |
 //! | `inspector` | [`Inspector`], and the views of meshes that the other modules use |
 //! | `zone_answers` | the list of questions that a zone answers, each with its handler |
 //! | `envoy_admin` | the client for Envoy's own admin API, and the masking of secrets in its dumps |
@@ -45,6 +45,7 @@ mod traffic;
 mod zone_answers;
 
 pub use admin_pages::AdminPageError;
+pub use check::catalog::needs_stats_right;
 pub use check::limit::CheckLimit;
 pub use check::monitoring::OwnChecks;
 pub use check::run::CheckRequest;

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use api_types::UnappliedStatus;
+use api_types::checks::Finding;
 use futures::future::join_all;
 use model::registry::DATAPLANE_INSIGHT;
 use model::{Expiry, Fault};
@@ -16,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Inspector {
     /// The certificates of a sample of proxies that are valid by the clock of this replica, but not by their own.
-    pub(crate) async fn check_proxy_clocks(&self) -> Vec<Fault> {
+    pub(crate) async fn check_proxy_clocks(&self) -> Vec<Finding> {
         let Some(admin) = &self.envoy_admin else { return Vec::new() };
         let state = &self.status.store.snapshot();
         let now = clock::now();
@@ -30,7 +32,7 @@ impl Inspector {
             let time = tokio::time::timeout(TIMEOUT, admin.read_clock(state.get(&certificate.key)?)).await.ok()??;
             let fault = certificate.report(time).filter(|_| is_invalid_at(&certificate, time))?;
             let message = format!("its clock shows {time}, that of the control plane {now:.0}; {}", fault.message);
-            Some(Fault { message, ..fault })
+            Some(Finding::from(UnappliedStatus::from(&Fault { message, ..fault })))
         };
         join_all(sample.into_iter().map(check)).await.into_iter().flatten().collect()
     }

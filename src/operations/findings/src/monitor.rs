@@ -5,19 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
-use api_types::checks::{CheckReport, codes};
-use api_types::{CheckItem, RecordedFinding};
+use api_types::RecordedFinding;
+use api_types::checks::Finding;
 use futures::FutureExt;
 use model::Timestamp;
 use serde::{Deserialize, Serialize};
 use store::Store;
 use tokio::time::{Instant, sleep_until};
 
+use crate::evaluation::Evaluation;
 use crate::ledger::FindingSource;
 use crate::notify::Notifier;
-use crate::observation::{Observation, confine_to_zone, observe};
+use crate::record::confine_to_zone;
+use crate::self_check::record_failed_receiver;
 use crate::stored::WorkingLedger;
-use crate::tracker::{Evaluation, Tracker};
+use crate::tracker::Tracker;
 
 const INTERVAL: Duration = Duration::from_secs(10);
 /// The checks of replicas, proxies and resources cost more than those of calls, and run only once in so many rounds.
@@ -28,10 +30,10 @@ const TAKEOVER_ROUNDS: u64 = 4;
 /// The checks of a control plane, and its view of other replicas and zones.
 pub trait Evaluator: Sync {
     /// The problems of the calls in this zone; `None` if no proxy could report any.
-    fn evaluate_calls(&self) -> impl Future<Output = Option<CheckReport<CheckItem>>> + Send;
+    fn evaluate_calls(&self) -> impl Future<Output = Option<Vec<Finding>>> + Send;
 
     /// The problems of the replicas, proxies and resources of this control plane; `None` if they could not be checked.
-    fn evaluate_status(&self) -> impl Future<Output = Option<CheckReport<CheckItem>>> + Send;
+    fn evaluate_status(&self) -> impl Future<Output = Option<Vec<Finding>>> + Send;
 
     /// The other replicas that answer.
     fn list_peers(&self) -> impl Future<Output = Vec<PeerMonitor>> + Send;
@@ -168,9 +170,8 @@ impl<'a, E: Evaluator> Monitor<'a, E> {
         }
         let state = self.store.snapshot();
         let own = [(FindingSource::Calls, calls), (FindingSource::Status, status)].into_iter();
-        let own = own.filter_map(|(source, report)| {
-            Some(Evaluation { source, observations: observe(&report?, &self.zone, &state, now), time: now })
-        });
+        let own = own
+            .filter_map(|(source, findings)| Some(Evaluation::from_checks(source, findings?, &self.zone, &state, now)));
         // A replica without a leader may be cut off from the proxies whose problems the leader has found.
         let may_end = |id: &str| is_settled && (leads || !self.ledger.base.is_open(id));
         for evaluation in own.chain(zones) {
@@ -197,10 +198,8 @@ impl<'a, E: Evaluator> Monitor<'a, E> {
             let wanted = items
                 .into_iter()
                 .filter(|it| it.end.is_none() && is_anybody_notified && !has_receivers && self.notifier.includes(it));
-            let observations = wanted
-                .map(|it| Observation { finding: confine_to_zone(&zone, it), baselines: None, is_brief: false })
-                .collect();
-            Some(Evaluation { source: FindingSource::Zone(zone), observations, time: now })
+            let copies = wanted.map(|finding| confine_to_zone(&zone, finding));
+            Some(Evaluation::from_records(FindingSource::Zone(zone.clone()), copies, now))
         };
         zones.into_iter().filter_map(to_evaluation).collect()
     }
@@ -208,11 +207,9 @@ impl<'a, E: Evaluator> Monitor<'a, E> {
     async fn notify(&mut self, now: Timestamp) {
         let before = self.ledger.current.clone();
         let failures = self.notifier.deliver(&mut self.ledger.current, now).await;
-        let observations = failures.into_iter().map(|(receiver, message)| {
-            Observation::from_code(codes::RECEIVER_UNREACHABLE, &self.zone, &receiver.to_string(), message, now)
-        });
-        let evaluation =
-            Evaluation { source: FindingSource::Receivers, observations: observations.collect(), time: now };
+        let records =
+            failures.into_iter().map(|(receiver, message)| record_failed_receiver(receiver, message, &self.zone, now));
+        let evaluation = Evaluation::from_records(FindingSource::Receivers, records, now);
         self.tracker.advance(&mut self.ledger.current, evaluation, |_| true);
         if self.ledger.current != before {
             self.save().await;

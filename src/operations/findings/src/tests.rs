@@ -3,40 +3,35 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use api_types::checks::{CheckCode, CheckReport, codes};
-use api_types::{CheckItem, ProblemScope, RecordedFinding};
+use api_types::checks::{Finding, codes};
+use api_types::{ProblemScope, RecordedFinding};
 use axum::http::{Method, StatusCode};
 use call_stats::ReportedPort;
-use model::Timestamp;
 use model::registry::{MESH_SERVICE, MESH_TIMEOUT};
+use model::{FaultReason, Timestamp};
 use serde_json::Value;
 use settings::{SettingsTree, keys};
-use store::{MemoryStore, Store};
+use store::{MemoryStore, State, Store};
 
 use super::*;
-use crate::ledger::OPEN_MAX;
+use crate::evaluation::Evaluation;
+use crate::ledger::{FindingSource, OPEN_MAX};
 use crate::monitor::Duties;
 
 #[derive(Default)]
 struct ScriptedChecks {
-    calls: Mutex<Vec<(CheckCode, CheckItem)>>,
-    status: Mutex<Vec<(CheckCode, CheckItem)>>,
+    calls: Mutex<Vec<Finding>>,
+    status: Mutex<Vec<Finding>>,
     zones: Mutex<BTreeMap<String, Option<Vec<RecordedFinding>>>>,
 }
 
-fn to_report(items: &Mutex<Vec<(CheckCode, CheckItem)>>) -> CheckReport<CheckItem> {
-    let mut report = CheckReport::default();
-    items.lock().unwrap().iter().for_each(|(code, item)| report.add(*code, item.clone()));
-    report
-}
-
 impl Evaluator for ScriptedChecks {
-    async fn evaluate_calls(&self) -> Option<CheckReport<CheckItem>> {
-        Some(to_report(&self.calls))
+    async fn evaluate_calls(&self) -> Option<Vec<Finding>> {
+        Some(self.calls.lock().unwrap().clone())
     }
 
-    async fn evaluate_status(&self) -> Option<CheckReport<CheckItem>> {
-        Some(to_report(&self.status))
+    async fn evaluate_status(&self) -> Option<Vec<Finding>> {
+        Some(self.status.lock().unwrap().clone())
     }
 
     async fn list_peers(&self) -> Vec<PeerMonitor> {
@@ -49,7 +44,7 @@ impl Evaluator for ScriptedChecks {
     }
 }
 
-fn failing(service: &str, root_cause: Option<&str>, duration_s: u32) -> (CheckCode, CheckItem) {
+fn failing(service: &str, root_cause: Option<&str>, duration_s: u32) -> Finding {
     let calls = ProblemScope {
         cause: None,
         port: ReportedPort { service: service.to_owned(), section: "80".into(), mesh: "m".into() },
@@ -63,10 +58,10 @@ fn failing(service: &str, root_cause: Option<&str>, duration_s: u32) -> (CheckCo
         duration_s,
         baselines: Vec::new(),
     };
-    let item =
-        CheckItem::new("", format!("calls to {service} for GET /<!channel> fail")).about(MESH_SERVICE, "m", service);
     let code = if root_cause.is_some() { codes::DEPENDENCY_FAILING } else { codes::NO_INSTANCE };
-    (code, CheckItem { calls: Some(Arc::new(calls)), ..item })
+    let mut finding = Finding::new(code, format!("calls to {service} for GET /<!channel> fail"));
+    finding.evidence.calls = Some(Arc::new(calls));
+    finding.about(MESH_SERVICE, "m", service)
 }
 
 /// A control plane whose receiver records the bodies that it accepts.
@@ -120,7 +115,7 @@ impl Scene {
         std::mem::take(&mut self.bodies.lock().unwrap())
     }
 
-    fn set_calls(&self, items: Vec<(CheckCode, CheckItem)>) {
+    fn set_calls(&self, items: Vec<Finding>) {
         *self.checks.calls.lock().unwrap() = items;
     }
 
@@ -140,6 +135,20 @@ async fn brief_problems_cause_no_write_and_no_notification() {
         assert_eq!(scene.run(&mut monitor, rounds).await, [] as [Value; 0]);
     }
     assert_eq!(scene.store.snapshot().revision().0, 0);
+}
+
+#[test]
+fn problems_of_one_port_become_one_candidate_that_is_brief_only_if_all_are() {
+    let unrecorded = Finding::from(api_types::checks::CheckCode { is_never_recorded: true, ..codes::CALLS_SLOW });
+    let mut findings = vec![unrecorded];
+    findings.extend(
+        [("db", 5), ("web", 5), ("db", 20), ("db", 5)].map(|(service, duration_s)| failing(service, None, duration_s)),
+    );
+    let evaluation =
+        Evaluation::from_checks(FindingSource::Calls, findings, "east", &State::new(), Timestamp::UNIX_EPOCH);
+    let candidates =
+        evaluation.candidates.iter().map(|it| (it.finding.count, evaluation.brief_ids.contains(&it.finding.id)));
+    assert_eq!(Vec::from_iter(candidates), [(3, false), (1, true)]);
 }
 
 #[tokio::test]
@@ -206,7 +215,7 @@ async fn alerts_keep_their_labels_while_the_cause_changes_and_are_repeated() {
     let mut monitor = scene.start_monitor(Some("east"));
     scene.set_calls(vec![failing("db", None, 20)]);
     let mut posts = scene.run(&mut monitor, 2).await;
-    scene.set_calls(vec![(codes::CANNOT_CONNECT, failing("db", None, 30).1)]);
+    scene.set_calls(vec![Finding { code: codes::CANNOT_CONNECT, ..failing("db", None, 30) }]);
     posts.extend(scene.run(&mut monitor, 6).await);
     assert_eq!(posts.len(), 3);
     scene.set_calls(Vec::new());
@@ -239,10 +248,12 @@ async fn the_number_of_findings_is_bounded_and_the_rest_is_reported() {
     let scene = Scene::new(keys::NOTIFICATIONS_WEBHOOK_URLS).await;
     let mut monitor = scene.start_monitor(Some("east"));
     for wave in 0..4 {
-        let item =
-            |number| CheckItem::new("", "x".repeat(10_000)).about(MESH_TIMEOUT, "m", &format!("{wave}-{number}"));
-        let (code, omitted) = [(codes::PROXY_STUCK, "ErrorsOmitted"), (codes::AUDIT_MODE, "WarningsOmitted")][wave % 2];
-        *scene.checks.status.lock().unwrap() = (0..700).map(|number| (code, item(number))).collect();
+        let (reason, omitted) =
+            [(FaultReason::InvalidResource, "ErrorsOmitted"), (FaultReason::NoMatch, "WarningsOmitted")][wave % 2];
+        let find = |number| {
+            Finding::new(reason.into(), "x".repeat(10_000)).about(MESH_TIMEOUT, "m", &format!("{wave}-{number}"))
+        };
+        *scene.checks.status.lock().unwrap() = (0..700).map(find).collect();
         scene.run(&mut monitor, 14).await;
         let ledger = scene.read_ledger();
         assert_eq!(ledger.list_open().count(), OPEN_MAX + 1);

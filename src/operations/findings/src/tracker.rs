@@ -3,13 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use api_types::checks::{CheckCode, codes};
 use model::Timestamp;
 
-use crate::ledger::{FindingSource, Ledger, OpenFinding};
-use crate::observation::Observation;
-
-const OVERFLOW_CODES: [CheckCode; 2] = [codes::ERRORS_OMITTED, codes::WARNINGS_OMITTED];
+use crate::evaluation::Evaluation;
+use crate::ledger::{FindingSource, Ledger};
+use crate::self_check::{is_overflow, record_omitted};
 
 /// A problem flaps if it has ended twice within this time. It then stays open until it has been absent for `FLAPPING_END_S`.
 const FLAPPING_WINDOW_S: i64 = 1800;
@@ -34,13 +32,6 @@ impl FindingSource {
     }
 }
 
-/// The problems of one source, at one time.
-pub(crate) struct Evaluation {
-    pub(crate) source: FindingSource,
-    pub(crate) observations: Vec<Observation>,
-    pub(crate) time: Timestamp,
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct Tracker {
     /// When each problem without a finding was first seen, by source and ID.
@@ -51,42 +42,39 @@ pub(crate) struct Tracker {
 
 impl Tracker {
     /// Starts and ends the findings of a source. `may_end` tells whether the absence of a finding proves anything.
-    pub(crate) fn advance(&mut self, ledger: &mut Ledger, evaluation: Evaluation, may_end: impl Fn(&str) -> bool) {
-        let Evaluation { source, mut observations, time } = evaluation;
-        observations.extend(describe_omitted(ledger, &source, &observations, time));
-        self.end_absent(ledger, &source, &observations, time, may_end);
+    pub(crate) fn advance(&mut self, ledger: &mut Ledger, mut evaluation: Evaluation, may_end: impl Fn(&str) -> bool) {
+        for omitted in record_omitted(ledger, &evaluation) {
+            evaluation.add(omitted, None);
+        }
+        self.end_absent(ledger, &evaluation, may_end);
 
+        let Evaluation { source, candidates, brief_ids, time } = evaluation;
         let earlier = self.first_seen.remove(&source).unwrap_or_default();
         let mut waiting = BTreeMap::new();
-        for Observation { mut finding, baselines, is_brief } in observations {
+        for mut candidate in candidates {
+            let finding = &mut candidate.finding;
             if ledger.is_open(&finding.id) {
                 continue;
             }
             let first_seen = earlier.get(&finding.id).copied().unwrap_or(time);
-            let has_lasted = !is_brief && time.as_second() - first_seen.as_second() >= source.delays().start_s;
-            let is_overflow =
-                OVERFLOW_CODES.iter().any(|code| code.name == finding.code) && !source.has_copied(&finding);
-            if has_lasted && (is_overflow || ledger.has_room(&source, &finding)) {
+            let has_lasted = !brief_ids.contains(&finding.id)
+                && time.as_second() - first_seen.as_second() >= source.delays().start_s;
+            let is_own_overflow = is_overflow(finding) && !source.has_copied(finding);
+            if has_lasted && (is_own_overflow || ledger.has_room(&source, finding)) {
                 finding.start = finding.start.min(first_seen);
-                ledger.start(OpenFinding { finding, source: source.clone(), baselines });
+                ledger.start(candidate);
             } else {
-                waiting.insert(finding.id, first_seen);
+                waiting.insert(candidate.finding.id, first_seen);
             }
         }
         self.first_seen.insert(source, waiting);
     }
 
-    fn end_absent(
-        &mut self,
-        ledger: &mut Ledger,
-        source: &FindingSource,
-        observations: &[Observation],
-        now: Timestamp,
-        may_end: impl Fn(&str) -> bool,
-    ) {
+    fn end_absent(&mut self, ledger: &mut Ledger, evaluation: &Evaluation, may_end: impl Fn(&str) -> bool) {
+        let Evaluation { ref source, ref candidates, time: now, .. } = *evaluation;
         let own = ledger.open.iter().filter(|open| open.source == *source);
         for id in Vec::from_iter(own.map(|open| open.finding.id.clone())) {
-            if observations.iter().any(|it| it.finding.id == id) {
+            if candidates.iter().any(|it| it.finding.id == id) {
                 self.absent_since.remove(&id);
                 continue;
             }
@@ -107,22 +95,4 @@ impl Tracker {
 fn is_flapping(ledger: &Ledger, id: &str, now: Timestamp) -> bool {
     let ends = ledger.ended.iter().filter(|finding| finding.id == id).filter_map(|finding| finding.end);
     ends.filter(|end| now.as_second() - end.as_second() < FLAPPING_WINDOW_S).count() >= 2
-}
-
-/// One problem for each severity of which there is no room for all.
-fn describe_omitted(
-    ledger: &Ledger,
-    source: &FindingSource,
-    observations: &[Observation],
-    now: Timestamp,
-) -> Vec<Observation> {
-    let describe = |code: CheckCode| {
-        let alike = observations.iter().map(|it| &it.finding).filter(|it| it.severity == code.severity);
-        let omitted = Vec::from_iter(alike.filter(|it| !ledger.is_open(&it.id) && !ledger.has_room(source, it)));
-        let first = omitted.first()?;
-        let message = format!("{} further findings are not recorded, such as {}", omitted.len(), first.code);
-        let own_zone = if source.has_copied(first) { "" } else { &first.zone };
-        Some(Observation::from_code(code, own_zone, "", message, now))
-    };
-    OVERFLOW_CODES.into_iter().filter_map(describe).collect()
 }

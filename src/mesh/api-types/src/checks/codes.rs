@@ -1,28 +1,8 @@
-//! The codes that are not about an unapplied resource.
+//! The codes that several crates need. Any other code is declared in the file of its check.
 
-use crate::checks::{CheckCode, CheckSeverity};
-
-macro_rules! codes {
-    ($(#[$doc:meta])* $list:ident: $($constant:ident = $severity:ident $name:literal: $meaning:literal, $remedy:literal $(, $details:literal)?;)*) => {
-        $(
-            #[doc = $meaning]
-            pub const $constant: CheckCode = CheckCode {
-                name: $name,
-                severity: CheckSeverity::$severity,
-                meaning: $meaning,
-                remedy: $remedy,
-                details: concat!($($details)?),
-            };
-        )*
-
-        $(#[$doc])*
-        pub const $list: &[CheckCode] = &[$($constant),*];
-    };
-}
-
-codes! {
-    /// The codes of calls that fail, hang or are slow.
-    CALLS:
+crate::declare_codes! {
+    /// The codes of calls that fail, hang or are slow. The crate `analysis` assigns them.
+    pub const CALLS;
     APPLICATION_ERRORS = Error "ApplicationErrors":
         "the application answers with errors",
         "read the logs of the instances; if only one fails, restart it";
@@ -150,167 +130,23 @@ codes! {
         "if the application needs that host, check its address and the firewall";
 }
 
-codes! {
-    /// The other codes.
-    OTHERS:
-    PROXY_LOST = Warning "ProxyLost":
-        "a proxy with calls has crashed or lost its network, so all calls of its application may fail unseen",
-        "check its machine, and start `kuma-dp`; if it was replaced, this warning ends after 15 minutes";
-    TRAFFIC_UNKNOWN = Warning "TrafficUnknown":
-        "it is not known whether all calls work",
-        "do not rely on this check for those calls: upgrade or reconnect what it names, or repeat it 15 seconds after a restart",
-        "reference/traffic.md#partial-answers";
-    RECEIVER_UNREACHABLE = Error "ReceiverUnreachable":
-        "a receiver of notifications is unreachable or refuses them, so nobody may be paged",
-        "check the receiver, the network to it, and its URL in the settings `notifications`; the control plane keeps retrying",
-        "operate/monitoring.md#get-paged";
-    ERRORS_OMITTED = Error "ErrorsOmitted":
-        "there are too many errors to record and notify them all",
-        "run `kumactl check` for the whole list, and fix the first errors";
-    WARNINGS_OMITTED = Warning "WarningsOmitted":
-        "there are too many warnings to record and notify them all",
-        "run `kumactl check` for the whole list";
-    CONTROL_PLANE_UNREACHABLE = Error "ControlPlaneUnreachable":
-        "`kumactl` cannot read from the control plane",
-        "check that it runs, and its address in `kumactl config control-planes list`";
-    TOKEN_REFUSED = Error "TokenRefused":
-        "the control plane does not accept your token; it may have expired",
-        "run `kumactl login`; or get a new token, and run `kumactl config control-planes add` with `--auth-type=tokens --auth-conf token=TOKEN --overwrite`",
-        "security/access.md";
-    OIDC_PROVIDER_UNREACHABLE = Error "OidcProviderUnreachable":
-        "an OpenID Connect provider does not answer, so its users cannot sign in",
-        "check the provider, and the network from the control plane to it; user tokens of the control plane still work",
-        "security/sso.md";
-    OIDC_PROVIDER_MISCONFIGURED = Error "OidcProviderMisconfigured":
-        "an OpenID Connect provider does not match the settings, so its users cannot sign in",
-        "correct `apiServer.authn.oidc` and restart the replicas, or correct the client at the provider",
-        "security/sso.md";
-    NO_LEADER = Error "NoLeader":
-        "no replica that answered knows a leader, so changes fail or are incomplete",
-        "bring the store back: the database, the Kubernetes API server, or with Raft a majority of the replicas",
-        "operate/incidents.md#writes-fail-with-503-or-504";
-    REPLICA_UNREACHABLE = Error "ReplicaUnreachable":
-        "a replica does not answer, so the state of its proxies is unknown",
-        "start it, and check its log, its disk space and its network; if it is gone for good, remove it",
-        "operate/incidents.md#one-replica-is-dead";
-    REPLICA_UNHEALTHY = Error "ReplicaUnhealthy":
-        "a replica runs, but cannot store changes or does not get them, so it is no redundancy",
-        "fix its disk or its network, or replace it; stop no other replica until then",
-        "operate/incidents.md#a-replica-is-unhealthy";
-    ZONE_OFFLINE = Error "ZoneOffline":
-        "a zone does not answer, so the state of its proxies is unknown",
-        "run `kumactl check` in that zone; if it is gone for good, delete its Zone",
-        "operate/zones.md#when-something-fails";
-    ZONE_DISABLED = Warning "ZoneDisabled":
-        "a zone is disabled, so other zones cannot call its services",
-        "set `enabled: true` in its Zone; to move calls away without failing any, use `kumactl drain zone` instead",
-        "operate/zones.md#disable-or-remove-a-zone";
-    STANDBY_UNREACHABLE = Warning "StandbyUnreachable":
-        "a control plane cannot connect to the ingress of a zone that its callers would fail over to",
-        "check that the ingress runs, and that firewalls allow its port from the other zones, including their control planes",
-        "tasks/regions/failover.md#check-the-standbys";
-    STANDBY_DENIES = Warning "StandbyDenies":
-        "the instances that a caller would fail over to would refuse it",
-        "allow the caller in that zone too, or exclude the zone with `crossZone.failover`; `kumactl explain request` names the rule",
-        "tasks/regions/failover.md#check-the-standbys";
-    MESH_OFFLINE = Error "MeshOffline":
-        "the mesh has services, but no connected proxy",
-        "start the proxies, or delete the MeshServices that are no longer used";
-    ALL_PROXIES_OFFLINE = Error "AllProxiesOffline":
-        "all proxies are offline",
-        "check that they can reach port 5678, and read the logs of `kuma-dp`";
-    SIDECAR_DISCONNECTED = Error "SidecarDisconnected":
-        "the Pod is ready, but its sidecar is offline and misses changes",
-        "after a restart of the control plane, wait a minute; otherwise check that NetworkPolicies let the Pod reach port 5678 of the control plane, and read the logs of `kuma-sidecar`";
-    PROXY_STUCK = Error "ProxyStuck":
-        "the proxy has not acknowledged its configuration for over a minute",
-        "read the logs of `kuma-dp`, and check its CPU and memory";
-    SERVICE_UNAVAILABLE = Error "ServiceUnavailable":
-        "the service has instances, but no ready instance",
-        "check that its applications answer, its proxies are online and its `targetPort` is right";
-    SERVICE_EMPTY = Warning "ServiceEmpty":
-        "the service selects no instance, so requests to it fail",
-        "unless it is scaled to zero, check its selector";
-    INSTANCE_NOT_READY = Warning "InstanceNotReady":
-        "the proxy is online, but its application is not ready, so other instances get its calls",
-        "unless it is starting or stopping, check the application and its probe";
-    DUPLICATE_ADDRESS = Warning "DuplicateAddress":
-        "instances of different workloads claim the same address and port, so callers of that address accept either of them",
-        "correct the --address of the wrong instance, or revoke its machine";
-    PROXY_OFFLINE = Warning "ProxyOffline":
-        "the proxy is offline",
-        "read the logs of `kuma-dp`, or delete the Dataplane if it is no longer used";
-    NO_MTLS = Warning "NoMtls":
-        "proxies have no identity, so their traffic is plaintext",
-        "run `kumactl install mtls`, or let your MeshIdentity select them",
-        "tasks/mtls.md";
-    IDENTITY_MISSING = Error "IdentityMissing":
-        "proxies lack the identity that their mesh requires, so they get no certificate, or use plaintext in a zone that runs Kuma",
-        "run `kumactl install mtls`, or let your MeshIdentity select them. To turn off mTLS, give the Mesh `mode: Plaintext`",
-        "tasks/mtls.md";
-    AUDIT_MODE = Warning "AuditMode":
-        "a permission is in audit mode, so it still allows its callers",
-        "when `kumactl top services` lists no caller that would be denied, remove `allowWithShadowDeny`",
-        "tasks/least-privilege.md";
-    CLOCK_SKEW = Warning "ClockSkew":
-        "the clocks of control planes differ, so certificates and tokens may be refused",
-        "synchronize the clocks of both machines with NTP";
+crate::declare_codes! {
+    /// The codes that both `kumactl` and the control plane report.
+    pub const SHARED;
     VERSION_MISMATCH = Warning "VersionMismatch":
         "control planes, or `kumactl`, have different releases",
         "install the same release everywhere",
         "operate/upgrade.md";
-    INCOMPATIBLE_PROXY = Warning "IncompatibleProxy":
-        "the version of a `kuma-dp` is not supported by its control plane",
-        "upgrade and restart the proxy",
-        "operate/upgrade.md";
-    OUTDATED_PROXY = Warning "OutdatedProxy":
-        "a proxy runs an older `kuma-dp` or Envoy than the release of the control plane",
-        "install the release on its machine and run `systemctl reload kuma-dp` or `kuma-dp reload`, or restart its Pod",
-        "operate/upgrade.md#find-outdated-proxies";
-    ENVOY_UNCONFINED = Warning "EnvoyUnconfined":
-        "the Envoy of a proxy can use the credentials or the cache of its `kuma-dp`, and so can whoever writes its policies",
-        "remove the cause that the message names, and restart the proxy; Landlock needs Linux 5.13 or later",
-        "security/access.md#envoy-is-confined";
-    DISK_SPACE_LOW = Warning "DiskSpaceLow":
-        "the disk of a replica is almost full; the replica exits when it cannot store a write",
-        "free some space on the disk of `store.raft.dataDir`, or enlarge it",
-        "operate/sizing.md#disks-network-and-limits";
-    TWO_VOTERS = Warning "TwoVoters":
-        "the Raft group has two voters, so writes stop if either fails",
-        "add a third replica",
-        "operate/replicas.md";
-    NOT_CHECKED = Warning "NotChecked":
+    NOT_CHECKED = Warning "NotChecked" [affects_all_meshes]:
         "a control plane of Kuma cannot be asked: its proxies, services and resources are not checked",
         "use `kumactl get proxies`, and read its log";
-    OPEN_WRITES = Warning "OpenWrites":
-        "everybody who can connect to the API may write resources",
-        "give your users roles, and remove the setting `access.anonymous`; with Kuma, use a firewall",
-        "security/teams.md";
-    OPEN_READS = Warning "OpenReads":
-        "anonymous clients may read the resources of all meshes",
-        "give your users roles, and remove the setting `access.anonymous`; with Kuma, use a firewall",
-        "security/teams.md";
     ACCESS_DENIED = Error "AccessDenied":
         "nothing was checked, because you may not read any mesh",
         "sign in, and ask an administrator for the role `viewer`",
         "security/teams.md";
-    NO_PROXY_AUTHENTICATION = Warning "NoProxyAuthentication":
-        "proxies need no token and can claim any name",
-        "remove the setting `dpServer.authn.dpProxy.type`";
-    VOLATILE_STORE = Warning "VolatileStore":
-        "all resources are lost when the control plane stops",
-        "change `store.type` from `memory` to `raft`";
-    NOT_AUTHENTICATED = Warning "NotAuthenticated":
-        "you are not authenticated: you cannot write, or read secrets",
-        "ask an administrator for a token; on Kubernetes, for the right to read the Secret `admin-user-token`",
-        "security/access.md";
-    TOKEN_NOT_ENCRYPTED = Warning "TokenNotEncrypted":
-        "your token is sent without encryption",
-        "use the HTTPS address of the control plane (port 5682)";
-    SERVER_NOT_VERIFIED = Warning "ServerNotVerified":
-        "the certificate of the control plane is not verified",
-        "pass its CA with `--ca-cert-file` instead of `--skip-verify`";
-    PORT_FORWARD_IS_ADMIN = Warning "PortForwardIsAdmin":
-        "everybody who may use `kubectl port-forward` to the control plane is its administrator",
-        "set `apiServer.authn.localhostIsAdmin` to false, as the Helm chart does";
+}
+
+/// Whether the code with this name is in [`CALLS`].
+pub fn is_about_calls(name: &str) -> bool {
+    CALLS.iter().any(|code| code.name == name)
 }

@@ -1,145 +1,148 @@
-//! Codes, and the report that groups problems by them.
+//! The result of every check.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::registry::{self, MESH};
+use model::{Kind, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 use serde_with::skip_serializing_none;
 
-/// A kind of problem.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CheckCode {
-    /// It never changes, because scripts use it.
-    pub name: &'static str,
-    pub severity: CheckSeverity,
-    /// What is wrong.
-    pub meaning: &'static str,
-    pub remedy: &'static str,
-    /// A page with more help, relative to `docs`; may be empty.
-    pub(crate) details: &'static str,
+use super::code::CheckCode;
+use crate::{NamedResource, ProblemDetail, ProblemScope, TrafficProblem, UnappliedStatus};
+
+/// A problem that exists now. Its code has the severity and the remedy.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    pub code: CheckCode,
+    pub subject: FindingSubject,
+    pub evidence: FindingEvidence,
 }
 
-impl CheckSeverity {
-    /// The name of the severity in JSON and in metrics.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Error => "error",
-            Self::Warning => "warning",
-        }
-    }
+/// The place of a problem. All fields are empty for the control plane that responds.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct FindingSubject {
+    /// The zone; only set by a global control plane.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub zone: String,
+    /// The mesh of the resources.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub mesh: String,
+    /// The proxy on which the resources are not in effect.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub dataplane: String,
+    /// The resources; empty for a problem of a control plane.
+    pub origins: Vec<NamedResource>,
 }
 
-/// An error fails the check. A warning can also occur in a working mesh.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum CheckSeverity {
-    /// Something does not work, or it is unknown whether it does.
-    Error,
-    /// Something may be intended, or will fail later.
-    Warning,
-}
-
-/// The result of all checks.
+/// The facts that a check has seen.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct CheckReport<Item> {
-    /// One for each code, errors first. Empty for a healthy mesh.
-    pub findings: Vec<CheckFinding<Item>>,
-    /// Whether all replicas and zones were checked.
-    pub complete: bool,
-    /// The proxies of those that were checked.
-    pub connected_proxies: usize,
-    /// The calls of the last minute. Absent if the traffic is unknown, or has a finding.
-    pub traffic: Option<CheckedTraffic>,
-    /// The meshes that were checked, if the user may not read all.
+pub struct FindingEvidence {
+    /// The problem, for people.
+    pub message: String,
+    /// For calls that fail or are slow: where, an example, the policy, and what changed before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub meshes: Vec<String>,
-    /// Fields of a newer release, which `kumactl check -o json` passes on.
-    #[serde(flatten)]
-    #[schemars(skip)]
-    pub other_fields: Map<String, Value>,
+    pub details: Vec<ProblemDetail>,
+    /// When it began, in RFC 3339; absent if that is unknown.
+    #[schemars(with = "Option<String>")]
+    pub since: Option<Timestamp>,
+    /// The calls that have the problem.
+    #[serde(skip)]
+    pub calls: Option<Arc<ProblemScope>>,
 }
 
-/// Traffic that is within the thresholds.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct CheckedTraffic {
-    /// Requests and new TCP connections.
-    pub calls_per_second: f64,
-    /// Those that failed.
-    pub failures_per_second: f64,
-}
+impl Finding {
+    /// A problem of the control plane that responds.
+    pub fn new(code: CheckCode, message: impl Into<String>) -> Self {
+        let evidence = FindingEvidence { message: message.into(), ..FindingEvidence::default() };
+        Self { code, subject: FindingSubject::default(), evidence }
+    }
 
-/// All problems with one code.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct CheckFinding<Item> {
-    /// A stable name, such as `NoLeader`.
-    pub code: String,
-    /// Whether it fails the check.
-    pub severity: CheckSeverity,
-    /// What is wrong.
-    #[serde(default)]
-    pub meaning: String,
-    /// How often it occurs, also if `items` is shortened.
-    #[serde(default)]
-    pub total: usize,
-    /// What to do.
-    pub remedy: String,
-    /// The page and anchor in the manual.
-    pub manual: String,
-    /// Where it occurs.
-    pub items: Vec<Item>,
-    /// Fields of a newer release, which `kumactl check -o json` passes on.
-    #[serde(flatten)]
-    #[schemars(skip)]
-    pub other_fields: Map<String, Value>,
-}
-
-impl<Item> CheckFinding<Item> {
-    /// One without items.
-    pub fn new(code: CheckCode) -> Self {
-        Self {
-            code: code.name.to_owned(),
-            severity: code.severity,
-            meaning: code.meaning.to_owned(),
-            total: 0,
-            remedy: code.remedy.to_owned(),
-            manual: format!("docs/reference/reasons.md#{}", code.name.to_lowercase()),
-            items: Vec::new(),
-            other_fields: Map::new(),
+    /// A problem of calls, with the code that it names. Calls to other addresses than services are a problem of their Mesh.
+    pub fn from_calls(code: CheckCode, problem: TrafficProblem) -> Self {
+        let TrafficProblem { service, message, details, since, scope, .. } = problem;
+        let mesh = scope.as_ref().map_or("", |scope| &scope.port.mesh);
+        let evidence = FindingEvidence { message, details, since: Some(since), calls: scope.clone() };
+        let finding = Self { code, subject: FindingSubject::default(), evidence };
+        match registry::by_name(&service.kind) {
+            Some(kind) => finding.about(kind, mesh, &service.name),
+            None => finding.about(MESH, "", mesh).in_mesh(mesh),
         }
     }
+
+    /// Names the zone that has the problem.
+    #[must_use]
+    pub fn in_zone(mut self, zone: &str) -> Self {
+        zone.clone_into(&mut self.subject.zone);
+        self
+    }
+
+    /// Names the mesh that has the problem.
+    #[must_use]
+    pub fn in_mesh(mut self, mesh: &str) -> Self {
+        mesh.clone_into(&mut self.subject.mesh);
+        self
+    }
+
+    /// Names the resource that has the problem.
+    #[must_use]
+    pub fn about(mut self, kind: Kind, mesh: &str, name: &str) -> Self {
+        let origin = NamedResource { kind: kind.name.to_owned(), mesh: mesh.to_owned(), name: name.to_owned() };
+        self.subject.origins = vec![origin];
+        self.in_mesh(mesh)
+    }
+
+    /// Sets the start of the problem, if it is known.
+    #[must_use]
+    pub fn since(mut self, start: Option<Timestamp>) -> Self {
+        self.evidence.since = start;
+        self
+    }
+
+    /// Puts errors first, and findings with the same code together. Apart from that, the order stays.
+    pub fn sort_by_code(findings: &mut [Self]) {
+        let mut first_positions = BTreeMap::new();
+        for (position, finding) in findings.iter().enumerate() {
+            first_positions.entry(finding.code.name).or_insert(position);
+        }
+        findings.sort_by_key(|finding| (finding.code.severity, first_positions.get(finding.code.name)));
+    }
 }
 
-impl<Item> CheckReport<Item> {
-    /// Adds a problem. Findings of one severity keep the order in which they were added.
-    pub fn add(&mut self, code: CheckCode, item: Item) {
-        if let Some(finding) = self.findings.iter_mut().find(|finding| finding.code == code.name) {
-            finding.total += 1;
-            return finding.items.push(item);
-        }
-        self.findings.push(CheckFinding { total: 1, items: vec![item], ..CheckFinding::new(code) });
-        self.findings.sort_by_key(|finding| finding.severity);
+/// The meaning of the code is the message.
+impl From<CheckCode> for Finding {
+    fn from(code: CheckCode) -> Self {
+        Self::new(code, code.meaning)
     }
+}
 
-    /// Adds the report about calls. Its findings come first: they are what users notice.
-    pub fn add_traffic(&mut self, calls: Self) {
-        self.traffic = calls.traffic;
-        self.findings.splice(..0, calls.findings);
-        self.findings.sort_by_key(|finding| finding.severity);
+impl From<UnappliedStatus> for Finding {
+    fn from(UnappliedStatus { zone, mesh, dataplane, reason, origins, message, since, .. }: UnappliedStatus) -> Self {
+        let subject = FindingSubject { zone, mesh, dataplane, origins };
+        Self { subject, ..Self::new(reason.into(), message).since(since) }
     }
+}
 
-    /// Keeps the items that meet a condition, which also gets their code.
-    pub fn retain(&mut self, is_kept: impl Fn(&str, &Item) -> bool) {
-        for finding in &mut self.findings {
-            finding.items.retain(|item| is_kept(&finding.code, item));
-            finding.total = finding.items.len();
-        }
-        self.findings.retain(|finding| finding.total > 0);
+impl FindingSubject {
+    /// The mesh of the resources, or the Mesh that is itself the resource; empty for a problem of a control plane.
+    pub fn find_mesh(&self) -> &str {
+        let mesh = self.origins.iter().find(|origin| origin.kind == MESH.name);
+        mesh.filter(|_| self.mesh.is_empty()).map_or(&self.mesh, |origin| &origin.name)
     }
+}
 
-    /// Whether the check fails.
-    pub fn has_errors(&self) -> bool {
-        self.findings.iter().any(|finding| finding.severity == CheckSeverity::Error)
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checks::codes::{CALLS_SLOW, NO_INSTANCE, NO_ROUTE};
+
+    #[test]
+    fn errors_come_first_and_codes_keep_the_order_of_their_first_findings() {
+        let unsorted = [(CALLS_SLOW, "a"), (NO_ROUTE, "b"), (NO_INSTANCE, "c"), (NO_ROUTE, "d")];
+        let mut findings = unsorted.map(|(code, message)| Finding::new(code, message));
+        Finding::sort_by_code(&mut findings);
+        assert_eq!(findings.map(|finding| finding.evidence.message), ["b", "d", "c", "a"]);
     }
 }

@@ -1,18 +1,25 @@
-//! The catalog of the problems that `GET /check` and `kumactl check` can report. Each problem has a code, a meaning, a remedy
-//! and a link to the manual.
+//! The problems that `GET /check` and `kumactl check` report. Every check returns [`Finding`]s.
 //!
-//! - `finding` has the types of codes and findings, and the report that groups problems by code.
-//! - `reasons` has the meaning and the remedy for each reason why a resource is not in effect.
-//! - `codes` has all other codes.
-//! - `settings` finds unsafe settings in the response of `GET /config`.
-//! - `reference` is a test that generates `docs/reference/reasons.md`.
+//! A file that has a check declares its codes with [`crate::declare_codes`]. The module `check::catalog` of the crate
+//! `diagnostics` lists these files, and generates `docs/reference/reasons.md` from their codes.
+//!
+//! | module | what it contains |
+//! |---|---|
+//! | `finding` | [`Finding`]: a code, a subject and evidence |
+//! | `code` | [`CheckCode`]: the name, severity, meaning and remedy of a kind of problem |
+//! | `codes` | the codes of calls, and those that both `kumactl` and the control plane report |
+//! | `report` | the JSON of `GET /check`, which groups findings by code |
+//! | `client` | the checks of the connection and the user of `kumactl` |
+//! | `settings` | the checks of the settings in `GET /config` |
 
+pub mod client;
+mod code;
 pub mod codes;
 mod finding;
 mod reasons;
-#[cfg(test)]
-mod reference;
-mod settings;
+mod report;
+pub mod settings;
 
-pub use finding::{CheckCode, CheckFinding, CheckReport, CheckSeverity, CheckedTraffic};
-pub use settings::{UNAUTHENTICATED, localhost_is_admin, reads_are_open, unsafe_settings, writes_are_open};
+pub use code::{CheckCode, CheckSeverity};
+pub use finding::{Finding, FindingEvidence, FindingSubject};
+pub use report::{CheckCoverage, CheckItem, CheckReport, CheckedTraffic, FindingGroup};

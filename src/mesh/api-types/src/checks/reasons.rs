@@ -12,7 +12,8 @@ macro_rules! reasons {
                     $(FaultReason::$reason => ($meaning, $remedy, concat!($($details)?)),)*
                 };
                 let severity = if reason.is_warning() { CheckSeverity::Warning } else { CheckSeverity::Error };
-                Self { name: reason.name(), severity, meaning, remedy, details }
+                let reveals_calls = reason == FaultReason::PlaintextCallers;
+                Self { details, reveals_calls, ..Self::new(reason.name(), severity, meaning, remedy) }
             }
         }
     };

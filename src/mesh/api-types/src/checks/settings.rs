@@ -3,13 +3,28 @@
 use model::kinds::access_role::AnonymousAccess;
 use serde_json::Value;
 
-use crate::checks::{CheckCode, codes};
+use super::finding::Finding;
 
-/// The group of users without a token.
-pub const UNAUTHENTICATED: &str = "mesh-system:unauthenticated";
+crate::declare_codes! {
+    pub const CODES;
+    OPEN_WRITES = Warning "OpenWrites":
+        "everybody who can connect to the API may write resources",
+        "give your users roles, and remove the setting `access.anonymous`; with Kuma, use a firewall",
+        "security/teams.md";
+    OPEN_READS = Warning "OpenReads":
+        "anonymous clients may read the resources of all meshes",
+        "give your users roles, and remove the setting `access.anonymous`; with Kuma, use a firewall",
+        "security/teams.md";
+    NO_PROXY_AUTHENTICATION = Warning "NoProxyAuthentication":
+        "proxies need no token and can claim any name",
+        "remove the setting `dpServer.authn.dpProxy.type`";
+    VOLATILE_STORE = Warning "VolatileStore":
+        "all resources are lost when the control plane stops",
+        "change `store.type` from `memory` to `raft`";
+}
 
 /// Whether everybody who can connect may write; `None` if the settings do not say.
-pub fn writes_are_open(config: &Value) -> Option<bool> {
+pub(super) fn writes_are_open(config: &Value) -> Option<bool> {
     let is_open = read_anonymous_access(config) == AnonymousAccess::Write;
     Some(!config["apiServer"]["readOnly"].as_bool()? && is_open)
 }
@@ -24,20 +39,15 @@ fn read_anonymous_access(config: &Value) -> AnonymousAccess {
     config["access"]["anonymous"].as_str().map_or(AnonymousAccess::Write, AnonymousAccess::from)
 }
 
-/// Whether requests from the machine of the control plane get the rights of an administrator.
-pub fn localhost_is_admin(config: &Value) -> bool {
-    config["apiServer"]["authn"]["localhostIsAdmin"] == true
-}
-
-/// The settings that are unsafe in production.
-pub fn unsafe_settings(config: &Value) -> Vec<CheckCode> {
+/// Finds the settings that are unsafe in production.
+pub fn check_settings(config: &Value) -> Vec<Finding> {
     let checks = [
-        (codes::OPEN_WRITES, writes_are_open(config) == Some(true)),
-        (codes::OPEN_READS, reads_are_open(config) == Some(true) && writes_are_open(config) != Some(true)),
-        (codes::NO_PROXY_AUTHENTICATION, config["dpServer"]["authn"]["dpProxy"]["type"] == "none"),
-        (codes::VOLATILE_STORE, config["store"]["type"] == "memory"),
+        (OPEN_WRITES, writes_are_open(config) == Some(true)),
+        (OPEN_READS, reads_are_open(config) == Some(true) && writes_are_open(config) != Some(true)),
+        (NO_PROXY_AUTHENTICATION, config["dpServer"]["authn"]["dpProxy"]["type"] == "none"),
+        (VOLATILE_STORE, config["store"]["type"] == "memory"),
     ];
-    checks.into_iter().filter_map(|(code, is_found)| is_found.then_some(code)).collect()
+    checks.into_iter().filter_map(|(code, is_found)| is_found.then_some(code)).map(Finding::from).collect()
 }
 
 #[cfg(test)]
@@ -52,14 +62,15 @@ mod tests {
         for (config, expected) in [
             (Value::Null, None),
             (anonymous("none"), None),
-            (anonymous("read"), Some(codes::OPEN_READS)),
-            (anonymous("write"), Some(codes::OPEN_WRITES)),
-            (json!({"apiServer": {"readOnly": false}}), Some(codes::OPEN_WRITES)),
+            (anonymous("read"), Some(OPEN_READS)),
+            (anonymous("write"), Some(OPEN_WRITES)),
+            (json!({"apiServer": {"readOnly": false}}), Some(OPEN_WRITES)),
             (json!({"apiServer": {"readOnly": true}}), None),
-            (json!({"store": {"type": "memory"}}), Some(codes::VOLATILE_STORE)),
-            (json!({"dpServer": {"authn": {"dpProxy": {"type": "none"}}}}), Some(codes::NO_PROXY_AUTHENTICATION)),
+            (json!({"store": {"type": "memory"}}), Some(VOLATILE_STORE)),
+            (json!({"dpServer": {"authn": {"dpProxy": {"type": "none"}}}}), Some(NO_PROXY_AUTHENTICATION)),
         ] {
-            assert_eq!(unsafe_settings(&config), Vec::from_iter(expected), "{config}");
+            let found = check_settings(&config).into_iter().map(|finding| finding.code);
+            assert_eq!(Vec::from_iter(found), Vec::from_iter(expected), "{config}");
         }
     }
 }

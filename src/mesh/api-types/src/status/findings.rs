@@ -1,4 +1,7 @@
-//! `GET /findings`: the problems of `/check` that have lasted, with their start and end.
+//! `GET /findings`: the problems of `/check` that have lasted, with their start and end. The ledger stores a [`Finding`] in this
+//! form, and zones send it to their global control plane.
+//!
+//! [`Finding`]: crate::checks::Finding
 
 use model::Timestamp;
 use schemars::JsonSchema;
@@ -65,19 +68,9 @@ impl RecordedFinding {
         self.root_cause.as_deref().or(self.service.as_deref()).unwrap_or(&self.code)
     }
 
-    /// Whether it comes from the reports of proxies, which only users with the right `VIEW_STATS` may see.
-    pub fn needs_stats_right(&self) -> bool {
-        let others = [codes::PROXY_LOST.name, model::FaultReason::PlaintextCallers.name()];
-        self.is_about_calls() || others.contains(&self.code.as_str())
-    }
-
-    fn is_about_calls(&self) -> bool {
-        codes::CALLS.iter().any(|code| code.name == self.code)
-    }
-
-    /// One line with the resource and the message. The message about calls names their service itself.
+    /// The resource and the message, in one line. The message about calls names their service itself.
     pub fn summarize(&self) -> String {
-        let resource = self.resource.as_ref().filter(|_| !self.is_about_calls());
+        let resource = self.resource.as_ref().filter(|_| !codes::is_about_calls(&self.code));
         let subject = resource.map(|it| format!("{} {}: ", it.kind, it.name)).unwrap_or_default();
         let others = if self.count > 1 { format!(" (and {} more)", self.count - 1) } else { String::new() };
         format!("{subject}{}{others}", self.message)

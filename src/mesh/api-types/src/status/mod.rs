@@ -1,6 +1,5 @@
 //! Whether resources are in effect: on proxies, replicas and zones.
 
-pub(crate) mod check;
 pub(crate) mod faults;
 pub(crate) mod findings;
 pub(crate) mod impact;

@@ -3,16 +3,12 @@
 use std::collections::BTreeSet;
 
 use analysis::explain::ExplainError;
-use api_types::checks::{CheckCode, CheckReport, codes};
-use api_types::{CheckItem, NamedResource, ProblemScope};
+use api_types::checks::Finding;
+use api_types::{NamedResource, ProblemScope};
 use model::registry::{DATAPLANE, MESH};
 use store::State;
 
 use crate::inspector::Inspector;
-
-/// With these codes, a part of any mesh is unknown or gets no changes.
-const INCOMPLETE: [CheckCode; 5] =
-    [codes::NO_LEADER, codes::REPLICA_UNREACHABLE, codes::ZONE_OFFLINE, codes::NOT_CHECKED, codes::TRAFFIC_UNKNOWN];
 
 /// The part of a check that somebody wants to know.
 pub struct CheckLimit {
@@ -45,24 +41,25 @@ impl Inspector {
 }
 
 impl CheckLimit {
+    pub(super) fn has_service(&self) -> bool {
+        self.service.is_some()
+    }
+
     /// For a service it keeps the calls to and from it with their root causes, and the problems of its instances and whole mesh.
-    pub fn apply(&self, report: &mut CheckReport<CheckItem>) {
-        let is_incomplete = |code: &str| INCOMPLETE.iter().any(|it| it.name == code);
-        report.retain(|code, item| item.find_mesh() == self.mesh || is_incomplete(code));
+    pub(super) fn apply(&self, findings: &mut Vec<Finding>) {
+        findings.retain(|finding| finding.subject.find_mesh() == self.mesh || finding.code.affects_all_meshes);
         let Some(ServiceLimit { identifiers, resources }) = &self.service else { return };
-        let calls = report.findings.iter().flat_map(|finding| &finding.items).filter_map(|item| item.calls.as_ref());
-        let is_selected = select_with_root_causes(calls.map(|it| &**it).collect(), |it| it.involves(identifiers));
+        let calls = findings.iter().filter_map(|finding| finding.evidence.calls.as_deref());
+        let is_selected = select_with_root_causes(calls.collect(), |it| it.involves(identifiers));
         let is_instance = |name: &str| resources.iter().any(|it| it.kind == DATAPLANE.name && it.name == name);
-        report.retain(|code, item| match &item.calls {
+        findings.retain(|Finding { code, subject, evidence }| match &evidence.calls {
             Some(calls) => is_selected(calls),
             None => {
-                is_incomplete(code)
-                    || is_instance(&item.dataplane)
-                    || item.origins.iter().any(|origin| origin.kind == MESH.name || resources.contains(origin))
+                code.affects_all_meshes
+                    || is_instance(&subject.dataplane)
+                    || subject.origins.iter().any(|origin| origin.kind == MESH.name || resources.contains(origin))
             }
         });
-        // These rates are those of the whole mesh.
-        report.traffic = None;
     }
 }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api_types::checks::{CheckReport, codes};
-use api_types::{CheckItem, FindingList, RecordedFinding};
+use api_types::checks::Finding;
+use api_types::{FindingList, RecordedFinding};
 use findings::{Evaluator, Ledger, PeerMonitor, ZoneFindings, confine_to_zone};
 use model::registry::DATAPLANE;
 use oidc::OidcAuthenticator;
@@ -57,17 +57,6 @@ impl Inspector {
         let ended = ledger.list_ended(self.status.site.zone().unwrap_or_default()).filter(|_| with_ended);
         ledger.list_open().chain(ended).cloned().collect()
     }
-
-    /// Only the replica that notifies knows about its receivers, so a check takes this from the stored findings.
-    pub(crate) async fn check_receivers(&self, state: &State) -> Vec<CheckItem> {
-        let findings = self.list_findings(state, false).await.items.into_iter();
-        let failures = findings.filter(|finding| finding.code == codes::RECEIVER_UNREACHABLE.name);
-        let to_item = |RecordedFinding { zone, message, start, .. }| {
-            let zone = if self.status.site.zone().is_some() { "" } else { &zone };
-            CheckItem { since: Some(start), ..CheckItem::new(zone, message) }
-        };
-        failures.map(to_item).collect()
-    }
 }
 
 /// The checks of `kumactl check`, as far as they concern this control plane. Each zone evaluates its own calls and proxies.
@@ -85,32 +74,35 @@ impl OwnChecks {
         run_blocking(move || runtime.block_on(check(&checks, &checks.inspector.status.store.snapshot()))).await
     }
 
-    async fn check_status(&self, state: &State) -> Option<CheckReport<CheckItem>> {
+    async fn check_status(&self, state: &State) -> Option<Vec<Finding>> {
         let request = CheckRequest {
             state,
             meshes: MeshFilter::All,
             meshes_with_calls: MeshFilter::All,
             settings: None,
             oidc: &self.oidc,
-            items_max: None,
+            limit: None,
             timeout: Some(PEER_TIMEOUT),
         };
         let result = Box::pin(self.inspector.check_status(&request)).await;
-        let mut report = result.inspect_err(|error| tracing::warn!(%error, "could not evaluate the findings")).ok()?;
+        let (mut findings, _) =
+            result.inspect_err(|error| tracing::warn!(%error, "could not evaluate the findings")).ok()?;
         if self.inspector.status.site.zone().is_none() {
-            report.retain(|_, item| item.zone.is_empty() && item.origins.iter().all(|it| it.kind != DATAPLANE.name));
+            findings.retain(|Finding { subject, .. }| {
+                subject.zone.is_empty() && subject.origins.iter().all(|it| it.kind != DATAPLANE.name)
+            });
         }
-        Some(report)
+        Some(findings)
     }
 }
 
 impl Evaluator for OwnChecks {
-    async fn evaluate_calls(&self) -> Option<CheckReport<CheckItem>> {
+    async fn evaluate_calls(&self) -> Option<Vec<Finding>> {
         self.inspector.status.site.zone()?;
         self.run_check(async |checks, state| Box::pin(checks.inspector.check_reported_traffic(state)).await).await
     }
 
-    async fn evaluate_status(&self) -> Option<CheckReport<CheckItem>> {
+    async fn evaluate_status(&self) -> Option<Vec<Finding>> {
         self.run_check(async |checks, state| checks.check_status(state).await).await
     }
 

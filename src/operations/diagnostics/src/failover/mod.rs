@@ -3,7 +3,7 @@
 mod drains;
 mod paths;
 mod probes;
-mod standbys;
+pub(crate) mod standbys;
 
 pub(crate) use drains::RemainingCallsQuestion;
 pub(crate) use paths::{PathsQuestion, RefusalsQuestion};

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-use api_types::checks::{CheckCode, CheckReport, CheckedTraffic, codes};
-use api_types::{CheckItem, ProxyCoverage, TrafficProblem};
-use call_stats::{CURRENT_S, CallTally, DroppedData, ProxyEvent, REPORT_INTERVAL_MAX_S, SeriesFilter, SeriesSubject};
+use api_types::checks::{CheckCode, CheckedTraffic, Finding};
+use api_types::{ProxyCoverage, TrafficProblem};
+use call_stats::{CURRENT_S, CallTally, REPORT_INTERVAL_MAX_S, SeriesFilter, SeriesSubject};
 use model::registry::{self, MESH};
 use rbac::MeshFilter;
 use store::State;
 
+use super::reporting::TRAFFIC_UNKNOWN;
 use crate::inspector::Inspector;
 
 /// So many services fit into one answer.
@@ -20,31 +21,25 @@ const SERVICES_PER_QUERY: usize = 50;
 struct TrafficVerdict {
     problems: Vec<(CheckCode, TrafficProblem)>,
     /// Lost proxies, and why calls may be missing.
-    others: Vec<(CheckCode, CheckItem)>,
+    others: Vec<Finding>,
     rates: CheckedTraffic,
     proxies: ProxyCoverage,
 }
 
 impl TrafficVerdict {
-    fn add_to(self, report: &mut CheckReport<CheckItem>) {
-        let problems = self.problems.into_iter().map(|(code, problem)| (code, to_item(problem)));
-        problems.chain(self.others).for_each(|(code, item)| report.add(code, item));
+    fn into_findings(self) -> impl Iterator<Item = Finding> {
+        self.problems.into_iter().map(|(code, problem)| Finding::from_calls(code, problem)).chain(self.others)
     }
 }
 
 impl Inspector {
-    /// The findings about the calls in some meshes, each with at most `items_max` items.
-    pub async fn check_traffic(
-        &self,
-        state: &State,
-        meshes: &MeshFilter,
-        items_max: Option<usize>,
-    ) -> CheckReport<CheckItem> {
+    /// The findings about the calls in some meshes, and the sum of their rates.
+    pub(crate) async fn check_traffic(&self, state: &State, meshes: &MeshFilter) -> (Vec<Finding>, CheckedTraffic) {
         let selections = match meshes {
             MeshFilter::All => vec![None],
             MeshFilter::Only(names) => names.iter().map(|name| Some(name.as_str())).collect(),
         };
-        let mut report = CheckReport::default();
+        let mut findings = Vec::new();
         let mut sum = CheckedTraffic { calls_per_second: 0.0, failures_per_second: 0.0 };
         // After a check, no page shows an older result.
         self.problem_cache.lock().clear();
@@ -52,23 +47,19 @@ impl Inspector {
             let verdict = self.evaluate_traffic(state, mesh).await;
             sum.calls_per_second += verdict.rates.calls_per_second;
             sum.failures_per_second += verdict.rates.failures_per_second;
-            verdict.add_to(&mut report);
+            findings.extend(verdict.into_findings());
         }
-        report.findings.iter_mut().for_each(|finding| finding.items.truncate(items_max.unwrap_or(usize::MAX)));
-        report.traffic = report.findings.is_empty().then_some(sum);
-        report
+        (findings, sum)
     }
 
     /// The problems of the calls in all meshes, for findings. `None` while the proxies of this zone are offline, because an
     /// outage that nobody reports has not ended.
-    pub(crate) async fn check_reported_traffic(&self, state: &State) -> Option<CheckReport<CheckItem>> {
+    pub(crate) async fn check_reported_traffic(&self, state: &State) -> Option<Vec<Finding>> {
         let verdict = self.evaluate_traffic(state, None).await;
         let proxies = verdict.proxies;
-        let mut report = CheckReport::default();
-        verdict.add_to(&mut report);
         // Each restart causes a gap. Replicas and proxies that stay away have their own findings.
-        report.retain(|code, _| code != codes::TRAFFIC_UNKNOWN.name);
-        (proxies.reporting > 0 || state.count(registry::DATAPLANE) == proxies.unsupported).then_some(report)
+        let findings = verdict.into_findings().filter(|finding| finding.code != TRAFFIC_UNKNOWN).collect();
+        (proxies.reporting > 0 || state.count(registry::DATAPLANE) == proxies.unsupported).then_some(findings)
     }
 
     /// The problems of the calls in a mesh, for lists, `top` and explanations. Errors come first, and of those the root causes.
@@ -116,34 +107,10 @@ impl Inspector {
             let facts = collector.combine(&directory, ports);
             problems.extend(self.diagnose(state, mesh, &facts).await);
         }
-        let mut others = Vec::new();
-        for (code, events) in [(codes::PROXY_LOST, &collector.lost), (codes::PROXY_OVERLOADED, &collector.overloaded)] {
-            for (zone, ProxyEvent { mesh, name, time }) in events {
-                let age_s = collector.clock.now.saturating_sub(*time);
-                let message = if code == codes::PROXY_LOST {
-                    format!("proxy {mesh}/{name} had calls, and disconnected {age_s}s ago without being stopped")
-                } else {
-                    format!(
-                        "proxy {mesh}/{name} is short of memory, so it resets the largest streams or refuses clients"
-                    )
-                };
-                let item = CheckItem::new(if self.status.site.zone().is_some() { "" } else { zone }, message);
-                let since = (code == codes::PROXY_LOST).then(|| collector.clock.to_timestamp(*time));
-                others.push((code, CheckItem { since, mesh: mesh.to_string(), ..item }));
-            }
-        }
-        for (zone, DroppedData { proxy: ProxyEvent { mesh, name, time }, port, client }) in &collector.dropping {
-            let age_s = collector.clock.now.saturating_sub(*time);
-            let message = format!(
-                "port {port} of proxy {mesh}/{name} has dropped data of {client}, which closes right after sending, last {age_s}s ago"
-            );
-            let item = CheckItem::new(if self.status.site.zone().is_some() { "" } else { zone }, message);
-            others.push((codes::DATA_DROPPED, CheckItem { mesh: mesh.to_string(), ..item }));
-        }
         let proxies = collector.count_proxies(state, mesh);
-        for note in collector.describe_gaps(REPORT_INTERVAL_MAX_S, proxies) {
-            others.push((codes::TRAFFIC_UNKNOWN, CheckItem::new("", note)));
-        }
+        let gaps = collector.describe_gaps(REPORT_INTERVAL_MAX_S, proxies);
+        let mut others = collector.events.check(collector.clock);
+        others.extend(gaps.into_iter().map(|gap| Finding::new(TRAFFIC_UNKNOWN, gap)));
         let total = if sent.calls() >= received.calls() { sent } else { received };
         // The backends of a gateway report the same requests, except for those that did not reach them.
         let rates = CheckedTraffic {
@@ -151,14 +118,5 @@ impl Inspector {
             failures_per_second: total.failed(|_| true).max(at_gateways.failed(|_| true)) / seconds,
         };
         TrafficVerdict { problems, others, rates, proxies }
-    }
-}
-
-fn to_item(TrafficProblem { service, message, details, since, scope, .. }: TrafficProblem) -> CheckItem {
-    let mesh = scope.as_ref().map_or("", |scope| &scope.port.mesh);
-    let item = CheckItem { details, since: Some(since), calls: scope.clone(), ..CheckItem::new("", message) };
-    match registry::by_name(&service.kind) {
-        Some(kind) => item.about(kind, mesh, &service.name),
-        None => CheckItem { mesh: mesh.to_owned(), ..item.about(MESH, "", mesh) },
     }
 }

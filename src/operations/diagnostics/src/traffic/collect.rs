@@ -6,14 +6,15 @@ use std::sync::Arc;
 use analysis::traffic::{MeshDirectory, TrafficClock, TrafficFacts};
 use api_types::{ProxyCoverage, UnreachablePeer};
 use call_stats::{
-    DroppedData, MeshCoverage, PASSTHROUGH, PortSnapshot, ProxyEvent, ReportedPort, SeriesFilter, TrafficGap,
-    TrafficQuery, TrafficSnapshot, UnixSeconds,
+    MeshCoverage, PASSTHROUGH, PortSnapshot, ReportedPort, SeriesFilter, TrafficGap, TrafficQuery, TrafficSnapshot,
+    UnixSeconds,
 };
 use model::Kri;
 use model::registry::DATAPLANE;
 use status::Gathered;
 use store::State;
 
+use super::reporting::ProxyEvents;
 use crate::inspector::Inspector;
 
 pub(super) struct TrafficCollector<'a> {
@@ -25,10 +26,7 @@ pub(super) struct TrafficCollector<'a> {
     coverage: Option<MeshCoverage>,
     /// When each gap last occurred in each zone.
     gaps: BTreeMap<(Arc<str>, TrafficGap), UnixSeconds>,
-    /// With their zones.
-    pub(super) lost: Vec<(Arc<str>, ProxyEvent)>,
-    pub(super) overloaded: Vec<(Arc<str>, ProxyEvent)>,
-    pub(super) dropping: Vec<(Arc<str>, DroppedData)>,
+    pub(super) events: ProxyEvents,
     pub(super) unreachable: Vec<UnreachablePeer>,
 }
 
@@ -40,9 +38,7 @@ impl Inspector {
             clock: read_clock(),
             coverage: None,
             gaps: BTreeMap::new(),
-            lost: Vec::new(),
-            overloaded: Vec::new(),
-            dropping: Vec::new(),
+            events: ProxyEvents::default(),
             unreachable: Vec::new(),
         }
     }
@@ -84,12 +80,14 @@ impl TrafficCollector<'_> {
             snapshot.ports.retain(|it| is_in_mesh(&it.port, mesh.unwrap_or(&it.port.mesh)));
             self.inspector.attach_baselines(&mut snapshot);
             let zone = Arc::<str>::from(zone);
-            for (all, events) in [(&mut self.lost, snapshot.lost), (&mut self.overloaded, snapshot.overloaded)] {
+            for (all, events) in
+                [(&mut self.events.lost, snapshot.lost), (&mut self.events.overloaded, snapshot.overloaded)]
+            {
                 let wanted = events.into_iter().filter(|proxy| mesh.is_none_or(|mesh| *proxy.mesh == *mesh));
                 all.extend(wanted.map(|proxy| (Arc::clone(&zone), proxy)));
             }
             let dropping = snapshot.dropping.into_iter().filter(|it| mesh.is_none_or(|mesh| *it.proxy.mesh == *mesh));
-            self.dropping.extend(dropping.map(|it| (Arc::clone(&zone), it)));
+            self.events.dropping.extend(dropping.map(|it| (Arc::clone(&zone), it)));
             coverage.add(&snapshot.coverage);
             self.gaps.extend(snapshot.gaps.into_iter().map(|(gap, time)| ((Arc::clone(&zone), gap), time)));
             ports.extend(snapshot.ports.into_iter().map(|port| (Arc::clone(&zone), port)));

@@ -7,3 +7,4 @@ mod collect;
 mod diagnosis;
 pub(crate) mod plaintext;
 pub(crate) mod report;
+pub(crate) mod reporting;

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use analysis::observed::describe_plaintext_callers;
-use api_types::CheckItem;
+use api_types::checks::Finding;
+use model::FaultReason;
 use model::labels::Site;
 use model::registry::{MESH_IDENTITY, MESH_TLS};
 use rbac::MeshFilter;
@@ -34,9 +35,9 @@ impl Question for PlaintextCallersQuestion {
 }
 
 impl Inspector {
-    /// One item for each permissive port with recent callers without mTLS, in this zone or in all. Zones and replicas that do not
+    /// A finding for each permissive port with recent callers without mTLS, in this zone or in all. Zones and replicas that do not
     /// answer are left to the other checks.
-    pub(crate) async fn check_plaintext_callers(&self, state: &State, meshes: &MeshFilter) -> Vec<CheckItem> {
+    pub(crate) async fn check_plaintext_callers(&self, state: &State, meshes: &MeshFilter) -> Vec<Finding> {
         // Only a MeshTLS makes a port permissive, and a global control plane has copies of those of its zones.
         let with_policy = state.list_kind(MESH_TLS).map(|policy| &*policy.key.mesh);
         let meshes = BTreeSet::from_iter(with_policy.filter(|mesh| meshes.contains(mesh)).map(str::to_owned));
@@ -46,14 +47,14 @@ impl Inspector {
         let question = PlaintextCallersQuestion { meshes };
         let mut answers = self.status.ask_zones(self.status.zone_names(state), &question).await.answers;
         answers.insert(String::new(), self.list_plaintext_ports(question).await);
-        let items = answers.into_iter().flat_map(|(zone, ports)| {
+        let findings = answers.into_iter().flat_map(|(zone, ports)| {
             ports.into_iter().map(move |PlaintextPort { mesh, message }| {
-                // Items about the same resource would be merged into one, so these name none.
-                let item = CheckItem::new(&zone, format!("in mesh {mesh}, {message}"));
-                CheckItem { mesh, ..item }
+                // Findings about the same resource would be merged into one, so these name none.
+                let message = format!("in mesh {mesh}, {message}");
+                Finding::new(FaultReason::PlaintextCallers.into(), message).in_zone(&zone).in_mesh(&mesh)
             })
         });
-        items.collect()
+        findings.collect()
     }
 
     /// Empty except in Universal zones. On Kubernetes, ports are permissive for good, for probes, load balancers and webhooks.

@@ -1,148 +1,51 @@
-//! Checks of proxies and services.
+//! Checks of the proxies that are online, by their insights. A global control plane has copies of all that they read.
 
-use std::collections::HashMap;
-use std::net::IpAddr;
-
-use analysis::observed::has_audit_rules;
-use api_types::checks::{CheckCode, codes};
-use api_types::{CheckItem, Impact, PendingProxyStatus, UnreachablePeer};
-use controllers::identities::coverage::has_identity;
-use model::kinds::dataplane::{Dataplane, InboundState, InstanceDrain, Presence, RedirectState};
+use api_types::checks::Finding;
+use model::Key;
+use model::kinds::dataplane::{Dataplane, InboundState, InstanceDrain, RedirectState};
 use model::kinds::dataplane_insight::{CONFINEMENT_GAP, DataplaneInsight};
-use model::kinds::mesh_identity::IdentityRequirement;
-use model::labels::{SERVICE_ACCOUNT, WORKLOAD, ZONE};
-use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH, MESH_SERVICE, MESH_TRAFFIC_PERMISSION};
-use model::{FaultReason, Kind, Resource};
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
 use rbac::MeshFilter;
 use store::State;
 
-use super::item::Report;
-use super::versions::describe_outdated;
+use super::versions::check_version;
 
-/// A proxy that has not acknowledged its configuration for longer is an error. Warming clusters takes less.
-const STUCK_MS: u64 = 60_000;
+api_types::declare_codes! {
+    pub(super) const CODES;
+    INSTANCE_NOT_READY = Warning "InstanceNotReady":
+        "the proxy is online, but its application is not ready, so other instances get its calls",
+        "unless it is starting or stopping, check the application and its probe";
+    ENVOY_UNCONFINED = Warning "EnvoyUnconfined":
+        "the Envoy of a proxy can use the credentials or the cache of its `kuma-dp`, and so can whoever writes its policies",
+        "remove the cause that the message names, and restart the proxy; Landlock needs Linux 5.13 or later",
+        "security/access.md#envoy-is-confined";
+}
+
 /// A proxy chooses the text, so a longer one is cut.
 const GAP_LEN_MAX: usize = 300;
 
-/// Proxies that are offline or stuck, and services without a ready instance.
-pub(super) fn check_connections(report: &mut Report, impact: &Impact, pending: &[PendingProxyStatus]) {
-    report.connected_proxies = impact.online;
-    let mut add = |code: CheckCode, kind: Kind, [zone, mesh, name]: [&str; 3]| {
-        report.add(code, CheckItem::new(zone, code.meaning).about(kind, mesh, name));
-    };
-    for proxy in &impact.disconnected_pods {
-        add(codes::SIDECAR_DISCONNECTED, DATAPLANE, [&proxy.zone, &proxy.mesh, &proxy.name]);
+pub(super) fn check_proxies(state: &State, meshes: &MeshFilter) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for resource in state.list_kind(DATAPLANE_INSIGHT).filter(|insight| meshes.contains(&insight.key.mesh)) {
+        let Some(insight) = resource.spec::<DataplaneInsight>().filter(|it| it.is_online()) else { continue };
+        let key = Key { kind: DATAPLANE, ..resource.key.clone() };
+        let found = [state.spec(&key).and_then(check_readiness), check_confinement(insight), check_version(insight)];
+        findings.extend(found.into_iter().flatten().map(|finding| finding.about(DATAPLANE, &key.mesh, &key.name)));
     }
-    for proxy in impact.offline.difference(&impact.disconnected_pods) {
-        let code = if impact.online == 0 { codes::ALL_PROXIES_OFFLINE } else { codes::PROXY_OFFLINE };
-        add(code, DATAPLANE, [&proxy.zone, &proxy.mesh, &proxy.name]);
-    }
-    // Its remedy would be wrong for Pods that run.
-    for outage in impact.outages.offline_meshes.iter().filter(|_| impact.disconnected_pods.is_empty()) {
-        add(codes::MESH_OFFLINE, MESH, [&outage.zone, "", &outage.mesh]);
-    }
-    for service in &impact.outages.unavailable_services {
-        let code = if service.has_instances { codes::SERVICE_UNAVAILABLE } else { codes::SERVICE_EMPTY };
-        add(code, MESH_SERVICE, [&service.zone, &service.mesh, &service.name]);
-    }
-    for proxy in pending.iter().filter(|proxy| proxy.for_ms > STUCK_MS) {
-        let since = clock::now().checked_sub(std::time::Duration::from_millis(proxy.for_ms)).ok();
-        let item = CheckItem::new(&proxy.zone, codes::PROXY_STUCK.meaning).about(DATAPLANE, &proxy.mesh, &proxy.name);
-        report.add(codes::PROXY_STUCK, CheckItem { since, ..item });
-    }
+    findings
 }
 
-/// Drained instances, and proxies without mTLS, a ready application or a supported version. A global control plane has copies
-/// of all that this reads.
-pub(super) fn check_stored(report: &mut Report, state: &State, meshes: &MeshFilter) {
-    for mesh in state.list_kind(MESH).map(|mesh| &*mesh.key.name).filter(|mesh| meshes.contains(mesh)) {
-        let requirement = IdentityRequirement::read(mesh, |key| state.get(key));
-        let without_identity = state.in_mesh(DATAPLANE, mesh).filter(|dataplane| !has_identity(state, dataplane));
-        let (lost, plaintext): (Vec<_>, Vec<_>) = without_identity.partition(|it| requirement.applies_to(it));
-        for (code, proxies) in [(codes::IDENTITY_MISSING, lost), (codes::NO_MTLS, plaintext)] {
-            let Some(first) = proxies.first() else { continue };
-            let message = format!("{} ({}, such as {:?})", code.meaning, proxies.len(), first.key.name);
-            report.add(code, CheckItem::new("", message).about(MESH, "", mesh));
-        }
-        for item in state.in_mesh(DATAPLANE, mesh).filter_map(|dataplane| drained_instance(dataplane)) {
-            report.add(FaultReason::InstanceDrained.into(), item);
-        }
-        for item in find_duplicate_addresses(state.in_mesh(DATAPLANE, mesh).map(|it| &**it)) {
-            report.add(codes::DUPLICATE_ADDRESS, item);
-        }
-        for policy in state.in_mesh(MESH_TRAFFIC_PERMISSION, mesh).filter(|it| has_audit_rules(it)) {
-            let item = CheckItem::new("", "it is in audit mode: the callers in allowWithShadowDeny are still allowed");
-            report.add(codes::AUDIT_MODE, item.about(MESH_TRAFFIC_PERMISSION, mesh, &policy.key.name));
-        }
+/// A drained instance and missing iptables rules have their own codes.
+fn check_readiness(dataplane: &Dataplane) -> Option<Finding> {
+    if dataplane.drain().is_some() || lacks_redirection(dataplane) {
+        return None;
     }
-    for insight in state.list_kind(DATAPLANE_INSIGHT).filter(|insight| meshes.contains(&insight.key.mesh)) {
-        if let Some(item) = unready_instance(state, insight) {
-            report.add(codes::INSTANCE_NOT_READY, item);
-        }
-        if let Some(gap) = insight.spec().and_then(find_confinement_gap) {
-            let item = CheckItem::new("", format!("{:.GAP_LEN_MAX$}", model::printable(&gap)));
-            report.add(codes::ENVOY_UNCONFINED, item.about(DATAPLANE, &insight.key.mesh, &insight.key.name));
-        }
-        if let Some(version) = incompatible_version(insight) {
-            let item = CheckItem::new("", format!("its control plane does not support kuma-dp {version}"));
-            report.add(codes::INCOMPATIBLE_PROXY, item.about(DATAPLANE, &insight.key.mesh, &insight.key.name));
-        } else if let Some(message) = insight.spec().and_then(describe_outdated) {
-            let item = CheckItem::new("", message).about(DATAPLANE, &insight.key.mesh, &insight.key.name);
-            report.add(codes::OUTDATED_PROXY, item);
-        }
-    }
+    Some(Finding::new(INSTANCE_NOT_READY, describe_unready(dataplane)?))
 }
 
-/// Only serving machines count: the address of a machine that is gone, or of a Pod, may have been given to another one.
-fn find_duplicate_addresses<'a>(dataplanes: impl Iterator<Item = &'a Resource>) -> Vec<CheckItem> {
-    let mut owners = HashMap::new();
-    let mut items = Vec::new();
-    for dataplane in
-        dataplanes.filter(|it| it.label(SERVICE_ACCOUNT).is_none() && Presence::from_dataplane(it) == Presence::Serving)
-    {
-        let Some(spec) = dataplane.spec::<Dataplane>() else { continue };
-        let Some(ip) = spec.address().parse::<IpAddr>().ok().filter(|ip| !ip.is_loopback()) else { continue };
-        for port in spec.inbounds().iter().map(|inbound| inbound.port) {
-            let owner = *owners.entry((dataplane.label(ZONE), ip, port)).or_insert(dataplane);
-            if owner.label(WORKLOAD) != dataplane.label(WORKLOAD) {
-                let message =
-                    format!("the instance {} of another workload also claims port {port} of {ip}", owner.key.name);
-                items.push(CheckItem::new("", message).about(DATAPLANE, &dataplane.key.mesh, &dataplane.key.name));
-            }
-        }
-    }
-    items
-}
-
-/// An offline proxy, a drained instance and missing iptables rules have their own codes.
-fn unready_instance(state: &State, insight: &Resource) -> Option<CheckItem> {
-    insight.spec::<DataplaneInsight>().filter(|it| it.is_online())?;
-    let dataplane = state.get(&model::Key { kind: DATAPLANE, ..insight.key.clone() })?;
-    let spec = dataplane.spec::<Dataplane>().filter(|spec| spec.drain().is_none() && !lacks_redirection(spec))?;
-    let item = CheckItem::new("", describe_unready(spec)?);
-    Some(item.about(DATAPLANE, &dataplane.key.mesh, &dataplane.key.name))
-}
-
-fn drained_instance(dataplane: &Resource) -> Option<CheckItem> {
-    let drain = dataplane.spec::<Dataplane>()?.drain()?;
-    let message = format!("{} (since {:.0})", describe_drain(drain), drain.since);
-    let item = CheckItem { since: Some(drain.since), ..CheckItem::new("", message) };
-    Some(item.about(DATAPLANE, &dataplane.key.mesh, &dataplane.key.name))
-}
-
-/// Removes the drained instances from the offline proxies, because maintenance often includes stopping the proxy.
-pub(super) fn excuse_drained(impact: &mut Impact, state: &State) {
-    impact.offline.retain(|proxy| {
-        state.spec(&model::Key::new(DATAPLANE, &proxy.mesh, &proxy.name)).and_then(Dataplane::drain).is_none()
-    });
-}
-
-/// Removes the offline proxies that may be connected to a replica that did not answer. That replica has its own finding.
-pub(super) fn excuse_unknown(impact: &mut Impact, unknown: &[UnreachablePeer], state: &State) {
-    impact.offline.retain(|proxy| {
-        let has_silent_replica = unknown.iter().any(|peer| peer.zone() == proxy.zone);
-        !(has_silent_replica && state.is_proxy_online(&model::Key::new(DATAPLANE, &proxy.mesh, &proxy.name)))
-    });
+fn check_confinement(insight: &DataplaneInsight) -> Option<Finding> {
+    let gap = insight.metadata.as_ref()?.find_dynamic(CONFINEMENT_GAP)?;
+    Some(Finding::new(ENVOY_UNCONFINED, format!("{:.GAP_LEN_MAX$}", model::printable(&gap))))
 }
 
 /// Names the author and the reason of a drain.
@@ -165,12 +68,54 @@ fn lacks_redirection(dataplane: &Dataplane) -> bool {
     dataplane.redirection().is_some_and(|it| it.state == Some(RedirectState::Missing))
 }
 
-fn find_confinement_gap(insight: &DataplaneInsight) -> Option<String> {
-    insight.metadata.as_ref().filter(|_| insight.is_online())?.find_dynamic(CONFINEMENT_GAP)
-}
+#[cfg(test)]
+mod tests {
+    use model::Timestamp;
+    use model::registry::MESH;
+    use serde_json::json;
 
-fn incompatible_version(insight: &Resource) -> Option<&str> {
-    let stream = insight.spec::<DataplaneInsight>()?.last_subscription().filter(|stream| stream.is_online())?;
-    let agent = stream.version.as_ref()?.kuma_dp.as_ref()?;
-    (!agent.kuma_cp_compatible && !agent.version.is_empty()).then_some(agent.version.as_str())
+    use super::*;
+    use crate::check::resources::check_resources;
+    use crate::check::tests::{build_state, list_codes};
+
+    #[test]
+    fn an_unconfined_envoy_is_reported_while_it_is_online() {
+        for (disconnect_time, expected) in [(None, "EnvoyUnconfined"), (Some("2020-01-02T00:00:00Z"), "")] {
+            let stream = json!({"connectTime": "2020-01-01T00:00:00Z", "disconnectTime": disconnect_time});
+            let metadata = json!({"dynamicMetadata": {CONFINEMENT_GAP: "no Landlock"}});
+            let insight = json!({"subscriptions": [stream], "metadata": metadata});
+            let state = build_state([(Key::new(DATAPLANE_INSIGHT, "m", "web"), insight)]);
+            assert_eq!(list_codes(check_proxies(&state, &MeshFilter::All)), expected);
+        }
+    }
+
+    #[test]
+    fn an_instance_without_calls_is_reported_once_with_its_cause() {
+        let failing = "the workload is not ready on port 80: the probe `http:/health` does not pass";
+        let drained = "drained by alice: new disk (since 1970-01-01T00:00:00Z)";
+        for (field, value, expected) in [
+            ("address", json!("10.0.0.1"), Some((INSTANCE_NOT_READY, failing))),
+            (
+                "drain",
+                json!({"reason": "new disk", "user": "alice"}),
+                Some((model::FaultReason::InstanceDrained.into(), drained)),
+            ),
+            ("transparentProxying", json!({"state": "Missing"}), None),
+        ] {
+            let inbound = json!({"port": 80, "state": "NotReady", "serviceProbe": {"http": {"path": "/health"}}});
+            let resources = [
+                (Key::global(MESH, "m"), json!({})),
+                (Key::new(DATAPLANE, "m", "web"), json!({"networking": {"inbound": [inbound], field: value}})),
+                (
+                    Key::new(DATAPLANE_INSIGHT, "m", "web"),
+                    json!({"subscriptions": [{"connectTime": Timestamp::UNIX_EPOCH}]}),
+                ),
+            ];
+            let state = build_state(resources);
+            let findings =
+                [check_resources(&state, &MeshFilter::All), check_proxies(&state, &MeshFilter::All)].concat();
+            let own = findings.iter().filter(|it| it.subject.origins[0].name == "web");
+            assert_eq!(Vec::from_iter(own.map(|it| (it.code, it.evidence.message.as_str()))), expected.as_slice());
+        }
+    }
 }

@@ -2,27 +2,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::{CheckItem, NamedResource, UnappliedStatus, UnreachablePeer};
+use api_types::checks::{Finding, FindingEvidence, FindingSubject};
+use api_types::{NamedResource, UnappliedStatus, UnreachablePeer};
 
 use super::clean;
 
 /// Maximum number of lines of a list.
 const LINES_MAX: usize = 20;
 
-/// One line for each resource and reason, with the first message and proxy.
+/// Formats a line for each resource and reason, with the first message and proxy.
 pub(crate) fn format_faults<'a>(faults: impl IntoIterator<Item = &'a UnappliedStatus>) -> String {
-    format_problems(faults.into_iter().map(|fault| (fault.reason.name(), fault.clone().into())))
+    let findings = Vec::from_iter(faults.into_iter().cloned().map(Finding::from));
+    format_problems(findings.iter().map(|finding| (finding.code.name, &finding.subject, &finding.evidence)))
 }
 
-/// The same for problems with any code.
-pub(crate) fn format_problems<'a>(problems: impl Iterator<Item = (&'a str, CheckItem)>) -> String {
+/// Formats problems with any code like faults.
+pub(crate) fn format_problems<'a>(
+    problems: impl Iterator<Item = (&'a str, &'a FindingSubject, &'a FindingEvidence)>,
+) -> String {
     let mut groups = BTreeMap::<_, (String, BTreeSet<String>)>::new();
-    for (code, item) in problems {
-        let origins: Vec<_> = item.origins.iter().map(format_resource).collect();
+    for (code, subject, evidence) in problems {
+        let origins: Vec<_> = subject.origins.iter().map(format_resource).collect();
         let code = clean(code);
-        let zone = in_zone(&item.zone);
-        let message = clean(&item.message);
-        let proxy = (!item.dataplane.is_empty()).then(|| qualify(&item.mesh, &item.dataplane));
+        let zone = in_zone(&subject.zone);
+        let message = clean(&evidence.message);
+        let proxy = (!subject.dataplane.is_empty()).then(|| qualify(&subject.mesh, &subject.dataplane));
         // Only their messages tell the problems of control planes apart.
         let cause = match (origins.is_empty(), &proxy) {
             (false, _) => (format!("{code}: {}{zone}", origins.join(", ")), None),
@@ -39,7 +43,7 @@ pub(crate) fn format_problems<'a>(problems: impl Iterator<Item = (&'a str, Check
     }))
 }
 
-/// One line for each replica or zone.
+/// Formats a line for each replica or zone.
 pub(crate) fn format_unreachable(peers: &[UnreachablePeer]) -> String {
     let lines = peers.iter().map(|peer| match peer {
         UnreachablePeer::Replica { zone, id, address, why } => {

@@ -3,8 +3,7 @@
 use anyhow::Result;
 use api_types::checks::{CheckReport, CheckSeverity};
 use api_types::{
-    CheckItem, IngressReplicaStatus, Latency, RaftStatus, RedundancyReport, ReplicaVitals, ReplicaVitalsList,
-    ZoneSummaries,
+    IngressReplicaStatus, Latency, RaftStatus, RedundancyReport, ReplicaVitals, ReplicaVitalsList, ZoneSummaries,
 };
 use jiff::Timestamp;
 
@@ -53,11 +52,11 @@ async fn fetch_raft(client: &Client) -> Result<Option<RaftStatus>> {
 }
 
 /// The number of findings, and where to read them.
-fn check_summary(report: &CheckReport<CheckItem>) -> String {
+fn check_summary(report: &CheckReport) -> String {
     let count = |severity| report.findings.iter().filter(|it| it.severity == severity).count();
     format!(
         "Checks of the control plane, services and proxies{}: errors: {}, warnings: {}. See `kumactl check`.\n",
-        if report.complete { "" } else { " (incomplete)" },
+        if report.coverage.complete { "" } else { " (incomplete)" },
         count(CheckSeverity::Error),
         count(CheckSeverity::Warning),
     )
@@ -210,11 +209,11 @@ mod tests {
 
     #[test]
     fn the_findings_of_the_checks_are_counted() {
-        let mut report = CheckReport::<CheckItem>::default();
-        for code in [api_types::checks::codes::CONTROL_PLANE_UNREACHABLE, api_types::checks::codes::SERVER_NOT_VERIFIED]
-        {
-            report.add(code, CheckItem::new("", ""));
-        }
+        let findings = [
+            api_types::checks::client::CONTROL_PLANE_UNREACHABLE.into(),
+            api_types::checks::client::SERVER_NOT_VERIFIED.into(),
+        ];
+        let report = CheckReport::new(findings, api_types::checks::CheckCoverage::default());
         check_text("status_checks", &check_summary(&report));
     }
 }
