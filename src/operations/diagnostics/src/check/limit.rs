@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use analysis::explain::ExplainError;
+use api_types::NamedResource;
 use api_types::checks::Finding;
-use api_types::{NamedResource, ProblemScope};
 use model::registry::{DATAPLANE, MESH};
 use store::State;
 
 use crate::inspector::Inspector;
+use crate::traffic::report::select_with_root_causes;
 
 /// The part of a check that somebody wants to know.
 pub struct CheckLimit {
@@ -61,18 +62,4 @@ impl CheckLimit {
             }
         });
     }
-}
-
-/// A filter for the problems that `is_meant` accepts, and for their root causes among `all`.
-pub(crate) fn select_with_root_causes<F>(
-    all: Vec<&ProblemScope>,
-    is_meant: F,
-) -> impl Fn(&ProblemScope) -> bool + use<F>
-where
-    F: Fn(&ProblemScope) -> bool,
-{
-    let roots = BTreeSet::from_iter(
-        all.into_iter().filter(|calls| is_meant(calls)).filter_map(|calls| calls.root_cause.clone()),
-    );
-    move |calls| is_meant(calls) || roots.contains(&calls.port.service)
 }

@@ -13,7 +13,6 @@ use model::registry::DATAPLANE;
 use store::State;
 
 use super::collect::TrafficCollector;
-use crate::check::limit::select_with_root_causes;
 use crate::inspector::Inspector;
 
 /// The window of the rates in previews.
@@ -226,4 +225,18 @@ fn select_problems(all: &[TrafficProblem], is_meant: impl Fn(&ProblemScope) -> b
     let is_selected =
         select_with_root_causes(all.iter().filter_map(|problem| problem.scope.as_deref()).collect(), is_meant);
     all.iter().filter(|problem| problem.scope.as_deref().is_some_and(&is_selected)).cloned().collect()
+}
+
+/// A filter for the problems that `is_meant` accepts, and for their root causes among `all`.
+pub(crate) fn select_with_root_causes<F>(
+    all: Vec<&ProblemScope>,
+    is_meant: F,
+) -> impl Fn(&ProblemScope) -> bool + use<F>
+where
+    F: Fn(&ProblemScope) -> bool,
+{
+    let roots = BTreeSet::from_iter(
+        all.into_iter().filter(|calls| is_meant(calls)).filter_map(|calls| calls.root_cause.clone()),
+    );
+    move |calls| is_meant(calls) || roots.contains(&calls.port.service)
 }
