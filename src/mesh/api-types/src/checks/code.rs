@@ -1,5 +1,6 @@
 //! The kinds of problems, and how a check declares them.
 
+use model::FaultReason;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -65,6 +66,17 @@ impl CheckCode {
     /// The page and anchor of its entry in the manual.
     pub fn link_manual(&self) -> String {
         format!("docs/reference/reasons.md#{}", self.name.to_lowercase())
+    }
+}
+
+impl From<FaultReason> for CheckCode {
+    fn from(reason: FaultReason) -> Self {
+        let severity = if reason.is_warning() { CheckSeverity::Warning } else { CheckSeverity::Error };
+        Self {
+            details: reason.details(),
+            reveals_calls: reason == FaultReason::PlaintextCallers,
+            ..Self::new(reason.name(), severity, reason.meaning(), reason.remedy())
+        }
     }
 }
 

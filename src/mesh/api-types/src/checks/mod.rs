@@ -1,7 +1,7 @@
 //! The problems that `GET /check` and `kumactl check` report. Every check returns [`Finding`]s.
 //!
-//! A file that has a check declares its codes with [`crate::declare_codes`]. The module `check::catalog` of the crate
-//! `diagnostics` lists these files, and generates `docs/reference/reasons.md` from their codes.
+//! A file that has a check declares its codes with [`crate::declare_codes`]. Each [`model::FaultReason`] is a code too.
+//! The module `check::catalog` of the crate `diagnostics` lists them all, and generates `docs/reference/reasons.md`.
 //!
 //! | module | what it contains |
 //! |---|---|
@@ -16,7 +16,6 @@ pub mod client;
 mod code;
 pub mod codes;
 mod finding;
-mod reasons;
 mod report;
 pub mod settings;
 
