@@ -1,4 +1,7 @@
-//! `GET /findings`: the problems of `/check` that have lasted, with their start and end.
+//! `GET /findings`: the problems of `/check` that have lasted, with their start and end. The ledger stores a [`Finding`] in this
+//! form, and zones send it to their global control plane.
+//!
+//! [`Finding`]: crate::checks::Finding
 
 use model::Timestamp;
 use schemars::JsonSchema;
@@ -11,7 +14,7 @@ use crate::{NamedResource, ProblemDetail, UnreachablePeer};
 /// The open findings with root causes first, and then the ended ones, newest first.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct FindingList {
-    pub items: Vec<Finding>,
+    pub items: Vec<RecordedFinding>,
     /// The zones that did not answer.
     pub unknown: Vec<UnreachablePeer>,
 }
@@ -20,7 +23,8 @@ pub struct FindingList {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Finding {
+#[schemars(rename = "Finding")]
+pub struct RecordedFinding {
     /// The ID is the same each time that the problem occurs.
     pub id: String,
     /// The `id` of the finding that is its root cause, or else its own. Notifications are grouped by it.
@@ -53,7 +57,7 @@ pub struct Finding {
     pub end: Option<Timestamp>,
 }
 
-impl Finding {
+impl RecordedFinding {
     /// Whether it is the effect of another finding.
     pub fn is_effect(&self) -> bool {
         self.incident != self.id
@@ -64,19 +68,9 @@ impl Finding {
         self.root_cause.as_deref().or(self.service.as_deref()).unwrap_or(&self.code)
     }
 
-    /// Whether it comes from the reports of proxies, which only users with the right `VIEW_STATS` may see.
-    pub fn needs_stats_right(&self) -> bool {
-        let others = [codes::PROXY_LOST.name, model::FaultReason::PlaintextCallers.name()];
-        self.is_about_calls() || others.contains(&self.code.as_str())
-    }
-
-    fn is_about_calls(&self) -> bool {
-        codes::CALLS.iter().any(|code| code.name == self.code)
-    }
-
-    /// One line with the resource and the message. The message about calls names their service itself.
+    /// The resource and the message, in one line. The message about calls names their service itself.
     pub fn summarize(&self) -> String {
-        let resource = self.resource.as_ref().filter(|_| !self.is_about_calls());
+        let resource = self.resource.as_ref().filter(|_| !codes::is_about_calls(&self.code));
         let subject = resource.map(|it| format!("{} {}: ", it.kind, it.name)).unwrap_or_default();
         let others = if self.count > 1 { format!(" (and {} more)", self.count - 1) } else { String::new() };
         format!("{subject}{}{others}", self.message)
