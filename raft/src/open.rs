@@ -38,7 +38,7 @@ use crate::security::trust::Pki;
 use crate::settings::{Join, RaftSettings};
 use crate::storage::data_dir::{DataDir, NON_VOTING, random_id};
 use crate::storage::flusher::Flusher;
-use crate::storage::log::{LogBackend, LogStore};
+use crate::storage::log::LogStore;
 use crate::storage::snapshot::SnapshotDir;
 use crate::storage::wal::Wal;
 use crate::store::Inner;
@@ -63,7 +63,8 @@ pub(crate) struct OpenedDir {
 }
 
 impl OpenedDir {
-    /// Records that the keys belong to this directory. One of an earlier release has no such record, so its log must prove that.
+    /// Records that the keys belong to this directory. A directory of an earlier release has no such record, so
+    /// the keys must decrypt its log.
     async fn confirm_keys(&mut self, key_file: Option<&Path>) -> Result<(), OpenError> {
         let ring = self.keys.current();
         let file = self.dir.keys(key_file);
@@ -408,18 +409,14 @@ pub(crate) fn read_disk(
     let fsync = Latency::new("raft_fsync_seconds");
     let health = HealthTracker::default();
     let log_dir = dir.log();
-    let backend: Arc<dyn LogBackend> = Arc::new(Wal::open(&log_dir).map_err(failed(&log_dir))?);
-    let flusher = Flusher::start(Arc::clone(&backend), fsync.clone(), health.clone()).map_err(failed(&log_dir))?;
-    let log = LogStore::open(backend, flusher).map_err(failed(&log_dir))?;
-    let snapshot_dir = dir.snapshots();
-    let snapshots = SnapshotDir::open(snapshot_dir.clone()).map_err(failed(&snapshot_dir))?;
-    let (machine, feed) = StateMachine::open(snapshots.clone(), keys.clone()).map_err(failed(&snapshot_dir))?;
-    let log = log.with_purge_gate(machine.purge_gate());
+    let wal = Arc::new(Wal::open(&log_dir).map_err(failed(&log_dir))?);
+    let flusher = Flusher::start(Arc::clone(&wal), fsync.clone(), health.clone()).map_err(failed(&log_dir))?;
+    let log = LogStore::open(wal, flusher).map_err(failed(&log_dir))?;
+    let snapshots = SnapshotDir::open(dir.snapshots()).map_err(failed(&dir.snapshots()))?;
+    let (machine, feed) = StateMachine::open(snapshots.clone(), keys.clone()).map_err(failed(&dir.snapshots()))?;
+    let log = log.after_snapshot(machine.applied(), machine.purge_gate()).map_err(failed(&log_dir))?;
     let removed = dir.removed();
     machine.removed().load(&removed).map_err(failed(&removed))?;
-    if log.purged().map_err(failed(&log_dir))? > machine.applied() {
-        return Err(OpenError::Corrupted { path, detail: "the snapshot that precedes the log is missing".to_owned() });
-    }
     let pristine = log.is_pristine().map_err(failed(&log_dir))?;
     Ok(OpenedDir { dir, id, keys, pki, snapshots, log, machine, feed, fsync, health, pristine })
 }

@@ -1,5 +1,6 @@
 //! Simulates a group of replicas in virtual time. The network and the disks fail at random, and an oracle checks that the
-//! responses to clients were correct. Each replica runs on its own simulated host, a `Machine`.
+//! responses to clients were correct. Each replica runs on its own simulated host, a `Machine`, with the real log,
+//! sled and snapshots: the faults of a disk are injected below them.
 //!
 //! Time comes from tokio's paused clock. Faults, client operations, delays and election timeouts are all derived from
 //! one seed. With `--cfg tokio_unstable`, which `.cargo/config.toml` sets, the seed also determines tokio's random
@@ -7,6 +8,8 @@
 //! A failed run prints its seed and the command that reproduces it. `RAFT_SIM_SEEDS=n` runs n seeds, and
 //! `RAFT_SIM_SEED=m` starts with seed m.
 
+mod corruption;
+mod crashes;
 mod disk;
 mod faults;
 mod group;
@@ -14,10 +17,12 @@ mod machine;
 mod members;
 mod network;
 mod oracle;
+mod page_cache;
 mod panics;
 mod quorum_loss;
 mod run;
 
+use disk::SyncTarget;
 use run::{Bug, run};
 
 fn seeds() -> std::ops::Range<u64> {
@@ -67,8 +72,23 @@ fn is_found(bug: Bug) {
 }
 
 #[test]
-fn a_disk_that_does_not_sync_is_found() {
-    is_found(Bug::NoSync);
+fn a_missing_sync_of_the_log_is_found() {
+    is_found(Bug::MissingSync(SyncTarget::LogFile));
+}
+
+#[test]
+fn a_missing_sync_of_sled_is_found() {
+    is_found(Bug::MissingSync(SyncTarget::Sled));
+}
+
+#[test]
+fn a_missing_sync_of_a_snapshot_is_found() {
+    is_found(Bug::MissingSync(SyncTarget::Snapshot));
+}
+
+#[test]
+fn a_missing_sync_of_a_directory_is_found() {
+    is_found(Bug::MissingSync(SyncTarget::Directory));
 }
 
 #[test]

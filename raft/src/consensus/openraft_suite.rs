@@ -15,7 +15,7 @@ use crate::health::HealthTracker;
 use crate::latency::Latency;
 use crate::security::key_file::ClusterKeys;
 use crate::storage::flusher::Flusher;
-use crate::storage::log::{LogBackend, LogStore};
+use crate::storage::log::LogStore;
 use crate::storage::snapshot::SnapshotDir;
 use crate::storage::wal::Wal;
 
@@ -24,9 +24,9 @@ struct Builder;
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {
         let dir = tempfile::tempdir().unwrap();
-        let backend: Arc<dyn LogBackend> = Arc::new(Wal::open(&dir.path().join("log")).unwrap());
-        let flusher = Flusher::start(Arc::clone(&backend), Latency::new("test"), HealthTracker::default()).unwrap();
-        let log = LogStore::open(backend, flusher).unwrap();
+        let wal = Arc::new(Wal::open(&dir.path().join("log")).unwrap());
+        let flusher = Flusher::start(Arc::clone(&wal), Latency::new("test"), HealthTracker::default()).unwrap();
+        let log = LogStore::open(wal, flusher).unwrap();
         let keys = ClusterKeys::create(&dir.path().join("keys"), Keyring::generate()).unwrap();
         let snapshots = SnapshotDir::open(dir.path().join("snapshots")).unwrap();
         let (machine, _feed) = StateMachine::open(snapshots, keys).unwrap();

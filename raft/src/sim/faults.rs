@@ -7,10 +7,15 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+use super::corruption;
 use super::group::Group;
 use super::machine::Condition;
 use super::members::Order;
+use super::page_cache::Crash;
 use crate::format::raft_types::ReplicaId;
+
+/// A failing disk first completes fewer calls than this, so that it can interrupt an operation at any of its steps.
+const FAILING_CALL_MAX: usize = 8;
 
 /// Starts or ends one fault.
 pub(crate) async fn fail(group: &Group, rng: &mut StdRng) {
@@ -20,7 +25,8 @@ pub(crate) async fn fail(group: &Group, rng: &mut StdRng) {
     let one: ReplicaId = ids[rng.random_range(0..ids.len())];
     let other: ReplicaId = ids[rng.random_range(0..ids.len())];
     match rng.random_range(0..26) {
-        0..=2 => group.kill(at, rng).await,
+        0 | 1 => group.kill(at, rng).await,
+        2 => group.stop(at, Crash::Process).await,
         3 => group.start_all(rng).await,
         // A one-way network partition.
         4 | 5 => group.network.cut(one, other),
@@ -41,7 +47,7 @@ pub(crate) async fn fail(group: &Group, rng: &mut StdRng) {
         9 | 10 => group.network.pause(one),
         11 => group.network.resume(one),
         12 => group.at(at).disk.slow(rng.random()),
-        13 => group.at(at).disk.fill(true),
+        13 => group.fail_disk(at, rng.random_range(0..FAILING_CALL_MAX)),
         14 => corrupt(group, at, rng).await,
         15 => change(group, rng),
         16 => group.at(at).clock.store(rng.random_range(-100_000_000..100_000_000), Ordering::Relaxed),
@@ -62,12 +68,10 @@ async fn corrupt(group: &Group, at: usize, rng: &mut StdRng) {
         return;
     }
     group.kill(at, rng).await;
-    group.at(at).disk.fill(false);
     let is_damaged = {
         let machine = group.at(at);
         // Only corrupt a replica that is stopped. `kill` does not stop a replica that is still starting.
-        machine.condition == Condition::Good
-            && if rng.random() { machine.corrupt_snapshot(rng) } else { machine.disk.corrupt(rng) }
+        machine.condition == Condition::Good && corruption::corrupt(&machine.disk, rng)
     };
     if !is_damaged {
         return;

@@ -14,6 +14,7 @@ use tokio::sync::{oneshot, watch};
 use super::machine::{self, Condition, Cursor, Machine, Running, TIMEOUT};
 use super::network::SimNetwork;
 use super::oracle::{Oracle, Told};
+use super::page_cache::Crash;
 use super::run::Bug;
 use crate::consensus::proposer::Proposal;
 use crate::election::step_down;
@@ -49,7 +50,7 @@ impl Group {
     /// Creates a group without starting its replicas.
     pub(crate) fn new(seed: u64, bug: Option<Bug>) -> Self {
         let group = Self {
-            machines: Arc::new((0..PLACES).map(|_| Mutex::new(Machine::new(0, false))).collect()),
+            machines: Arc::new((0..PLACES).map(|_| Mutex::new(Machine::new(0, None))).collect()),
             network: SimNetwork::new(seed),
             oracle: Arc::default(),
             next_id: Arc::new(AtomicU64::new(1)),
@@ -66,7 +67,8 @@ impl Group {
     /// Puts a new machine with an empty disk and a new id into a slot.
     pub(crate) fn renew(&self, at: usize) -> ReplicaId {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        let machine = Machine::new(id, self.bug == Some(Bug::NoSync));
+        let skipped = if let Some(Bug::MissingSync(target)) = self.bug { Some(target) } else { None };
+        let machine = Machine::new(id, skipped);
         *self.at(at) = Machine { condition: Condition::Good, ..machine };
         id
     }
@@ -105,16 +107,16 @@ impl Group {
 
     /// Starts the replica in a slot from the data on its disk, unless the replica is already running.
     pub(crate) async fn start(&self, at: usize, seed: u64) -> Result<(), String> {
-        let (id, disk, dir, clock) = {
+        let (id, disk, keys, clock) = {
             let mut machine = self.at(at);
             if machine.running.is_some() || machine.condition != Condition::Good {
                 return Ok(());
             }
             machine.condition = Condition::Starting;
-            (machine.id, machine.disk.handle(), machine.dir.path().to_owned(), Arc::clone(&machine.clock))
+            (machine.id, machine.disk.clone(), machine.keys.clone(), Arc::clone(&machine.clock))
         };
-        let opened = machine::open(id, &dir, disk, self.network.clone(), seed).await;
-        self.at(at).condition = Condition::Good;
+        let opened = machine::open(id, &disk, keys, self.network.clone(), seed).await;
+        self.at(at).condition = if opened.is_ok() { Condition::Good } else { Condition::Broken };
         let (raft, feed, watches) = opened?;
         let queue = machine::proposer(raft.clone(), clock, watches.contact.clone());
         let cursor = Arc::new(Mutex::new(feed.snapshot().revision()));
@@ -145,9 +147,9 @@ impl Group {
     /// Starts all machines that are off, and restarts those that have failed.
     pub(crate) async fn start_all(&self, rng: &mut StdRng) {
         for at in self.places() {
-            self.at(at).disk.fill(false);
+            let has_disk_failed = self.at(at).disk.repair();
             let has_failed = |running: Running| running.raft.metrics().borrow().running_state.is_err();
-            if self.running(at).is_some_and(has_failed) {
+            if has_disk_failed || self.running(at).is_some_and(has_failed) {
                 self.kill(at, rng).await;
             }
             if let Err(error) = self.start(at, rng.random()).await {
@@ -163,21 +165,33 @@ impl Group {
         first.raft.initialize(members).await.expect("it is pristine");
     }
 
+    /// Makes the disk of a running replica fail after this many writes and syncs.
+    pub(crate) fn fail_disk(&self, at: usize, calls: usize) {
+        let machine = self.at(at);
+        if machine.running.is_some() {
+            machine.disk.fail_after(calls);
+        }
+    }
+
+    /// Cuts the power of a machine.
     pub(crate) async fn kill(&self, at: usize, rng: &mut StdRng) {
+        self.stop(at, Crash::Power { seed: rng.random() }).await;
+    }
+
+    pub(crate) async fn stop(&self, at: usize, crash: Crash) {
         let (id, running) = {
             let mut machine = self.at(at);
             if machine.condition == Condition::Starting {
                 return;
             }
-            machine.disk.cut_power(rng);
-            machine.tear_snapshot();
+            machine.disk.crash(crash);
             self.network.disconnect(machine.id);
             (machine.id, machine.running.take())
         };
         let Some(running) = running else { return };
         running.reader.abort();
         self.catch_up(id, &running);
-        // Disk operations fail after the power cut, so an error during the shutdown is expected.
+        // Disk operations fail after the crash, so an error during the shutdown is expected.
         drop(tokio::time::timeout(TIMEOUT, running.raft.shutdown()).await);
     }
 

@@ -1,6 +1,6 @@
 //! [`Machine`], the simulated host of one replica. A machine starts from its disk, can lose power, and can be replaced.
 
-use std::path::Path;
+use std::io;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -9,12 +9,12 @@ use model::Timestamp;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use store::{Feed, Revision};
-use tempfile::TempDir;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use super::disk::{Disk, DiskHandle};
+use super::disk::{SimDisk, SyncTarget};
 use super::network::{Port, SimNetwork};
+use super::page_cache::create_temp_dir;
 use crate::consensus::proposer::{self, Clock, Proposal, Proposer};
 use crate::consensus::state_machine::StateMachine;
 use crate::election::election_timeout::campaign_on_silence;
@@ -31,6 +31,7 @@ use crate::status::Contact;
 use crate::storage::flusher::{Flusher, Job};
 use crate::storage::log::LogStore;
 use crate::storage::snapshot::SnapshotDir;
+use crate::storage::wal::Wal;
 
 /// How long a client waits for an answer.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
@@ -65,8 +66,8 @@ pub(crate) enum Condition {
 /// The simulated host of one replica, with its own disk and clock.
 pub(crate) struct Machine {
     pub(crate) id: ReplicaId,
-    pub(crate) disk: Disk,
-    pub(crate) dir: TempDir,
+    pub(crate) disk: SimDisk,
+    pub(crate) keys: ClusterKeys,
     pub(crate) condition: Condition,
     pub(crate) running: Option<Running>,
     /// The skew of the machine's clock, in seconds.
@@ -74,31 +75,36 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    pub(crate) fn new(id: ReplicaId, disk_lies: bool) -> Self {
-        // Snapshots and keys are real files, and they are synced often. An in-memory file system is faster, so use one if it
-        // is available.
-        let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a directory");
-        let disk = Disk::new(disk_lies);
-        Self { id, disk, dir, condition: Condition::Absent, running: None, clock: Arc::default() }
+    pub(crate) fn new(id: ReplicaId, skipped: Option<SyncTarget>) -> Self {
+        let disk = SimDisk::new(skipped);
+        Self { id, disk, keys: generate_keys(), condition: Condition::Absent, running: None, clock: Arc::default() }
     }
+}
 
-    /// Corrupts one byte of the snapshot file. Returns false if there is no snapshot. The machine must be powered off.
-    pub(crate) fn corrupt_snapshot(&self, rng: &mut StdRng) -> bool {
-        let Ok(files) = std::fs::read_dir(self.dir.path().join("snapshots")) else { return false };
-        let mut whole = files.flatten().map(|file| file.path());
-        let Some(file) = whole.find(|file| file.extension().is_some_and(|e| e == "snapshot")) else { return false };
-        let mut bytes = std::fs::read(&file).expect("it is there");
-        let at = rng.random_range(0..bytes.len());
-        bytes[at] ^= 0x10;
-        std::fs::write(file, bytes).expect("it can be written");
-        true
-    }
+/// Creates sealing keys that outlive their file, which is not on the simulated disk.
+pub(crate) fn generate_keys() -> ClusterKeys {
+    ClusterKeys::create(&create_temp_dir().path().join("keys"), Keyring::generate()).expect("a key file can be written")
+}
 
-    /// Creates a partially written snapshot file, such as a power cut would leave behind.
-    pub(crate) fn tear_snapshot(&self) {
-        let half = self.dir.path().join("snapshots").join("0123456789abcdef.tmp");
-        std::fs::write(half, b"kumasnap").ok();
-    }
+/// The size of a log file, which is small so that a run creates and deletes many.
+const SEGMENT_BYTES: u64 = 2048;
+
+/// Opens the write-ahead log on a disk.
+pub(crate) fn open_wal(disk: &SimDisk, segment_bytes: u64) -> io::Result<Arc<Wal>> {
+    Wal::open_on(disk.mount(), &disk.root().join("log"), segment_bytes).map(Arc::new)
+}
+
+/// Recovers the log and the state from a disk.
+pub(crate) fn recover(
+    disk: &SimDisk,
+    wal: Arc<Wal>,
+    flusher: Flusher,
+    keys: ClusterKeys,
+) -> io::Result<(LogStore, StateMachine, Arc<Feed>)> {
+    let log = LogStore::open(wal, flusher)?;
+    let snapshots = SnapshotDir::open_on(disk.mount(), disk.root().join("snapshots"))?;
+    let (machine, feed) = StateMachine::open(snapshots, keys)?;
+    Ok((log.after_snapshot(machine.applied(), machine.purge_gate())?, machine, feed))
 }
 
 pub(crate) const ELECTION_TIMEOUT_MIN: Duration = Duration::from_millis(250);
@@ -106,20 +112,14 @@ pub(crate) const ELECTION_TIMEOUT_MIN: Duration = Duration::from_millis(250);
 /// Starts a replica from a disk. Also returns the feed to which the replica publishes its changes.
 pub(crate) async fn open(
     id: ReplicaId,
-    dir: &Path,
-    disk: DiskHandle,
+    disk: &SimDisk,
+    keys: ClusterKeys,
     network: SimNetwork,
     seed: u64,
 ) -> Result<(Raft, Arc<Feed>, Watches), String> {
-    let keys = dir.join("keys");
-    let keys = match ClusterKeys::load(&keys).map_err(|e| e.to_string())? {
-        Some(keys) => keys,
-        None => ClusterKeys::create(&keys, Keyring::generate()).map_err(|e| e.to_string())?,
-    };
-    let log = LogStore::open(Arc::new(disk.clone()), slow_flusher(disk, seed)).map_err(|e| e.to_string())?;
-    let snapshots = SnapshotDir::open(dir.join("snapshots")).map_err(|e| e.to_string())?;
-    let (machine, feed) = StateMachine::open(snapshots, keys).map_err(|e| e.to_string())?;
-    let log = log.with_purge_gate(machine.purge_gate());
+    let wal = open_wal(disk, SEGMENT_BYTES).map_err(|e| e.to_string())?;
+    let flusher = slow_flusher(Arc::clone(&wal), disk.clone(), seed);
+    let (log, machine, feed) = recover(disk, wal, flusher, keys).map_err(|e| e.to_string())?;
     // The seed determines the election timeout. `election_timeout_min` and `election_timeout_max` differ by only 1 ms, so the
     // election timer adds no randomness of its own.
     let timeout = StdRng::seed_from_u64(seed).random_range(ELECTION_TIMEOUT_MIN..ELECTION_TIMEOUT_MIN * 8 / 5);
@@ -128,7 +128,7 @@ pub(crate) async fn open(
         entries_kept: 10,
         election_timeout_min: timeout,
         election_timeout_max: timeout + Duration::from_millis(1),
-        ..RaftSettings::new(dir)
+        ..RaftSettings::new(disk.root())
     };
     let config = Arc::new(settings.openraft().map_err(|e| e.to_string())?);
     let notifier = log.notifier();
@@ -150,7 +150,7 @@ pub(crate) async fn open(
     Ok((raft, feed, watches))
 }
 
-/// Starts the proposer with a clock that may be wrong.
+/// Starts the proposer with a clock that may be wrong. All replicas share one runtime, and so one `clock::now`.
 pub(crate) fn proposer(
     raft: Raft,
     wrong_by: Arc<AtomicI64>,
@@ -165,7 +165,7 @@ pub(crate) fn proposer(
 }
 
 /// Creates a flusher whose syncs take some virtual time, so that a power cut can happen between a write and its sync.
-fn slow_flusher(disk: DiskHandle, seed: u64) -> Flusher {
+fn slow_flusher(wal: Arc<Wal>, disk: SimDisk, seed: u64) -> Flusher {
     let (jobs, mut queue) = mpsc::unbounded_channel::<Job>();
     tokio::spawn(async move {
         let mut rng = StdRng::seed_from_u64(seed);
@@ -176,9 +176,9 @@ fn slow_flusher(disk: DiskHandle, seed: u64) -> Flusher {
             while let Ok(job) = queue.try_recv() {
                 waiting.push(job);
             }
-            let synced = crate::storage::log::LogBackend::sync(&disk);
+            let synced = wal.sync();
             waiting.into_iter().for_each(|job| job.complete(&synced));
         }
     });
-    Flusher::to(move |job| jobs.send(job).map_err(|_| std::io::Error::other("flusher stopped")))
+    Flusher::to(move |job| jobs.send(job).map_err(|_| io::Error::other("flusher stopped")))
 }

@@ -10,6 +10,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use store::Txn;
 
+use super::disk::SyncTarget;
 use super::faults;
 use super::group::{Group, PLACES};
 use super::panics;
@@ -17,8 +18,8 @@ use super::panics;
 /// An injected bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bug {
-    /// A sync does nothing.
-    NoSync,
+    /// The syncs of one kind of file do nothing.
+    MissingSync(SyncTarget),
     /// A consistent read does not ask the leader.
     StaleRead,
     /// The change feed occasionally skips a batch.
@@ -66,6 +67,9 @@ async fn simulate(seed: u64, bug: Option<Bug>) -> Outcome {
     for _ in 0..ROUNDS {
         faults::fail(&group, &mut rng).await;
         tokio::time::sleep(Duration::from_millis(rng.random_range(10..900))).await;
+        if !group.oracle().violations.is_empty() {
+            return conclude(&group);
+        }
     }
     if tokio::time::timeout(CONVERGENCE, heal(&group, &values, &mut rng)).await.is_err() {
         let described = group.described();
@@ -82,12 +86,16 @@ async fn simulate(seed: u64, bug: Option<Bug>) -> Outcome {
     });
     let settled = settled.await.is_ok();
     let states = group.states();
-    let mut oracle = group.oracle();
     if settled {
-        oracle.converged(&states);
+        group.oracle().converged(&states);
     } else {
-        oracle.violated("replicas stay apart without writers".to_owned());
+        group.oracle().violated("replicas stay apart without writers".to_owned());
     }
+    conclude(&group)
+}
+
+fn conclude(group: &Group) -> Outcome {
+    let mut oracle = group.oracle();
     Outcome {
         acknowledged: oracle.acknowledged(),
         snapshots_sent: group.network.snapshots_sent(),

@@ -19,7 +19,6 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +37,7 @@ pub(crate) const NON_VOTING: ReplicaId = 1 << ID_BITS;
 /// How long to wait for the lock on the data directory. A previous process that is shutting down may still hold the
 /// lock.
 const LOCK_WAIT: Duration = Duration::from_secs(2);
+const LOCK_PAUSE: Duration = Duration::from_millis(10);
 
 /// The content of the file `replica`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,9 +84,6 @@ impl DataDir {
         Self::check_unserved(path)?;
         let clear = || {
             write_private(&dir.imported(), b"")?;
-            // If the data directory was just created, its parent directory must be synced. Errors are ignored: the parent may
-            // be unreadable, but such a parent was not created by this call.
-            path.parent().map(sync_dir);
             [path.join("replica"), dir.pki(), dir.log(), dir.snapshots()].iter().try_for_each(|entry| dir.remove(entry))
         };
         clear().map_err(|error| OpenError::from_io(path, path, error))?;
@@ -136,6 +133,11 @@ impl DataDir {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(fail(&identity)(error)),
         };
+        if known.is_none() {
+            // The data directory may be new, so its name must become durable. Errors are ignored: the parent may be unreadable,
+            // but such a parent was not created by this call.
+            path.parent().map(sync_dir);
+        }
         Ok(Self { path: path.to_owned(), _lock: lock, identity: known, admitted_now: AtomicBool::new(false) })
     }
 
@@ -263,12 +265,14 @@ fn has_snapshot(dir: &Path) -> bool {
 }
 
 fn lock_file(lock: &File, path: &Path, lock_path: &Path) -> Result<(), OpenError> {
-    let start = Instant::now();
+    // Add up the pauses, because a paused Tokio clock does not advance while this thread sleeps.
+    let mut waited = Duration::ZERO;
     loop {
         match lock.try_lock() {
             Ok(()) => return Ok(()),
-            Err(TryLockError::WouldBlock) if start.elapsed() < LOCK_WAIT => {
-                std::thread::sleep(Duration::from_millis(10));
+            Err(TryLockError::WouldBlock) if waited < LOCK_WAIT => {
+                std::thread::sleep(LOCK_PAUSE);
+                waited += LOCK_PAUSE;
             }
             Err(TryLockError::WouldBlock) => return Err(OpenError::Locked { path: path.to_owned() }),
             Err(TryLockError::Error(error)) => return Err(OpenError::from_io(path, lock_path, error)),

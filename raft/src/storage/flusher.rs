@@ -13,10 +13,10 @@ use tokio::sync::oneshot;
 use crate::format::raft_types::TypeConfig;
 use crate::health::HealthTracker;
 use crate::latency::Latency;
-use crate::storage::log::LogBackend;
+use crate::storage::wal::Wal;
 
 /// How long after the last write the hints are synced. Hints are values that a normal sync may skip (see
-/// [`LogBackend::hint`]), and the commit index is one of them. If the commit index were lost, a replica that restarts without
+/// [`Wal::hint`]), and the commit index is one of them. If the commit index were lost, a replica that restarts without
 /// its peers would serve an older state than before. For example, a revoked token could be valid again.
 const HINT_SYNC_DELAY: Duration = Duration::from_millis(500);
 
@@ -61,11 +61,11 @@ impl std::fmt::Debug for Flusher {
 
 impl Flusher {
     /// Starts the thread, which ends when the last clone of the flusher is dropped.
-    pub(crate) fn start(backend: Arc<dyn LogBackend>, latency: Latency, health: HealthTracker) -> io::Result<Self> {
+    pub(crate) fn start(wal: Arc<Wal>, latency: Latency, health: HealthTracker) -> io::Result<Self> {
         let (jobs, queue): (Sender<Job>, _) = channel();
         std::thread::Builder::new()
             .name("raft-flusher".to_owned())
-            .spawn(move || flush(&*backend, &queue, &latency, &health))?;
+            .spawn(move || flush(&wal, &queue, &latency, &health))?;
         Ok(Self::to(move |job| jobs.send(job).map_err(|_| io::Error::other("flusher stopped"))))
     }
 
@@ -79,13 +79,13 @@ impl Flusher {
     }
 }
 
-fn flush(backend: &dyn LogBackend, queue: &Receiver<Job>, latency: &Latency, health: &HealthTracker) {
+fn flush(wal: &Wal, queue: &Receiver<Job>, latency: &Latency, health: &HealthTracker) {
     let mut synced = Ok(());
     let probe_until_next_job = || loop {
         match queue.recv_timeout(PROBE_INTERVAL) {
             // A failed probe loses no log data, so it is only reported to the health tracker and does not stop the
             // replica.
-            Err(RecvTimeoutError::Timeout) => drop(health.track_sync(|| backend.probe())),
+            Err(RecvTimeoutError::Timeout) => drop(health.track_sync(|| wal.probe())),
             job => return job.ok(),
         }
     };
@@ -95,7 +95,7 @@ fn flush(backend: &dyn LogBackend, queue: &Receiver<Job>, latency: &Latency, hea
         jobs.extend(queue.try_iter());
         if synced.is_ok() {
             let start = Instant::now();
-            synced = health.track_sync(|| backend.sync());
+            synced = health.track_sync(|| wal.sync());
             latency.record(start.elapsed());
         }
         if let Err(error) = &synced {
@@ -106,7 +106,7 @@ fn flush(backend: &dyn LogBackend, queue: &Receiver<Job>, latency: &Latency, hea
         }
         next = match queue.recv_timeout(HINT_SYNC_DELAY) {
             Err(RecvTimeoutError::Timeout) => {
-                synced = synced.and_then(|()| health.track_sync(|| backend.sync_hints()));
+                synced = synced.and_then(|()| health.track_sync(|| wal.sync_hints()));
                 probe_until_next_job()
             }
             job => job.ok(),

@@ -1,11 +1,8 @@
 //! Implements openraft's log storage, which holds the log entries, the vote, the commit index and the purge mark. The purge
 //! mark is the log ID of the last purged entry. The commit index is also stored as a full log ID.
 //!
-//! [`LogBackend`] is the interface to the disk, which the simulation replaces with an in-memory implementation.
-//! [`LogStore`] implements openraft's traits on top of a backend. New entries are readable immediately, and become
-//! durable when the flusher has synced them.
+//! New entries are readable immediately, and become durable when the flusher has synced them.
 
-mod backend;
 mod cache;
 
 use std::fmt::Debug;
@@ -26,21 +23,17 @@ use crate::pipeline::AppendNotifier;
 use crate::storage::flusher::{Flusher, Job};
 use crate::storage::fs::{self, invalid};
 use crate::storage::purge_gate::PurgeGate;
-pub(crate) use backend::LogBackend;
+use crate::storage::wal::{COMMITTED, PURGED, VOTE, Wal};
 use cache::EntryCache;
 
 /// Maximum size of one read, so that a message to a follower never becomes too large. A read always returns at least
 /// one entry.
 const READ_BYTES_MAX: usize = 1024 * 1024;
 
-pub(crate) const VOTE: &str = "vote";
-const COMMITTED: &str = "committed";
-const PURGED: &str = "purged";
-
-/// Implements openraft's log storage on top of a [`LogBackend`]. Clones share all state.
+/// Implements openraft's log storage on top of a [`Wal`]. Clones share all state.
 #[derive(Clone, Debug)]
 pub(crate) struct LogStore {
-    backend: Arc<dyn LogBackend>,
+    wal: Arc<Wal>,
     flusher: Flusher,
     cache: Arc<Mutex<EntryCache>>,
     /// Index of the first entry that was not purged. Older ones may still be on disk.
@@ -60,11 +53,11 @@ impl LogStore {
     /// openraft acknowledges the entries that it finds at the start without writing them again.
     ///
     /// # Errors
-    /// Returns the errors of the [`LogBackend`]. The first damaged record is reported as
+    /// Returns the errors of the [`Wal`]. The first damaged record is reported as
     /// [`io::ErrorKind::InvalidData`], which wraps a [`CodecError`].
-    pub(crate) fn open(backend: Arc<dyn LogBackend>, flusher: Flusher) -> io::Result<Self> {
+    pub(crate) fn open(wal: Arc<Wal>, flusher: Flusher) -> io::Result<Self> {
         let log = Self {
-            backend,
+            wal,
             flusher,
             cache: Arc::default(),
             first: Arc::default(),
@@ -77,12 +70,12 @@ impl LogStore {
         let mut next = match log.purged()? {
             // A crash may have interrupted a purge.
             Some(purged) => {
-                log.backend.purge(purged.index)?;
+                log.wal.purge(purged.index)?;
                 purged.index + 1
             }
             None => 0,
         };
-        if let Some((last, _)) = log.backend.last()? {
+        if let Some((last, _)) = log.wal.last()? {
             while next <= last {
                 let found = log.read(next, last + 1, READ_BYTES_MAX)?;
                 if found.is_empty() {
@@ -96,22 +89,29 @@ impl LogStore {
                 }
             }
         }
-        let last = log.backend.last()?.map_or(0, |(last, _)| last).max(log.purged()?.map_or(0, |purged| purged.index));
+        let last = log.wal.last()?.map_or(0, |(last, _)| last).max(log.purged()?.map_or(0, |purged| purged.index));
         let term = log.read_value::<VoteRecord>(VOTE)?.map_or(0, |vote| vote.term);
-        let reached = log.backend.reached();
+        let reached = log.wal.reached();
         if last < reached.last || term < reached.term {
             let was = format!("entry {} in term {}", reached.last, reached.term);
             return Err(corrupted(format!("log ends at entry {last} in term {term}, but it previously reached {was}")));
         }
         log.read_value::<Option<LogIdRecord>>(COMMITTED)?;
-        log.backend.sync()?;
+        log.wal.sync()?;
         log.end.store(last + 1, Ordering::Release);
         Ok(log)
     }
 
-    /// Makes every purge wait until its entries are in a durable snapshot.
-    pub(crate) fn with_purge_gate(self, snapshots: PurgeGate) -> Self {
-        Self { purge_gate: Some(snapshots), ..self }
+    /// Connects the log to the snapshots, of which the newest ends with `applied`. Every purge then waits at `gate` until its
+    /// entries are in a durable snapshot.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::InvalidData`] if the log was purged beyond that snapshot.
+    pub(crate) fn after_snapshot(self, applied: Option<LogId>, gate: PurgeGate) -> io::Result<Self> {
+        if self.purged()? > applied {
+            return Err(corrupted("the snapshot that precedes the log is missing".to_owned()));
+        }
+        Ok(Self { purge_gate: Some(gate), ..self })
     }
 
     /// Returns the notifier that announces new entries as soon as they are appended to this log.
@@ -121,7 +121,7 @@ impl LogStore {
 
     /// Whether nothing was ever written.
     pub(crate) fn is_pristine(&self) -> io::Result<bool> {
-        Ok(self.backend.last()?.is_none() && self.read_value::<VoteRecord>(VOTE)?.is_none() && self.purged()?.is_none())
+        Ok(self.wal.last()?.is_none() && self.read_value::<VoteRecord>(VOTE)?.is_none() && self.purged()?.is_none())
     }
 
     /// The last purged entry.
@@ -134,20 +134,20 @@ impl LogStore {
         self.write_value(VOTE, &vote_record(vote))?;
         self.write_value(COMMITTED, &Some(log_id_record(&last)))?;
         self.write_value(PURGED, &log_id_record(&last))?;
-        self.backend.purge(last.index)?;
-        self.backend.sync()
+        self.wal.purge(last.index)?;
+        self.wal.sync()
     }
 
     /// Reads a named value: the vote, the commit index or the purge mark.
     fn read_value<T: serde::de::DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
-        match self.backend.get(name)? {
+        match self.wal.get(name)? {
             None => Ok(None),
             Some(bytes) => codec::decode(&bytes).map(Some).map_err(invalid),
         }
     }
 
     fn write_value<T: serde::Serialize>(&self, name: &str, value: &T) -> io::Result<()> {
-        self.backend.put(name, &codec::encode(value).map_err(invalid)?)
+        self.wal.put(name, &codec::encode(value).map_err(invalid)?)
     }
 
     /// Reads the entries in `from..to`, limited by `bytes_max`. Returns no entries if the entry at `from` is missing.
@@ -155,7 +155,7 @@ impl LogStore {
         if let Some(found) = self.cache.lock().unwrap_or_else(PoisonError::into_inner).range(from, to, bytes_max) {
             return Ok(found);
         }
-        let records = self.backend.range(from, to, bytes_max)?;
+        let records = self.wal.range(from, to, bytes_max)?;
         if records.first().is_none_or(|(index, _)| *index != from) {
             return Ok(Vec::new());
         }
@@ -176,7 +176,7 @@ impl LogStore {
             .iter()
             .map(|e| Ok((e.log_id.index, codec::encode(&entry_record(e)).map_err(invalid)?)))
             .collect::<io::Result<Vec<_>>>()?;
-        self.backend.append(&records)?;
+        self.wal.append(&records)?;
         if let Some(last) = entries.last() {
             self.end.store(last.log_id.index + 1, Ordering::Release);
         }
@@ -206,7 +206,7 @@ impl LogStore {
         if self.purged()? < Some(upto) {
             self.write_value(PURGED, &log_id_record(&upto))?;
         }
-        self.backend.purge(upto.index)?;
+        self.wal.purge(upto.index)?;
         let mut pending_purge = self.pending_purge.lock().unwrap_or_else(PoisonError::into_inner);
         pending_purge.take_if(|last| *last <= upto);
         Ok(())
@@ -273,7 +273,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         {
             return Ok(found);
         }
-        let records = self.backend.range(from, to, usize::MAX).map_err(|e| read_error(&e))?;
+        let records = self.wal.range(from, to, usize::MAX).map_err(|e| read_error(&e))?;
         records
             .into_iter()
             .map(|(_, bytes)| Ok(entry(codec::decode(&bytes).map_err(|e| read_error(&invalid(e)))?)))
@@ -294,7 +294,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
         let purged = self.purged().map_err(|e| read_error(&e))?.max(self.pending_purge());
-        let last = self.backend.last().map_err(|e| read_error(&e))?;
+        let last = self.wal.last().map_err(|e| read_error(&e))?;
         let last = match last {
             Some((_, bytes)) => {
                 let record: EntryRecord = codec::decode(&bytes).map_err(|e| read_error(&invalid(e)))?;
@@ -328,7 +328,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         // The commit index is stored as a hint, so it is synced later. If a crash loses the commit index, the replica learns
         // it again from the leader.
         let record = codec::encode(&committed.as_ref().map(log_id_record)).map_err(|e| write_error(&invalid(e)))?;
-        self.backend.hint(COMMITTED, &record).map_err(|e| write_error(&e))
+        self.wal.hint(COMMITTED, &record).map_err(|e| write_error(&e))
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
@@ -354,7 +354,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner).truncate(log_id.index);
-        self.backend.truncate(log_id.index).map_err(|e| write_error(&e))?;
+        self.wal.truncate(log_id.index).map_err(|e| write_error(&e))?;
         self.end.store(log_id.index, Ordering::Release);
         self.synced().await.map_err(|e| write_error(&e))
     }

@@ -1,6 +1,7 @@
 //! The data of a replica on disk: the log, the vote, snapshots, its identity, and the IDs of removed replicas.
 
 pub(crate) mod data_dir;
+pub(crate) mod disk;
 pub(crate) mod flusher;
 pub(crate) mod fs;
 pub(crate) mod log;

@@ -8,6 +8,7 @@
 
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use model::Resource;
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,7 @@ use crate::format::raft_types::{SnapshotMeta, log_id, log_id_record, membership,
 use crate::format::record::{LogIdRecord, MembershipRecord, ResourceRecord};
 use crate::format::secret_encryption::Keyring;
 use crate::format::snapshot_file::{Contents, SnapshotFile};
+use crate::storage::disk::{Disk, SystemDisk};
 use crate::storage::fs::{invalid, sync_dir};
 use crate::storage::throttled_writer::{ThrottledDisk, ThrottledWriter};
 
@@ -42,13 +44,19 @@ struct Header {
 /// The directory of snapshots.
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotDir {
+    disk: Arc<dyn Disk>,
     dir: PathBuf,
 }
 
 impl SnapshotDir {
     /// Opens or creates the directory and deletes incomplete files.
     pub(crate) fn open(dir: PathBuf) -> io::Result<Self> {
-        std::fs::create_dir_all(&dir)?;
+        Self::open_on(Arc::new(SystemDisk), dir)
+    }
+
+    /// Like [`Self::open`], on any disk.
+    pub(crate) fn open_on(disk: Arc<dyn Disk>, dir: PathBuf) -> io::Result<Self> {
+        disk.create_dir(&dir)?;
         for entry in std::fs::read_dir(&dir)? {
             let path = entry?.path();
             if path.extension().is_some_and(|e| e == TEMPORARY) {
@@ -56,8 +64,8 @@ impl SnapshotDir {
             }
         }
         // A process may have been killed right after it renamed the snapshot that allows the next purge.
-        sync_dir(&dir)?;
-        Ok(Self { dir })
+        disk.sync_dir(&dir)?;
+        Ok(Self { disk, dir })
     }
 
     pub(crate) fn newest(&self) -> io::Result<Option<SnapshotFile>> {
@@ -95,11 +103,11 @@ impl SnapshotDir {
     /// Stores a file from the leader as the newest snapshot. The caller must have verified the file with [`read`].
     pub(crate) fn keep(&self, received: SnapshotFile, meta: &SnapshotMeta) -> io::Result<SnapshotFile> {
         let received = if received.path().parent() == Some(&self.dir) { received } else { self.copy(&received)? };
-        received.file().sync_all()?;
+        self.disk.sync_file(received.file())?;
         let index = meta.last_log_id.map_or(0, |id| id.index);
         let path = self.dir.join(format!("{index:020}-{}.{SUFFIX}", meta.snapshot_id));
         let kept = received.rename(path.clone())?;
-        sync_dir(&self.dir)?;
+        self.disk.sync_dir(&self.dir)?;
         for old in self.files()?.into_iter().filter(|old| *old < path) {
             std::fs::remove_file(old)?;
         }

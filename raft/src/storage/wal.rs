@@ -20,14 +20,12 @@ mod segment;
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::format::codec;
 use crate::format::record::VoteRecord;
-use crate::storage::fs::sync_dir;
-use crate::storage::log::{LogBackend, VOTE};
+use crate::storage::disk::{Disk, SystemDisk};
 use crate::storage::watermark::{DurableMark, Watermark};
 use hard_state::HardState;
 use segment::Segment;
@@ -35,9 +33,16 @@ use segment::Segment;
 /// A new log file is started when the current file reaches this size in bytes.
 const SEGMENT_BYTES: u64 = 16 * 1024 * 1024;
 
-/// A [`LogBackend`] in a directory of its own.
+/// The names under which the vote, the commit index and the purge mark are stored.
+pub(crate) const VOTE: &str = "vote";
+pub(crate) const COMMITTED: &str = "committed";
+pub(crate) const PURGED: &str = "purged";
+
+/// Stores log entries by index, and a few named values such as the vote. Writes are readable immediately, and durable at the
+/// latest when [`Wal::sync`] returns.
 #[derive(Debug)]
 pub(crate) struct Wal {
+    disk: Arc<dyn Disk>,
     dir: PathBuf,
     hard: HardState,
     entries: RwLock<Entries>,
@@ -93,28 +98,31 @@ impl Wal {
     /// # Errors
     /// Returns disk I/O errors, or [`io::ErrorKind::InvalidData`] if a file is damaged.
     pub(crate) fn open(dir: &Path) -> io::Result<Self> {
-        Self::with_segments(dir, SEGMENT_BYTES)
+        Self::open_on(Arc::new(SystemDisk), dir, SEGMENT_BYTES)
     }
 
-    fn with_segments(dir: &Path, segment_bytes: u64) -> io::Result<Self> {
-        let hard = HardState::open(dir)?;
-        let watermark = Watermark::open(&dir.join("reached"))?;
+    /// Like [`Self::open`], on any disk and with files of any size.
+    pub(crate) fn open_on(disk: Arc<dyn Disk>, dir: &Path, segment_bytes: u64) -> io::Result<Self> {
+        disk.create_dir(dir)?;
+        let hard = HardState::open(Arc::clone(&disk), dir)?;
+        let watermark = Watermark::open(Arc::clone(&disk), &dir.join("reached"))?;
         let entries_dir = dir.join("entries");
-        std::fs::create_dir_all(&entries_dir)?;
-        sync_dir(dir)?;
+        // The sync of `dir` also covers the names of sled's files and of the watermark.
+        disk.create_dir(&entries_dir)?;
         let reached = watermark.noted();
         let mut log = Self {
+            disk,
             dir: entries_dir,
             hard,
             entries: RwLock::default(),
             unsynced: Mutex::default(),
-            probe: File::options().write(true).create(true).truncate(false).open(dir.join("probe"))?,
+            probe: File::options().read(true).write(true).create(true).truncate(false).open(dir.join("probe"))?,
             watermark,
             reached,
             segment_bytes,
         };
         let entries = log.read_files()?;
-        // What a killed process has written may be only in the page cache.
+        // The writes of a killed process may be only in the page cache.
         log.unsynced = Mutex::new(Unsynced { files: entries.segments.iter().map(Segment::file).collect(), dir: true });
         log.entries = RwLock::new(entries);
         Ok(log)
@@ -173,25 +181,26 @@ impl Wal {
         let Some(last) = entries.segments.back_mut() else { return Err(io::Error::other("log has no file")) };
         if !std::mem::replace(&mut entries.is_trimmed, true) {
             last.truncate(last.next())?;
-            last.file().sync_all()?;
+            self.disk.sync_file(&last.file())?;
         }
         Ok((last, &mut entries.buffer))
     }
-}
 
-impl LogBackend for Wal {
-    fn append(&self, values: &[(u64, Vec<u8>)]) -> io::Result<()> {
+    /// Appends entries with consecutive indexes. A crash before the next sync can keep any prefix of them.
+    pub(crate) fn append(&self, values: &[(u64, Vec<u8>)]) -> io::Result<()> {
         let (Some((first, _)), Some((last, _))) = (values.first(), values.last()) else { return Ok(()) };
         let mut entries = self.write();
         let (segment, buffer) = self.segment_for_append(&mut entries, *first)?;
-        segment.append(values.iter().map(|(_, value)| value.as_slice()), buffer)?;
+        segment.append(&*self.disk, values.iter().map(|(_, value)| value.as_slice()), buffer)?;
         self.mark_unsynced(segment);
         drop(entries);
         self.watermark.note_last(*last);
         Ok(())
     }
 
-    fn range(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<(u64, Vec<u8>)>> {
+    /// The entries from `from` up to but not including `to`, in order. Stops after `bytes_max` bytes, but returns at least
+    /// one entry.
+    pub(crate) fn range(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<(u64, Vec<u8>)>> {
         let entries = self.read();
         let present = entries.present();
         let mut from = from.max(present.start);
@@ -209,7 +218,7 @@ impl LogBackend for Wal {
         Ok(found)
     }
 
-    fn last(&self) -> io::Result<Option<(u64, Vec<u8>)>> {
+    pub(crate) fn last(&self) -> io::Result<Option<(u64, Vec<u8>)>> {
         let present = self.read().present();
         if present.is_empty() {
             return Ok(None);
@@ -217,14 +226,15 @@ impl LogBackend for Wal {
         Ok(self.range(present.end - 1, present.end, usize::MAX)?.pop())
     }
 
-    fn truncate(&self, from: u64) -> io::Result<()> {
+    /// Removes all entries from this index on.
+    pub(crate) fn truncate(&self, from: u64) -> io::Result<()> {
         self.watermark.lower(from.saturating_sub(1))?;
         let mut entries = self.write();
         let mut has_deleted_files = false;
         // Delete the newest file first and sync after each deletion, so that a crash cannot leave a gap in the log.
         while let Some(last) = entries.segments.pop_back_if(|last| last.first() >= from) {
             last.delete()?;
-            sync_dir(&self.dir)?;
+            self.disk.sync_dir(&self.dir)?;
             has_deleted_files = true;
         }
         if has_deleted_files {
@@ -237,7 +247,8 @@ impl LogBackend for Wal {
         Ok(())
     }
 
-    fn purge(&self, upto: u64) -> io::Result<()> {
+    /// Removes all entries up to and including this index.
+    pub(crate) fn purge(&self, upto: u64) -> io::Result<()> {
         // Sync the purge mark (the ID of the last purged entry) before deleting files. Otherwise, after a crash, the replica
         // would mistake the purged entries for lost entries.
         self.hard.sync()?;
@@ -250,7 +261,7 @@ impl LogBackend for Wal {
             for segment in entries.segments.drain(..) {
                 segment.delete()?;
             }
-            return sync_dir(&self.dir);
+            return self.disk.sync_dir(&self.dir);
         }
         let mut covered = Vec::new();
         while entries.segments.len() > 1 {
@@ -261,7 +272,8 @@ impl LogBackend for Wal {
         covered.into_iter().try_for_each(Segment::delete)
     }
 
-    fn put(&self, name: &str, value: &[u8]) -> io::Result<()> {
+    /// Sets a named value.
+    pub(crate) fn put(&self, name: &str, value: &[u8]) -> io::Result<()> {
         self.hard.put(name, value)?;
         if name == VOTE
             && let Ok(vote) = codec::decode::<VoteRecord>(value)
@@ -271,37 +283,44 @@ impl LogBackend for Wal {
         Ok(())
     }
 
-    fn hint(&self, name: &str, value: &[u8]) -> io::Result<()> {
+    /// Sets a hint: a named value that need not survive a crash. After a crash, a hint may have an old value from before the
+    /// last sync. A hint may also be newer than the last surviving log entry.
+    pub(crate) fn hint(&self, name: &str, value: &[u8]) -> io::Result<()> {
         self.hard.hint(name, value)
     }
 
-    fn sync_hints(&self) -> io::Result<()> {
+    /// Makes the latest hints durable, which [`Self::sync`] does not guarantee.
+    pub(crate) fn sync_hints(&self) -> io::Result<()> {
         self.hard.sync_all()
     }
 
-    fn probe(&self) -> io::Result<()> {
-        self.probe.write_all_at(&[0], 0)?;
-        self.probe.sync_data()
+    /// Tests whether the disk works, by writing and syncing data that is not part of the log.
+    pub(crate) fn probe(&self) -> io::Result<()> {
+        self.disk.write_at(&self.probe, &[0], 0)?;
+        self.disk.sync_file(&self.probe)
     }
 
-    fn get(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
+    pub(crate) fn get(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
         self.hard.get(name)
     }
 
-    fn sync(&self) -> io::Result<()> {
+    /// Makes all earlier writes durable, also those of a previous process.
+    pub(crate) fn sync(&self) -> io::Result<()> {
         let noted = self.watermark.noted();
         let Unsynced { files, dir } = std::mem::take(&mut *self.unsynced());
         self.hard.sync()?;
         for file in files {
-            file.sync_data()?;
+            self.disk.sync_file(&file)?;
         }
         if dir {
-            sync_dir(&self.dir)?;
+            self.disk.sync_dir(&self.dir)?;
         }
         self.watermark.keep(noted)
     }
 
-    fn reached(&self) -> DurableMark {
+    /// The last index and term that were durable before the log was opened. If the log ends before that point, it has lost
+    /// entries.
+    pub(crate) fn reached(&self) -> DurableMark {
         self.reached
     }
 }

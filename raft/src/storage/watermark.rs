@@ -8,13 +8,13 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
 use crate::format::codec;
+use crate::storage::disk::Disk;
 use crate::storage::fs::invalid;
 
 /// The position up to which the log is known to have been durable.
@@ -28,6 +28,7 @@ pub(crate) struct DurableMark {
 
 #[derive(Debug)]
 pub(crate) struct Watermark {
+    disk: Arc<dyn Disk>,
     file: File,
     /// The last index and term that were written to the log, whether or not they are durable yet.
     noted: Mutex<DurableMark>,
@@ -35,17 +36,17 @@ pub(crate) struct Watermark {
 
 impl Watermark {
     /// Opens or creates the watermark file. A damaged file is treated as empty.
-    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+    pub(crate) fn open(disk: Arc<dyn Disk>, path: &Path) -> io::Result<Self> {
         let known = match std::fs::read(path) {
             Ok(record) => codec::decode(&record).ok(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),
         };
-        let file = File::options().write(true).create(true).truncate(false).open(path)?;
-        let watermark = Self { file, noted: Mutex::new(known.unwrap_or_default()) };
+        let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+        let watermark = Self { disk, file, noted: Mutex::new(known.unwrap_or_default()) };
         if known.is_none() {
             watermark.keep(DurableMark::default())?;
-            watermark.file.sync_all()?;
+            watermark.disk.sync_file(&watermark.file)?;
         }
         Ok(watermark)
     }
@@ -80,32 +81,34 @@ impl Watermark {
             *noted
         };
         self.keep(lowered)?;
-        self.file.sync_data()
+        self.disk.sync_file(&self.file)
     }
 
     /// Writes a mark to the file, without syncing it. The log must be durable up to that mark.
     pub(crate) fn keep(&self, reached: DurableMark) -> io::Result<()> {
-        self.file.write_all_at(&codec::encode(&reached).map_err(invalid)?, 0)
+        self.disk.write_at(&self.file, &codec::encode(&reached).map_err(invalid)?, 0)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::storage::disk::SystemDisk;
 
     #[test]
     fn a_damaged_watermark_counts_as_empty() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("reached");
-        let watermark = Watermark::open(&path).unwrap();
+        let open = || Watermark::open(Arc::new(SystemDisk), &path).unwrap();
+        let watermark = open();
         watermark.note_last(7);
         watermark.note_term(2);
         watermark.keep(watermark.noted()).unwrap();
         watermark.note_last(9);
-        assert_eq!(Watermark::open(&path).unwrap().noted(), DurableMark { last: 7, term: 2 });
+        assert_eq!(open().noted(), DurableMark { last: 7, term: 2 });
         watermark.lower(3).unwrap();
-        assert_eq!(Watermark::open(&path).unwrap().noted(), DurableMark { last: 3, term: 2 });
+        assert_eq!(open().noted(), DurableMark { last: 3, term: 2 });
         std::fs::write(&path, b"damaged").unwrap();
-        assert_eq!(Watermark::open(&path).unwrap().noted(), DurableMark::default());
+        assert_eq!(open().noted(), DurableMark::default());
     }
 }

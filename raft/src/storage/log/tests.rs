@@ -1,81 +1,67 @@
 //! Tests of the log store.
 
+use std::fs::File;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
+
 use openraft::EntryPayload;
 use openraft::storage::RaftLogStorageExt;
 use tempfile::TempDir;
+use tokio::sync::watch;
 
 use super::*;
 use crate::health::HealthTracker;
 use crate::latency::Latency;
+use crate::storage::disk::{Disk, SystemDisk};
 use crate::storage::purge_gate::PurgeLimit;
-use crate::storage::wal::Wal;
-use crate::storage::watermark::DurableMark;
 
-/// A log backend whose purges always fail, as if the process died before deleting the files. The `Notify` fires
-/// whenever the hints are synced.
-#[derive(Debug)]
-struct Uncut(Wal, Arc<tokio::sync::Notify>);
+/// A disk that counts the syncs of sled's data file, and can fail them.
+#[derive(Debug, Default)]
+struct ObservedDisk {
+    db: PathBuf,
+    syncs: watch::Sender<usize>,
+    fails: AtomicBool,
+}
 
-impl LogBackend for Uncut {
-    fn append(&self, entries: &[(u64, Vec<u8>)]) -> io::Result<()> {
-        self.0.append(entries)
+impl Disk for ObservedDisk {
+    fn write_at(&self, file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
+        SystemDisk.write_at(file, bytes, offset)
     }
 
-    fn range(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<(u64, Vec<u8>)>> {
-        self.0.range(from, to, bytes_max)
+    fn sync_file(&self, file: &File) -> io::Result<()> {
+        if file.metadata()?.ino() == self.db.metadata()?.ino() {
+            self.syncs.send_modify(|syncs| *syncs += 1);
+            if self.fails.load(Ordering::Acquire) {
+                return Err(io::Error::other("killed"));
+            }
+        }
+        SystemDisk.sync_file(file)
     }
 
-    fn last(&self) -> io::Result<Option<(u64, Vec<u8>)>> {
-        self.0.last()
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        SystemDisk.sync_dir(dir)
     }
+}
 
-    fn truncate(&self, from: u64) -> io::Result<()> {
-        self.0.truncate(from)
-    }
-
-    fn purge(&self, _: u64) -> io::Result<()> {
-        Err(io::Error::other("killed"))
-    }
-
-    fn put(&self, name: &str, value: &[u8]) -> io::Result<()> {
-        self.0.put(name, value)
-    }
-
-    fn hint(&self, name: &str, value: &[u8]) -> io::Result<()> {
-        self.0.hint(name, value)
-    }
-
-    fn get(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
-        self.0.get(name)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.0.sync()
-    }
-
-    fn sync_hints(&self) -> io::Result<()> {
-        self.1.notify_one();
-        self.0.sync_hints()
-    }
-
-    fn reached(&self) -> DurableMark {
-        self.0.reached()
-    }
+fn open_observed(dir: &TempDir) -> (Wal, Arc<ObservedDisk>) {
+    let disk = Arc::new(ObservedDisk { db: dir.path().join("db"), ..ObservedDisk::default() });
+    (Wal::open_on(disk.clone(), dir.path(), 1000).unwrap(), disk)
 }
 
 fn at(index: u64) -> LogId {
     log_id(LogIdRecord { term: 1, replica: 1, index })
 }
 
-fn open(backend: impl LogBackend) -> io::Result<LogStore> {
-    let backend: Arc<dyn LogBackend> = Arc::new(backend);
-    let flusher = Flusher::start(Arc::clone(&backend), Latency::new("test"), HealthTracker::default())?;
-    LogStore::open(backend, flusher)
+fn open(wal: Wal) -> io::Result<LogStore> {
+    let wal = Arc::new(wal);
+    let flusher = Flusher::start(Arc::clone(&wal), Latency::new("test"), HealthTracker::default())?;
+    LogStore::open(wal, flusher)
 }
 
 /// Opens a log and appends the entries `0..next`.
-async fn filled(dir: &TempDir, next: u64, backend: impl LogBackend) -> LogStore {
-    let mut log = open(backend).unwrap_or_else(|error| panic!("{}: {error}", dir.path().display()));
+async fn filled(dir: &TempDir, next: u64, wal: Wal) -> LogStore {
+    let mut log = open(wal).unwrap_or_else(|error| panic!("{}: {error}", dir.path().display()));
     log.blocking_append((0..next).map(|index| Entry { log_id: at(index), payload: EntryPayload::Blank }))
         .await
         .unwrap();
@@ -85,7 +71,10 @@ async fn filled(dir: &TempDir, next: u64, backend: impl LogBackend) -> LogStore 
 #[tokio::test]
 async fn purged_entries_cannot_be_read_even_before_their_files_are_deleted() {
     let dir = tempfile::tempdir().unwrap();
-    let mut log = filled(&dir, 10, Uncut(Wal::open(dir.path()).unwrap(), Arc::default())).await;
+    let (wal, disk) = open_observed(&dir);
+    let mut log = filled(&dir, 10, wal).await;
+    // The purge fails after it has written its mark, and before it deletes a file.
+    disk.fails.store(true, Ordering::Release);
     log.purge(at(5)).await.unwrap();
     let indexes = |entries: Vec<Entry>| entries.into_iter().map(|entry| entry.log_id.index).collect::<Vec<_>>();
     assert_eq!(indexes(log.try_get_log_entries(0..10).await.unwrap()), [6, 7, 8, 9]);
@@ -105,7 +94,7 @@ async fn the_log_is_purged_only_after_the_snapshot_is_durable() {
     let dir = tempfile::tempdir().unwrap();
     let snapshots = PurgeLimit::upto(Some(at(3)));
     let log = filled(&dir, 10, Wal::open(dir.path()).unwrap()).await;
-    let mut log = log.with_purge_gate(snapshots.purge_gate());
+    let mut log = log.after_snapshot(Some(at(3)), snapshots.purge_gate()).unwrap();
     log.purge(at(7)).await.unwrap();
     tokio::task::yield_now().await;
     assert_eq!(log.purged().unwrap(), None, "a crash here leaves the log as it was");
@@ -132,7 +121,7 @@ async fn entries_after_a_snapshot_wait_for_it() {
     let dir = tempfile::tempdir().unwrap();
     let snapshots = PurgeLimit::upto(None);
     let log = filled(&dir, 10, Wal::open(dir.path()).unwrap()).await;
-    let mut log = log.with_purge_gate(snapshots.purge_gate());
+    let mut log = log.after_snapshot(None, snapshots.purge_gate()).unwrap();
     let append = |log: &LogStore, index| {
         let mut log = log.clone();
         async move { log.blocking_append([Entry { log_id: at(index), payload: EntryPayload::Blank }]).await }
@@ -164,9 +153,10 @@ async fn the_committed_mark_is_never_after_the_last_entry() {
 #[tokio::test]
 async fn the_committed_mark_is_synced_without_a_further_write() {
     let dir = tempfile::tempdir().unwrap();
-    let synced = Arc::default();
-    let _log = filled(&dir, 4, Uncut(Wal::open(dir.path()).unwrap(), Arc::clone(&synced))).await;
-    tokio::time::timeout(std::time::Duration::from_secs(30), synced.notified()).await.unwrap();
+    let (wal, disk) = open_observed(&dir);
+    let mut syncs = disk.syncs.subscribe();
+    let _log = filled(&dir, 4, wal).await;
+    tokio::time::timeout(std::time::Duration::from_secs(30), syncs.changed()).await.unwrap().unwrap();
 }
 
 #[tokio::test]

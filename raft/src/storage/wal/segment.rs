@@ -14,6 +14,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::format::codec::CodecError;
+use crate::storage::disk::Disk;
 use crate::storage::fs::invalid;
 
 const MAGIC: &[u8; 7] = b"KUMALOG";
@@ -121,6 +122,7 @@ impl Segment {
     /// Returns disk I/O errors. If the write fails, no entry is added.
     pub(super) fn append<'a>(
         &mut self,
+        disk: &dyn Disk,
         values: impl Iterator<Item = &'a [u8]>,
         buffer: &mut Vec<u8>,
     ) -> io::Result<()> {
@@ -145,7 +147,7 @@ impl Segment {
         if len > self.len {
             buffer.resize((len - at) as usize, 0);
         }
-        let written = self.file.write_all_at(buffer, at);
+        let written = disk.write_at(&self.file, buffer, at);
         match written {
             Ok(()) => self.len = len,
             Err(_) => self.ends.truncate(count),

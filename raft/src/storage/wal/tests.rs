@@ -17,6 +17,10 @@ fn value(index: u64, bytes: usize) -> (u64, Vec<u8>) {
     (index, (0..bytes).map(|i| (i as u64 * 31 + index) as u8).collect())
 }
 
+fn open_with_small_files(dir: &Path) -> io::Result<Wal> {
+    Wal::open_on(Arc::new(SystemDisk), dir, 1000)
+}
+
 fn indexes(log: &Wal) -> Vec<u64> {
     log.range(0, u64::MAX, usize::MAX).unwrap().into_iter().map(|(index, _)| index).collect()
 }
@@ -31,7 +35,7 @@ fn files(dir: &Path) -> Vec<PathBuf> {
 /// Creates a log with the entries `1..=count`, each of 100 bytes, in files of about 1000 bytes.
 fn filled(count: u64) -> (TempDir, Wal) {
     let dir = tempfile::tempdir().unwrap();
-    let log = Wal::with_segments(dir.path(), 1000).unwrap();
+    let log = open_with_small_files(dir.path()).unwrap();
     for index in 1..=count {
         log.append(&[value(index, 100)]).unwrap();
     }
@@ -41,7 +45,7 @@ fn filled(count: u64) -> (TempDir, Wal) {
 
 fn reopened(dir: &TempDir, log: Wal) -> io::Result<Wal> {
     drop(log);
-    Wal::with_segments(dir.path(), 1000)
+    open_with_small_files(dir.path())
 }
 
 #[test]
@@ -59,6 +63,16 @@ fn a_start_on_a_full_disk_does_not_prevent_the_next_one() {
 }
 
 #[test]
+fn a_power_failure_that_zeroes_the_settings_of_sled_does_not_prevent_a_start() {
+    let (dir, log) = filled(3);
+    log.put("name", b"value").unwrap();
+    log.sync().unwrap();
+    let conf = dir.path().join("conf");
+    fs::write(&conf, vec![0; fs::read(&conf).unwrap().len()]).unwrap();
+    assert_eq!(reopened(&dir, log).unwrap().get("name").unwrap().unwrap(), b"value");
+}
+
+#[test]
 fn opening_the_log_syncs_what_a_killed_process_has_written() {
     let (dir, log) = filled(30);
     let log = reopened(&dir, log).unwrap();
@@ -67,7 +81,7 @@ fn opening_the_log_syncs_what_a_killed_process_has_written() {
     let dir = tempfile::tempdir().unwrap();
     let log = Arc::new(Wal::open(dir.path()).unwrap());
     assert!(log.unsynced().dir);
-    LogStore::open(Arc::<Wal>::clone(&log), Flusher::to(|_| Ok(()))).unwrap();
+    LogStore::open(Arc::clone(&log), Flusher::to(|_| Ok(()))).unwrap();
     assert!(!log.unsynced().dir);
 }
 
@@ -171,7 +185,7 @@ fn the_watermark_detects_a_damaged_record() {
         let mut bytes = whole.clone();
         bytes[at] ^= 1;
         fs::write(path, &bytes).unwrap();
-        let log = Wal::with_segments(dir.path(), 1000).unwrap();
+        let log = open_with_small_files(dir.path()).unwrap();
         assert_eq!(log.last().unwrap().map_or(0, |(last, _)| last), (at as u64 - 16) / 112, "byte {at}");
         assert_eq!(log.reached().last, 5);
         drop(log);
@@ -185,7 +199,7 @@ fn a_damaged_header_and_a_newer_format_are_rejected() {
         let (dir, log) = filled(50);
         drop(log);
         damage(&files(dir.path()));
-        Wal::with_segments(dir.path(), 1000).unwrap_err().to_string()
+        open_with_small_files(dir.path()).unwrap_err().to_string()
     };
     let changed = |path: &Path, at: usize, to: u8| {
         let mut bytes = fs::read(path).unwrap();
@@ -207,7 +221,7 @@ fn a_missing_or_damaged_file_leaves_a_gap() {
         let (dir, log) = filled(50);
         drop(log);
         damage(&files(dir.path()));
-        let log = Wal::with_segments(dir.path(), 1000).unwrap();
+        let log = open_with_small_files(dir.path()).unwrap();
         let held = indexes(&log);
         let missing = (1..=50).find(|index| !held.contains(index)).unwrap();
         assert_ne!(log.range(missing, 51, 1).unwrap()[0].0, missing);
@@ -260,7 +274,7 @@ proptest! {
     #[test]
     fn it_equals_a_map_and_keeps_synced_data_after_crashes(steps in prop::collection::vec(step(), 1..60)) {
         let dir = tempfile::tempdir().unwrap();
-        let mut log = Wal::with_segments(dir.path(), 1000).unwrap();
+        let mut log = open_with_small_files(dir.path()).unwrap();
         let mut model = BTreeMap::new();
         let mut synced = 0;
         let mut next = 1;
@@ -299,13 +313,13 @@ proptest! {
                 }
                 Step::Reopen => {
                     drop(log);
-                    log = Wal::with_segments(dir.path(), 1000).unwrap();
+                    log = open_with_small_files(dir.path()).unwrap();
                     log.purge(purged).unwrap();
                 }
                 Step::Crash(seed) => {
                     drop(log);
                     tear(dir.path(), synced, seed);
-                    log = Wal::with_segments(dir.path(), 1000).unwrap();
+                    log = open_with_small_files(dir.path()).unwrap();
                     log.purge(purged).unwrap();
                     let last = log.last().unwrap().map_or(purged, |(last, _)| last);
                     prop_assert!(last >= synced && log.reached().last <= last.max(purged));
