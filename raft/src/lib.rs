@@ -40,6 +40,7 @@
 //! | `storage/` | the data directory: the log, the vote, snapshots, and the IDs of this replica and of removed ones |
 //! | `format/` | the encoding of records on disk and on the wire, and the encryption of secrets |
 //! | `sim/` | tests only: a simulated group with random faults, and a checker for all responses to the simulated clients |
+//! | `handler.rs` | passes each request and report of another replica to the code that handles it |
 //! | `pipeline.rs` | connects the log to the network, so that the leader and its followers sync an entry in parallel |
 //! | `status.rs`, `health.rs`, `latency.rs` | what a replica reports about itself |
 //! | `settings.rs`, `errors.rs`, `runtime.rs` | the settings, the shared error types, and the async runtime for openraft |
@@ -59,6 +60,7 @@ mod consensus;
 mod election;
 mod errors;
 mod format;
+mod handler;
 mod health;
 mod latency;
 mod membership;
