@@ -27,7 +27,8 @@
 //! # Where things are
 //!
 //! Start with `store.rs`, which defines [`RaftStore`], and `open.rs`, which starts a replica and its background tasks.
-//! The modules in the first five directories below add methods to [`RaftStore`], and call each other via those methods.
+//! Elections, `membership/` and the rotation of secrets do not know [`RaftStore`]: they get a `GroupClient` (`rpc/group_client.rs`)
+//! and whatever else they need. Writes, reports and the operator's commands are methods of [`RaftStore`].
 //!
 //! | path | what it contains |
 //! |---|---|
@@ -41,6 +42,7 @@
 //! | `format/` | the encoding of records on disk and on the wire, and the encryption of secrets |
 //! | `sim/` | tests only: a simulated group with random faults, and a checker for all responses to the simulated clients |
 //! | `handler.rs` | passes each request and report of another replica to the code that handles it |
+//! | `load.rs` | reads the data directory, for a start or an offline recovery |
 //! | `pipeline.rs` | connects the log to the network, so that the leader and its followers sync an entry in parallel |
 //! | `status.rs`, `health.rs`, `latency.rs` | what a replica reports about itself |
 //! | `settings.rs`, `errors.rs`, `runtime.rs` | the settings, the shared error types, and the async runtime for openraft |
@@ -63,6 +65,7 @@ mod format;
 mod handler;
 mod health;
 mod latency;
+mod load;
 mod membership;
 mod open;
 mod pipeline;

@@ -1,11 +1,9 @@
 //! Starts a replica from its settings.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::{EntryPayload, RaftLogReader};
 use server::limits::Gate;
 use store::Store;
 use tokio::sync::watch;
@@ -14,77 +12,36 @@ use crate::RaftStore;
 use crate::consensus::compaction::{Growth, compact_by_size};
 use crate::consensus::proposer::{self, Proposer};
 use crate::consensus::raft_network::Network;
-use crate::consensus::state_machine::StateMachine;
 use crate::election::election_timeout::campaign_on_silence;
 use crate::election::leadership::{self, Watches};
+use crate::election::pre_vote::ask_for_pre_vote;
 use crate::election::reelection::{self, LastGrantedVote};
+use crate::election::step_down::step_down_without_quorum;
 use crate::election::timeouts::ElectionTimeouts;
+use crate::election::transfer::LeadershipTransfer;
 use crate::errors::OpenError;
-use crate::format::codec::CodecError;
-use crate::format::raft_types::{Raft, Replica, ReplicaId};
-use crate::format::secret_encryption::Keyring;
-use crate::health::HealthTracker;
+use crate::format::raft_types::{Raft, Replica};
 use crate::latency::Latency;
+use crate::load::{GroupEntry, damaged_ca_error, read_disk};
+use crate::membership::address_change::{announce_address, discover_members};
 use crate::membership::bootstrap::{self, Decision};
 use crate::membership::join;
+use crate::membership::removal::Removal;
+use crate::membership::start_check::check_start;
 use crate::rpc::certificate_renewal::Certificates;
 use crate::rpc::gossip::AppExchange;
+use crate::rpc::group_client::GroupClient;
 use crate::rpc::message::JoinAccepted;
 use crate::rpc::server::Listener;
-use crate::security::key_check::{load_keys, load_matching_keys, record_active_key};
-use crate::security::key_file::ClusterKeys;
-use crate::security::pki_file::PkiFile;
+use crate::security::credentials::Credentials;
+use crate::security::key_check::load_matching_keys;
 use crate::security::trust::Pki;
 use crate::settings::{Join, RaftSettings};
-use crate::storage::data_dir::{DataDir, NON_VOTING, random_id};
-use crate::storage::flusher::Flusher;
-use crate::storage::log::LogStore;
-use crate::storage::snapshot::SnapshotDir;
-use crate::storage::wal::Wal;
+use crate::storage::data_dir::{DataDir, NON_VOTING};
 use crate::store::Inner;
 
 /// How long startup waits for a group's only voter to become the leader, or for a new replica to catch up.
 const READY_WAIT: Duration = Duration::from_secs(60);
-
-/// Everything that was loaded from the data directory, before Raft starts.
-pub(crate) struct OpenedDir {
-    pub(crate) dir: DataDir,
-    pub(crate) id: ReplicaId,
-    pub(crate) keys: ClusterKeys,
-    pki: Option<Pki>,
-    pub(crate) snapshots: SnapshotDir,
-    pub(crate) log: LogStore,
-    pub(crate) machine: StateMachine,
-    pub(crate) feed: Arc<store::Feed>,
-    fsync: Latency,
-    health: HealthTracker,
-    /// Whether the log has never been written to.
-    pristine: bool,
-}
-
-impl OpenedDir {
-    /// Records that the keys belong to this directory. A directory of an earlier release has no such record, so
-    /// the keys must decrypt its log.
-    async fn confirm_keys(&mut self, key_file: Option<&Path>) -> Result<(), OpenError> {
-        let ring = self.keys.current();
-        let file = self.dir.keys(key_file);
-        if !self.dir.key_check().exists() {
-            let next = self.machine.applied().map_or(0, |id| id.index + 1);
-            for entry in self.log.try_get_log_entries(next..).await.map_err(|e| OpenError::Start(e.to_string()))? {
-                if let EntryPayload::Normal(command) = &entry.payload
-                    && let Err(error @ (CodecError::Corrupted(_) | CodecError::MissingKey(_))) = command.decode(&ring)
-                {
-                    return Err(OpenError::KeyUnusable { file, detail: format!("does not decrypt the log: {error}") });
-                }
-            }
-        }
-        let default = self.dir.keys(None);
-        if default.canonicalize().is_ok_and(|default| file.canonicalize().is_ok_and(|file| file != default)) {
-            tracing::warn!("store.raft.keyFile is set, but {} is still beside the data: delete it", default.display());
-        }
-        record_active_key(&self.dir, &ring).map_err(|e| OpenError::from_io(self.dir.path(), &self.dir.key_check(), e))
-    }
-}
 
 impl RaftStore {
     /// Starts the replica in `settings.data_dir`. If the directory is new, the replica creates a group or joins one.
@@ -124,33 +81,29 @@ impl RaftStore {
             clock: Arc::new(clock::now),
             contact: contact.clone(),
         };
+        let group = GroupClient { id: disk.id, address, raft, contact, peers, timeout: settings.commit_timeout };
+        let dir = Arc::new(disk.dir);
         let store = Self::new(Inner {
-            id: disk.id,
-            address: address.clone(),
+            transfer: LeadershipTransfer::new(group.clone(), election_timeouts.clone()),
+            group,
             leadership,
-            contact,
             granted: LastGrantedVote::default(),
             queue: proposer::start(proposer),
-            raft,
             feed: disk.feed,
-            keys: disk.keys,
-            pki: disk.pki,
-            peers,
+            credentials: Credentials::new(Arc::clone(&dir), disk.keys, disk.pki),
             certificates,
             commit,
             fsync: disk.fsync,
             health: disk.health,
-            timeout: settings.commit_timeout,
             election_timeouts,
             tls_timeout: settings.tls_timeout,
             removed,
             app_exchange: AppExchange::default(),
-            expelled: watch::Sender::new(None),
+            removal: Removal::new(disk.id, Arc::clone(&dir)),
             membership_lock: tokio::sync::Mutex::default(),
             proposal_lock: tokio::sync::RwLock::default(),
-            failed_campaigns: std::sync::atomic::AtomicU32::default(),
             stop,
-            dir: disk.dir,
+            dir,
         });
         store.check_entry(&settings, &entry).await?;
         if let Some(listener) = listener {
@@ -161,8 +114,17 @@ impl RaftStore {
             store.shutdown().await;
             return Err(error);
         }
-        if !address.is_empty() {
-            Self::spawn("Raft address announcement", &stopped, store.clone().announce_address(address));
+        if !store.address().is_empty() {
+            let local = store.clone();
+            let change_as_leader = move |change| {
+                let store = local.clone();
+                async move { store.change_as_leader(change).await }
+            };
+            Self::spawn(
+                "Raft address announcement",
+                &stopped,
+                announce_address(store.group().clone(), change_as_leader),
+            );
         }
         Ok(store)
     }
@@ -172,7 +134,7 @@ impl RaftStore {
     async fn check_entry(&self, settings: &RaftSettings, entry: &GroupEntry) -> Result<(), OpenError> {
         let Some(check) = &settings.start_check else { return Ok(()) };
         let joined = entry.accepted.as_ref().map(|accepted| accepted.addresses.clone());
-        let checked = self.check_start(check, joined).await;
+        let checked = check_start(self.group(), &self.inner().feed, check, joined).await;
         if checked.is_err() {
             self.shutdown().await;
         }
@@ -181,13 +143,13 @@ impl RaftStore {
 
     /// Creates a group, joins one, or resumes as a member.
     async fn enter_group(&self, entry: &GroupEntry, replaces: bool, pristine: bool) -> Result<(), OpenError> {
-        let inner = self.inner();
-        match (self.dir().admitted(), &entry.join, &entry.accepted, &inner.peers) {
-            (true, ..) => self.create_or_resume_group(pristine, &inner.address).await,
+        let group = self.group();
+        match (self.dir().admitted(), &entry.join, &entry.accepted, &group.peers) {
+            (true, ..) => self.create_or_resume_group(pristine, &group.address).await,
             (false, Some(wanted), Some(accepted), Some(peers)) => {
-                join::request_admission(peers, accepted, wanted, inner.id, &inner.address, replaces).await?;
+                join::request_admission(peers, accepted, wanted, group.id, &group.address, replaces).await?;
                 let others =
-                    accepted.addresses.iter().chain(&wanted.addresses).filter(|other| **other != inner.address);
+                    accepted.addresses.iter().chain(&wanted.addresses).filter(|other| **other != group.address);
                 let rejoin = Join { addresses: others.cloned().collect(), token: wanted.token.clone() };
                 self.adopt_pki(&join::present_token(&rejoin).await?)?;
                 self.catch_up().await?;
@@ -203,8 +165,9 @@ impl RaftStore {
     /// Adopts the group's current CA. The CA received at the start of the join may be outdated, because a CA rotation
     /// may have begun since then. This replica is now a member, so it receives all further rotation steps.
     fn adopt_pki(&self, accepted: &JoinAccepted) -> Result<(), OpenError> {
-        let Some((pki, certificates)) = self.pki().zip(self.certificates()) else { return Ok(()) };
-        let is_usable = pki.adopt(&accepted.pki, &self.pki_file()).map_err(|e| OpenError::Start(e.to_string()))?;
+        let Some((pki, certificates)) = self.credentials().pki().zip(self.certificates()) else { return Ok(()) };
+        let is_usable =
+            pki.adopt(&accepted.pki, &self.credentials().pki_file()).map_err(|e| OpenError::Start(e.to_string()))?;
         if !is_usable {
             return Err(damaged_ca_error());
         }
@@ -228,9 +191,21 @@ impl RaftStore {
     fn start_tasks(&self, settings: &RaftSettings, growth: watch::Receiver<Growth>, stopped: &watch::Receiver<bool>) {
         self.start_election_tasks(stopped);
         Self::spawn("Raft learner promotion", stopped, self.clone().promote_learners());
-        Self::spawn("Raft removed members", stopped, self.clone().persist_removed_replicas());
-        Self::spawn("Raft own removal", stopped, self.clone().stop_when_removed());
-        Self::spawn("Raft discovery", stopped, self.clone().discover_members(settings.seeds()));
+        let removal = &self.inner().removal;
+        Self::spawn("Raft removed members", stopped, removal.clone().persist_list(self.removed().clone()));
+        if let Some(peers) = &self.group().peers {
+            Self::spawn("Raft own removal", stopped, removal.clone().stop_when_rejected(peers.removed()));
+        }
+        let store = self.clone();
+        let exchange_reports = move |seed: String| {
+            let store = store.clone();
+            async move { store.exchange_reports_at(None, &seed).await }
+        };
+        Self::spawn(
+            "Raft discovery",
+            stopped,
+            discover_members(self.group().clone(), settings.seeds(), exchange_reports),
+        );
         Self::spawn("Raft gossip", stopped, self.clone().gossip());
         Self::spawn(
             "Raft compaction",
@@ -241,9 +216,17 @@ impl RaftStore {
 
     /// Starts the tasks that decide when an election begins, see [`crate::election`].
     fn start_election_tasks(&self, stopped: &watch::Receiver<bool>) {
-        Self::spawn("Raft quorum check", stopped, self.clone().step_down_without_quorum());
         let store = self.clone();
-        let ask = move |id, last| store.clone().ask_for_pre_vote(id, last);
+        let exchange_reports = move |id, address: String| {
+            let store = store.clone();
+            async move { store.exchange_reports(id, &address).await }
+        };
+        Self::spawn("Raft quorum check", stopped, step_down_without_quorum(self.group().clone(), exchange_reports));
+        let store = self.clone();
+        let ask = move |id, last| {
+            let store = store.clone();
+            async move { !store.inner().removal.is_expelled() && ask_for_pre_vote(store.group(), id, last).await }
+        };
         let granted = self.inner().granted.clone();
         let timeouts = self.inner().election_timeouts.clone();
         let silence = campaign_on_silence(self.raft().clone(), timeouts.clone(), ask);
@@ -275,7 +258,7 @@ impl RaftStore {
         let mut leadership = self.leadership();
         match tokio::time::timeout(READY_WAIT, leadership.wait_for(|now| now.leads)).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) => Err(OpenError::Start(self.stop_reason())),
+            Ok(Err(_)) => Err(OpenError::Start(self.group().stop_reason())),
             Err(_) => Err(OpenError::Start(format!("no leader after {} s", READY_WAIT.as_secs()))),
         }
     }
@@ -311,18 +294,6 @@ fn bind(settings: &RaftSettings, has_ca: bool) -> Result<(Option<Listener>, Stri
         None => listener.address().map_err(failed)?.to_string(),
     };
     Ok((Some(listener), address))
-}
-
-/// The information that a replica needs to join an existing group or to create a new group.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct GroupEntry {
-    /// The group to join.
-    join: Option<Join>,
-    /// The response of the group to the join token.
-    accepted: Option<JoinAccepted>,
-    /// The CA for a new group, derived from the shared secret of the peers.
-    new_group_pki: Option<Pki>,
-    non_voting: bool,
 }
 
 /// Locks the data directory. If the replica is not a member yet, decides whether to create a group or to join one.
@@ -376,106 +347,4 @@ async fn prepare_entry(settings: &RaftSettings) -> Result<(DataDir, GroupEntry),
         _ => {}
     }
     Ok((dir, entry))
-}
-
-/// Loads the data directory. If the directory is new, generates a random replica ID and stores it. If `provisional` is
-/// given, a new directory uses that ID instead, and the caller must store the ID.
-pub(crate) fn read_disk(
-    mut dir: DataDir,
-    key_file: Option<&Path>,
-    entry: &GroupEntry,
-    listens: bool,
-    provisional: Option<ReplicaId>,
-) -> Result<OpenedDir, OpenError> {
-    let path = dir.path().to_owned();
-    let failed = |file: &Path| {
-        let path = path.clone();
-        let file = file.to_owned();
-        move |error| OpenError::from_io(&path, &file, error)
-    };
-    let keys = read_keys(&dir, &dir.keys(key_file), entry.accepted.as_ref())?;
-    if dir.id().is_none() {
-        record_active_key(&dir, &keys.current()).map_err(failed(&dir.key_check()))?;
-    }
-    let pki = read_pki(&dir, keys.current(), entry, listens)?;
-    let id = match dir.id().or(provisional) {
-        Some(id) => id,
-        None => {
-            let id = if entry.non_voting { random_id() | NON_VOTING } else { random_id() };
-            dir.initialise(id, entry.accepted.is_some())?;
-            id
-        }
-    };
-    let fsync = Latency::new("raft_fsync_seconds");
-    let health = HealthTracker::default();
-    let log_dir = dir.log();
-    let wal = Arc::new(Wal::open(&log_dir).map_err(failed(&log_dir))?);
-    let flusher = Flusher::start(Arc::clone(&wal), fsync.clone(), health.clone()).map_err(failed(&log_dir))?;
-    let log = LogStore::open(wal, flusher).map_err(failed(&log_dir))?;
-    let snapshots = SnapshotDir::open(dir.snapshots()).map_err(failed(&dir.snapshots()))?;
-    let (machine, feed) = StateMachine::open(snapshots.clone(), keys.clone()).map_err(failed(&dir.snapshots()))?;
-    let log = log.after_snapshot(machine.applied(), machine.purge_gate()).map_err(failed(&log_dir))?;
-    let removed = dir.removed();
-    machine.removed().load(&removed).map_err(failed(&removed))?;
-    let pristine = log.is_pristine().map_err(failed(&log_dir))?;
-    Ok(OpenedDir { dir, id, keys, pki, snapshots, log, machine, feed, fsync, health, pristine })
-}
-
-/// Returns the keys that encrypt secrets. A joining replica stores the keys that the group sent, unless its file has them.
-/// Keys are generated only for a new directory, because new keys could not decrypt the secrets in an existing one.
-pub(crate) fn read_keys(dir: &DataDir, path: &Path, accepted: Option<&JoinAccepted>) -> Result<ClusterKeys, OpenError> {
-    let create = |ring, problem: &str, remedy: &str| {
-        ClusterKeys::create(path, ring).map_err(|error| OpenError::KeyUnusable {
-            file: path.to_owned(),
-            detail: format!("{problem}, and cannot be written: {error}; {remedy}"),
-        })
-    };
-    if let Some(accepted) = accepted {
-        let mut ring = Keyring::default();
-        for (id, key) in &accepted.keys {
-            ring.insert(*id, *key);
-        }
-        ring.activate(accepted.active);
-        let stored = load_keys(path)?.filter(|keys| keys.current().includes(&ring));
-        return stored
-            .map_or_else(|| create(ring, "lacks the keys of the group", "copy the key file of another replica"), Ok);
-    }
-    if dir.id().is_some() {
-        return load_matching_keys(dir, path);
-    }
-    let remedy = "create it, as docs/operate/backup.md describes";
-    load_keys(path)?.map_or_else(|| create(Keyring::generate(), "is missing", remedy), Ok)
-}
-
-fn damaged_ca_error() -> OpenError {
-    OpenError::Start("the certificate authority that the group sent is damaged".to_owned())
-}
-
-/// Returns the CA and the join secret. A joining replica uses the ones that the group sent. Any other replica loads
-/// them from the data directory, or creates them if they are missing. Returns `None` if they are missing and the
-/// replica has no listener.
-fn read_pki(dir: &DataDir, keys: Arc<Keyring>, entry: &GroupEntry, listens: bool) -> Result<Option<Pki>, OpenError> {
-    let file = PkiFile { path: dir.pki(), keys };
-    let failed = |error| OpenError::from_io(dir.path(), &file.path, error);
-    if let Some(accepted) = &entry.accepted {
-        let pki = Pki::parse(&accepted.pki).ok_or_else(damaged_ca_error)?;
-        pki.save(&file).map_err(failed)?;
-        return Ok(Some(pki));
-    }
-    if let Some(pki) = Pki::load(&file).map_err(failed)? {
-        return Ok(Some(pki));
-    }
-    if !listens {
-        return Ok(None);
-    }
-    if dir.joined() {
-        let detail = format!("{} is missing", file.path.display());
-        return Err(OpenError::Corrupted { path: dir.path().to_owned(), detail });
-    }
-    let pki = match &entry.new_group_pki {
-        Some(pki) => pki.clone(),
-        None => Pki::generate().map_err(|e| OpenError::Start(e.to_string()))?,
-    };
-    pki.save(&file).map_err(failed)?;
-    Ok(Some(pki))
 }

@@ -1,8 +1,6 @@
 //! [`RaftStore`], the replicated store.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,19 +10,18 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::consensus::proposer::Proposal;
 use crate::election::reelection::LastGrantedVote;
 use crate::election::timeouts::ElectionTimeouts;
+use crate::election::transfer::LeadershipTransfer;
 use crate::errors::ProposeError;
 use crate::format::raft_types::{Outcome, Raft, ReplicaId};
-use crate::format::secret_encryption::Keyring;
 use crate::health::{DISK_FREE_BYTES_MIN, HealthTracker, ReplicaProblem};
 use crate::latency::Latency;
+use crate::membership::removal::Removal;
 use crate::rpc::certificate_renewal::Certificates;
-use crate::rpc::client::{CallError, Peers};
 use crate::rpc::gossip::AppExchange;
-use crate::rpc::message::{Reply, Request};
-use crate::security::key_file::ClusterKeys;
-use crate::security::pki_file::PkiFile;
+use crate::rpc::group_client::GroupClient;
+use crate::security::credentials::Credentials;
 use crate::security::trust::Pki;
-use crate::status::{self, Contact, Status};
+use crate::status::{self, Status};
 use crate::storage::data_dir::DataDir;
 use crate::storage::removed::Removed;
 
@@ -36,48 +33,38 @@ pub struct RaftStore {
 
 /// The state of a running replica, which all clones of a [`RaftStore`] share.
 pub(crate) struct Inner {
-    pub(crate) id: ReplicaId,
-    pub(crate) address: String,
-    pub(crate) raft: Raft,
+    pub(crate) group: GroupClient,
     pub(crate) feed: Arc<Feed>,
-    pub(crate) keys: ClusterKeys,
-    pub(crate) pki: Option<Pki>,
-    /// The client for calls to other replicas.
-    pub(crate) peers: Option<Peers>,
+    pub(crate) credentials: Credentials,
     pub(crate) certificates: Option<Certificates>,
     /// The queue of the proposer.
     pub(crate) queue: mpsc::Sender<Proposal>,
     pub(crate) leadership: watch::Receiver<Leadership>,
-    pub(crate) contact: watch::Receiver<Contact>,
     pub(crate) granted: LastGrantedVote,
     /// The time from proposing a log entry to applying it.
     pub(crate) commit: Latency,
     pub(crate) fsync: Latency,
     pub(crate) health: HealthTracker,
-    /// The commit timeout. Most calls to other replicas use the same timeout.
-    pub(crate) timeout: Duration,
     pub(crate) election_timeouts: ElectionTimeouts,
     pub(crate) tls_timeout: Duration,
     pub(crate) removed: Removed,
     pub(crate) app_exchange: AppExchange,
-    /// Set when the group has removed this replica, which must then stop. The value is a message for the operator.
-    pub(crate) expelled: watch::Sender<Option<String>>,
+    pub(crate) removal: Removal,
     /// Held while this replica changes the group's membership, because openraft allows only one such change at a time.
     pub(crate) membership_lock: tokio::sync::Mutex<()>,
     /// Every proposal holds the read lock, and a leadership transfer holds the write lock. A write during the transfer
     /// would be missing from the log of the intended new leader, which then could not win the election.
     pub(crate) proposal_lock: tokio::sync::RwLock<()>,
-    /// The number of consecutive failed attempts to transfer the leadership to this replica. Each attempt is one election.
-    pub(crate) failed_campaigns: AtomicU32,
+    pub(crate) transfer: LeadershipTransfer,
     /// Stops the listener and the background tasks.
     pub(crate) stop: watch::Sender<bool>,
     /// The data directory, which stays locked until this value is dropped.
-    pub(crate) dir: DataDir,
+    pub(crate) dir: Arc<DataDir>,
 }
 
 impl std::fmt::Debug for Inner {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RaftStore").field("id", &self.id).field("dir", &self.dir.path()).finish_non_exhaustive()
+        f.debug_struct("RaftStore").field("id", &self.group.id).field("dir", &self.dir.path()).finish_non_exhaustive()
     }
 }
 
@@ -91,8 +78,8 @@ impl RaftStore {
         let inner = &*self.inner;
         let revision = inner.feed.snapshot().revision();
         status::collect(
-            &inner.raft,
-            &inner.contact.borrow(),
+            &inner.group.raft,
+            &inner.group.contact.borrow(),
             revision,
             inner.commit.percentiles(),
             inner.fsync.percentiles(),
@@ -102,7 +89,7 @@ impl RaftStore {
     /// The problem that makes this replica unhealthy, or `None` if it is healthy. A missing quorum does not count as a
     /// problem.
     pub fn problem(&self) -> Option<ReplicaProblem> {
-        let applied = self.inner.raft.metrics().borrow().last_applied;
+        let applied = self.inner.group.raft.metrics().borrow().last_applied;
         let is_full = || self.disk_space().is_some_and(|(available, _)| available < DISK_FREE_BYTES_MIN);
         self.inner
             .health
@@ -122,12 +109,12 @@ impl RaftStore {
     /// The token with which another replica can join; `None` without a replica listener. The token is a secret: anyone
     /// who has it can become a replica and read all data.
     pub fn join_token(&self) -> Option<String> {
-        self.inner.pki.as_ref().map(Pki::token)
+        self.credentials().pki().map(Pki::token)
     }
 
     /// The address of the replica listener, or an empty string if this replica has no listener.
     pub fn address(&self) -> &str {
-        &self.inner.address
+        &self.inner.group.address
     }
 
     /// Stops the replica. The data directory is released when every clone of the store is dropped.
@@ -136,7 +123,7 @@ impl RaftStore {
         // Drop the handler for application messages: it may own a clone of this store, which would keep the data
         // directory locked.
         self.inner.app_exchange.app_messages.set(None);
-        if let Err(error) = self.inner.raft.shutdown().await {
+        if let Err(error) = self.inner.group.raft.shutdown().await {
             tracing::error!(%error, "replica did not stop cleanly");
         }
     }
@@ -145,20 +132,13 @@ impl RaftStore {
     /// applied, or the replica was removed from the group. The process should then exit, so that its supervisor
     /// restarts it.
     pub async fn failed(&self) -> String {
-        let mut metrics = self.inner.raft.metrics();
-        let mut expelled = self.inner.expelled.subscribe();
+        let mut metrics = self.inner.group.raft.metrics();
+        let mut expelled = self.inner.removal.subscribe();
         tokio::select! {
             stopped = metrics.wait_for(|metrics| metrics.running_state.is_err()) => {
-                if stopped.is_ok() { self.stop_reason() } else { "the Raft task of the replica has ended".to_owned() }
+                if stopped.is_ok() { self.group().stop_reason() } else { "the Raft task of the replica has ended".to_owned() }
             }
             why = expelled.wait_for(Option::is_some) => why.ok().and_then(|why| why.clone()).unwrap_or_default(),
-        }
-    }
-
-    pub(crate) fn stop_reason(&self) -> String {
-        match &self.inner.raft.metrics().borrow().running_state {
-            Ok(()) => "replica is stopping".to_owned(),
-            Err(fatal) => fatal.to_string(),
         }
     }
 
@@ -167,31 +147,23 @@ impl RaftStore {
     }
 
     pub(crate) fn id(&self) -> ReplicaId {
-        self.inner.id
+        self.inner.group.id
     }
 
     pub(crate) fn raft(&self) -> &Raft {
-        &self.inner.raft
+        &self.inner.group.raft
     }
 
     pub(crate) fn dir(&self) -> &DataDir {
         &self.inner.dir
     }
 
-    pub(crate) fn keys(&self) -> Arc<Keyring> {
-        self.inner.keys.current()
+    pub(crate) fn group(&self) -> &GroupClient {
+        &self.inner.group
     }
 
-    pub(crate) fn replace_keys(&self, ring: Keyring) -> std::io::Result<()> {
-        self.inner.keys.replace(ring)
-    }
-
-    pub(crate) fn pki(&self) -> Option<&Pki> {
-        self.inner.pki.as_ref()
-    }
-
-    pub(crate) fn pki_file(&self) -> PkiFile {
-        PkiFile { path: self.dir().pki(), keys: self.keys() }
+    pub(crate) fn credentials(&self) -> &Credentials {
+        &self.inner.credentials
     }
 
     pub(crate) fn certificates(&self) -> Option<&Certificates> {
@@ -204,16 +176,6 @@ impl RaftStore {
 
     pub(crate) fn app_exchange(&self) -> &AppExchange {
         &self.inner.app_exchange
-    }
-
-    /// Returns a receiver whose value becomes true when a peer reports that this replica was removed from the group.
-    /// Returns `None` if this replica has no replica listener.
-    pub(crate) fn removed_by_peer(&self) -> Option<watch::Receiver<bool>> {
-        self.inner.peers.as_ref().map(Peers::removed)
-    }
-
-    pub(crate) fn set_expelled(&self, why: String) {
-        self.inner.expelled.send_replace(Some(why));
     }
 
     /// Logs the author of a write. Called on the replica that proposed the write.
@@ -229,46 +191,6 @@ impl RaftStore {
 
     pub(crate) fn proposal_lock(&self) -> &tokio::sync::RwLock<()> {
         &self.inner.proposal_lock
-    }
-
-    pub(crate) fn failed_campaigns(&self) -> &AtomicU32 {
-        &self.inner.failed_campaigns
-    }
-
-    pub(crate) fn timeout(&self) -> Duration {
-        self.inner.timeout
-    }
-
-    /// ID and address of all members, learners included.
-    pub(crate) fn members(&self) -> BTreeMap<ReplicaId, String> {
-        let metrics = self.inner.raft.metrics();
-        let metrics = metrics.borrow();
-        metrics.membership_config.nodes().map(|(id, replica)| (*id, replica.address.clone())).collect()
-    }
-
-    pub(crate) fn voters(&self) -> BTreeSet<ReplicaId> {
-        self.inner.raft.metrics().borrow().membership_config.voter_ids().collect()
-    }
-
-    /// Calls the replica at an address.
-    pub(crate) async fn call(&self, address: &str, request: &Request, timeout: Duration) -> Result<Reply, CallError> {
-        self.peers()?.call(None, address, request, timeout).await
-    }
-
-    /// Calls the replica with this ID. Fails if a different replica now listens at `address`.
-    pub(crate) async fn call_replica(
-        &self,
-        id: ReplicaId,
-        address: &str,
-        request: &Request,
-        timeout: Duration,
-    ) -> Result<Reply, CallError> {
-        self.peers()?.call(Some(id), address, request, timeout).await
-    }
-
-    pub(crate) fn peers(&self) -> Result<&Peers, CallError> {
-        let none = || CallError::NotSent("this replica has no replica listener".to_owned());
-        self.inner.peers.as_ref().ok_or_else(none)
     }
 
     /// Runs a task until the replica stops.
@@ -290,7 +212,7 @@ impl RaftStore {
     pub(crate) async fn propose(&self, bytes: bytes::Bytes, typed: Option<Arc<Txn>>) -> Result<Outcome, ProposeError> {
         let _shared = self.inner.proposal_lock.read().await;
         let (reply, outcome) = oneshot::channel();
-        let stopped = || ProposeError::Stopped(self.stop_reason());
+        let stopped = || ProposeError::Stopped(self.group().stop_reason());
         self.inner.queue.send(Proposal { bytes, typed, reply }).await.map_err(|_| stopped())?;
         outcome.await.map_err(|_| stopped())?
     }

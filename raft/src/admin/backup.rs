@@ -19,7 +19,7 @@ impl RaftStore {
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<Revision, BackupError> {
         let state = self.consistent().await?;
         let path = path.into();
-        let keys = self.keys();
+        let keys = self.credentials().keys();
         let work = move || {
             backup_file::write(&path, &state, &keys)?;
             Ok(state.revision())
@@ -33,7 +33,7 @@ impl RaftStore {
     /// If the file cannot be read; [`OpenError::KeyLost`] if this group lacks the key that decrypts the backup's secrets.
     pub async fn read_backup(&self, path: impl Into<PathBuf>) -> Result<State, OpenError> {
         let path = path.into();
-        let keys = self.keys();
+        let keys = self.credentials().keys();
         let dir = self.dir().path().to_owned();
         blocking(move || backup_file::read(&path, &keys).map_err(|error| OpenError::from_io(&dir, &path, error))).await
     }

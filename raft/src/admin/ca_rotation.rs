@@ -72,7 +72,7 @@ enum StepFailure {
 impl RaftStore {
     /// Starts or resumes a rotation. Runs on the leader.
     pub(crate) async fn rotate_ca_as_leader(&self) -> Reply {
-        let Some(pki) = self.pki() else {
+        let Some(pki) = self.credentials().pki() else {
             return Reply::Refused(
                 "this replica has no replica listener, so it has no certificate to rotate".to_owned(),
             );
@@ -114,7 +114,7 @@ impl RaftStore {
             let taken = join_all(others.iter().map(|(id, (address, _))| {
                 let request = &request;
                 async move {
-                    match self.call_replica(*id, address, request, STEP_MAX).await {
+                    match self.group().call_replica(*id, address, request, STEP_MAX).await {
                         Ok(Reply::Done) => Ok(()),
                         Ok(Reply::Refused(why)) => Err(missed(*id, StepFailure::Refused(why))),
                         Ok(other) => Err(missed(*id, StepFailure::UnexpectedReply(Box::new(other)))),
@@ -141,7 +141,7 @@ impl RaftStore {
 
     /// Collects the status reports of all other replicas. Fails if any replica does not answer.
     async fn collect_reports(&self) -> Result<BTreeMap<ReplicaId, (String, ReplicaReport)>, RotationError> {
-        let others = self.members().into_iter().filter(|(id, _)| *id != self.id());
+        let others = self.group().others().into_iter();
         let asked = others.map(|(id, address)| async move {
             match self.exchange_reports(id, &address).await {
                 Ok(report) => Ok((id, (address, report))),

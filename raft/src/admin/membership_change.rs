@@ -10,6 +10,8 @@ use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, ServerState};
 
 use crate::RaftStore;
+use crate::admin::quorum_check::check_change;
+use crate::admin::secret_rotation::{rotate_join_secret, rotate_key};
 use crate::format::raft_types::{Replica, ReplicaId};
 use crate::rpc::client::CallError;
 use crate::rpc::message::{Change, Reply, Request};
@@ -105,13 +107,17 @@ impl RaftStore {
     /// Sends a change to the leader.
     pub(crate) async fn change(&self, change: Change) -> Result<(), ChangeError> {
         let start = Instant::now();
-        let deadline = start + self.timeout() + self.inner().election_timeouts.round_trip() * ROUND_TRIPS_MAX;
+        let deadline = start + self.group().timeout + self.inner().election_timeouts.round_trip() * ROUND_TRIPS_MAX;
         while Instant::now() < deadline && self.leader_known(deadline).await {
-            let reply = match self.leader() {
+            let reply = match self.group().leader() {
                 Some((id, _)) if id == self.id() => self.change_as_leader(change.clone()).await,
                 Some((_, address)) => {
                     let request = Request::Change(change.clone());
-                    match self.call(&address, &request, deadline.saturating_duration_since(Instant::now())).await {
+                    match self
+                        .group()
+                        .call(&address, &request, deadline.saturating_duration_since(Instant::now()))
+                        .await
+                    {
                         Ok(reply) => reply,
                         Err(CallError::Lost(why)) => return Err(ChangeError::Unknown(why)),
                         Err(_) => Reply::NotLeader(None),
@@ -131,22 +137,26 @@ impl RaftStore {
 
     /// Carries out a change. Runs on the leader.
     pub(crate) async fn change_as_leader(&self, change: Change) -> Reply {
-        if let Err(error) = self.check_change(&change).await {
+        if let Err(error) = check_change(self.group(), &change, |id, address| self.member_report(id, address)).await {
             return Reply::Refused(error.to_string());
         }
         match change {
             Change::Admit { id, address } => {
-                let known = self.members().contains_key(&id);
+                let known = self.group().members().contains_key(&id);
                 let node = BTreeMap::from([(id, Replica { address })]);
                 let change = if known { ChangeMembers::SetNodes(node) } else { ChangeMembers::AddNodes(node) };
                 self.change_members(change).await
             }
-            Change::Promote(id) if !self.members().contains_key(&id) => unknown_replica(id),
+            Change::Promote(id) if !self.group().members().contains_key(&id) => unknown_replica(id),
             Change::Promote(id) => self.change_members(ChangeMembers::AddVoterIds(BTreeSet::from([id]))).await,
             Change::Remove(id) => self.remove_as_leader(id).await,
-            Change::TransferLeadership(id) => self.transfer_as_leader(id).await,
-            Change::RotateKey => self.rotate_key_as_leader().await,
-            Change::RotateSecret => self.rotate_secret_as_leader().await,
+            Change::TransferLeadership(id) => {
+                self.inner().transfer.hand_over(id, self.membership_lock(), self.proposal_lock()).await
+            }
+            Change::RotateKey => rotate_key(self.group(), self.credentials()).await,
+            Change::RotateSecret => {
+                rotate_join_secret(self.group(), self.credentials(), self.member_reports().await).await
+            }
             Change::RotateCa => self.rotate_ca_as_leader().await,
             Change::Replace { id, address } => self.replace_as_leader(id, address).await,
         }
@@ -181,7 +191,7 @@ impl RaftStore {
                 }
             }
         };
-        tokio::time::timeout(self.timeout(), changed).await.unwrap_or(Reply::Unknown)
+        tokio::time::timeout(self.group().timeout, changed).await.unwrap_or(Reply::Unknown)
     }
 
     /// Completes a membership change that a previous leader left unfinished. Until then, every log entry needs a
@@ -197,7 +207,7 @@ impl RaftStore {
 
     /// Replaces a replica that has lost its disk. The replacement has the same address but a new ID.
     async fn replace_as_leader(&self, id: ReplicaId, address: String) -> Reply {
-        let previous = self.members().into_iter().find(|(other, known)| *other != id && *known == address);
+        let previous = self.group().members().into_iter().find(|(other, known)| *other != id && *known == address);
         if let Some((previous, _)) = previous {
             match self.remove_as_leader(previous).await {
                 Reply::Done => {
@@ -210,7 +220,7 @@ impl RaftStore {
     }
 
     async fn remove_as_leader(&self, id: ReplicaId) -> Reply {
-        if !self.members().contains_key(&id) {
+        if !self.group().members().contains_key(&id) {
             return unknown_replica(id);
         }
         if id == self.id() {
@@ -219,13 +229,13 @@ impl RaftStore {
             ));
         }
         let one = BTreeSet::from([id]);
-        if self.voters().contains(&id) {
+        if self.group().voters().contains(&id) {
             match self.change_members(ChangeMembers::RemoveVoters(one.clone())).await {
                 Reply::Done => {}
                 other => return other,
             }
         }
-        if !self.members().contains_key(&id) {
+        if !self.group().members().contains_key(&id) {
             return Reply::Done;
         }
         self.change_members(ChangeMembers::RemoveNodes(one)).await

@@ -49,17 +49,8 @@ impl RaftStore {
     fn deadlines(&self) -> Deadlines {
         let start = Instant::now();
         let send_by = start + self.leader_wait();
-        let respond_by = start + self.inner().timeout;
+        let respond_by = start + self.group().timeout;
         Deadlines { start, send_by, respond_by }
-    }
-
-    /// The known leader and its address.
-    pub(crate) fn leader(&self) -> Option<(ReplicaId, String)> {
-        let leader = self.inner().contact.borrow().leader?;
-        let metrics = self.raft().metrics();
-        let metrics = metrics.borrow();
-        let replica = metrics.membership_config.membership().get_node(&leader)?;
-        Some((leader, replica.address.clone()))
     }
 
     /// Waits until there is a leader or this replica stops. Returns `false` if neither happens before `deadline`, or if the
@@ -67,28 +58,29 @@ impl RaftStore {
     pub(crate) async fn leader_known(&self, deadline: Instant) -> bool {
         let mut metrics = self.raft().metrics();
         let stops = async { drop(metrics.wait_for(|now| now.running_state.is_err()).await) };
-        let mut contact = self.inner().contact.clone();
+        let mut contact = self.group().contact.clone();
         wait_for_leader(&mut contact, stops, self.leader_wait(), deadline).await
     }
 
     /// Resolves when this replica no longer regards `leader` as the leader.
     async fn leader_lost(&self, leader: ReplicaId) {
-        let mut contact = self.inner().contact.clone();
+        let mut contact = self.group().contact.clone();
         drop(contact.wait_for(|now| now.leader != Some(leader)).await);
     }
 
     /// Commits a transaction: proposes it locally if this replica is the leader, and otherwise forwards it to the leader.
     pub(crate) async fn write(&self, txn: Txn) -> Result<Committed, CommitError> {
         let deadlines = self.deadlines();
-        let bytes: bytes::Bytes =
-            record::encode_txn(&txn, &self.keys()).map_err(|e| CommitError::Refused(e.to_string()))?.into();
+        let bytes: bytes::Bytes = record::encode_txn(&txn, &self.credentials().keys())
+            .map_err(|e| CommitError::Refused(e.to_string()))?
+            .into();
         if bytes.len() > TXN_BYTES_MAX {
             let size = bytes.len();
             return Err(CommitError::Refused(format!("transaction has {size} bytes, the limit is {TXN_BYTES_MAX}")));
         }
         let txn = Arc::new(txn);
         while Instant::now() < deadlines.send_by && self.leader_known(deadlines.send_by).await {
-            match self.leader() {
+            match self.group().leader() {
                 Some((id, address)) if id != self.id() => {
                     if let Some(result) = self.forward(id, &address, &bytes, deadlines.respond_by).await {
                         return result;
@@ -124,7 +116,7 @@ impl RaftStore {
             self.leader_lost(leader).await;
             tokio::time::sleep(LAST_ANSWER_WAIT + self.inner().election_timeouts.round_trip()).await;
         };
-        match run_until(self.call(address, &request, left), abandoned).await {
+        match run_until(self.group().call(address, &request, left), abandoned).await {
             Some(Ok(Reply::Committed(revision))) => {
                 Some(Ok(wait_until_applied(&self.inner().feed, Revision(revision), self.leader_wait()).await))
             }
@@ -154,7 +146,11 @@ impl RaftStore {
                         Ok(Err(_)) => true,
                         Err(_) => break,
                     };
-                    return if stopped { Err(ReadError::Stopped(self.stop_reason())) } else { Ok(self.snapshot()) };
+                    return if stopped {
+                        Err(ReadError::Stopped(self.group().stop_reason()))
+                    } else {
+                        Ok(self.snapshot())
+                    };
                 }
                 Ok(Ok(None)) => tokio::time::sleep(RETRY_PAUSE).await,
                 Ok(Err(error)) => return Err(error),
@@ -167,7 +163,7 @@ impl RaftStore {
     /// The log index that this replica must apply before it serves a read; `None` means that the caller should retry.
     async fn read_index(&self, deadline: Instant) -> Result<Option<u64>, ReadError> {
         let left = deadline.saturating_duration_since(Instant::now());
-        match self.leader() {
+        match self.group().leader() {
             Some((id, _)) if id == self.id() => match self.raft().get_read_log_id().await {
                 Ok((read, _)) => Ok(Some(read.map_or(0, |id| id.index))),
                 Err(RaftError::Fatal(fatal)) => Err(ReadError::Stopped(fatal.to_string())),
@@ -176,7 +172,7 @@ impl RaftStore {
                 )) => Ok(None),
             },
             Some((id, address)) => {
-                match run_until(self.call(&address, &Request::ReadIndex, left), self.leader_lost(id)).await {
+                match run_until(self.group().call(&address, &Request::ReadIndex, left), self.leader_lost(id)).await {
                     Some(Ok(Reply::ReadIndex(index))) => Ok(Some(index.unwrap_or(0))),
                     Some(_) | None => Ok(None),
                 }

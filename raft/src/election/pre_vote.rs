@@ -10,8 +10,8 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use openraft::raft::VoteResponse;
 
-use crate::RaftStore;
 use crate::format::raft_types::{LogId, Raft, ReplicaId, Vote, log_id_record};
+use crate::rpc::group_client::GroupClient;
 use crate::rpc::message::{Reply, Request};
 
 /// Sends a pre-vote request to all other voters, and returns `true` as soon as a quorum agrees. During a membership change,
@@ -51,30 +51,28 @@ async fn leased_vote(raft: &Raft, lease: Duration) -> Option<Vote> {
     vote.await.ok().flatten()
 }
 
-impl RaftStore {
-    /// Asks another replica whether it would vote for this one.
-    pub(crate) async fn ask_for_pre_vote(self, id: ReplicaId, last: Option<LogId>) -> bool {
-        let Some(address) = self.members().remove(&id).filter(|_| self.inner().expelled.borrow().is_none()) else {
-            return false;
-        };
-        let request = Request::PreVote { last: last.as_ref().map(log_id_record) };
-        matches!(self.call_replica(id, &address, &request, self.timeout()).await, Ok(Reply::Done))
-    }
+/// Asks another replica whether it would vote for this one.
+pub(crate) async fn ask_for_pre_vote(group: &GroupClient, id: ReplicaId, last: Option<LogId>) -> bool {
+    let Some(address) = group.members().remove(&id) else {
+        return false;
+    };
+    let request = Request::PreVote { last: last.as_ref().map(log_id_record) };
+    matches!(group.call_replica(id, &address, &request, group.timeout).await, Ok(Reply::Done))
+}
 
-    /// Returns a vote rejection if this replica is a follower and its leader's lease is still valid. openraft's own leader
-    /// lease is not enough: its length is fixed, so it would expire between two heartbeats of a distant leader.
-    pub(crate) async fn reject_during_lease(&self) -> Option<Reply> {
-        let vote = leased_vote(self.raft(), self.inner().election_timeouts.lease()).await?;
-        let last_log_id = self.raft().data_metrics().borrow().last_log;
-        let rejection = VoteResponse { vote, vote_granted: false, last_log_id };
-        (vote.leader_id.node_id != self.id()).then(|| Reply::vote(&rejection))
-    }
+/// Returns a vote rejection if this replica is a follower and its leader's lease is still valid. openraft's own leader
+/// lease is not enough: its length is fixed, so it would expire between two heartbeats of a distant leader.
+pub(crate) async fn reject_during_lease(group: &GroupClient, lease: Duration) -> Option<Reply> {
+    let vote = leased_vote(&group.raft, lease).await?;
+    let last_log_id = group.raft.data_metrics().borrow().last_log;
+    let rejection = VoteResponse { vote, vote_granted: false, last_log_id };
+    (vote.leader_id.node_id != group.id).then(|| Reply::vote(&rejection))
+}
 
-    /// Answers the pre-vote request of a replica whose log ends with `last`.
-    pub(crate) async fn answer_pre_vote(&self, last: Option<LogId>) -> Reply {
-        if would_vote(self.raft(), self.inner().election_timeouts.lease(), last).await {
-            return Reply::Done;
-        }
-        Reply::Refused("this replica has a leader or a longer log".to_owned())
+/// Answers the pre-vote request of a replica whose log ends with `last`.
+pub(crate) async fn answer_pre_vote(raft: &Raft, lease: Duration, last: Option<LogId>) -> Reply {
+    if would_vote(raft, lease, last).await {
+        return Reply::Done;
     }
+    Reply::Refused("this replica has a leader or a longer log".to_owned())
 }

@@ -10,9 +10,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::sync::watch;
 
-use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
+use crate::rpc::client::CallError;
 use crate::rpc::gossip::ReplicaReport;
+use crate::rpc::group_client::GroupClient;
 use crate::status::Contact;
 
 /// The delay before the follower with the highest ID is notified. See [`on_quorum_loss`] for the reason.
@@ -42,34 +43,36 @@ pub(crate) async fn on_quorum_loss<F: Future<Output = ()>>(
     }
 }
 
-impl RaftStore {
-    /// Asks the other voters to start an election each time this leader loses its quorum. Runs until the replica stops.
-    pub(crate) async fn step_down_without_quorum(self) {
-        let others = || self.voters().into_iter().filter(|id| *id != self.id()).collect();
-        let notify = |id| {
-            let store = self.clone();
-            async move {
-                let Some(address) = store.members().remove(&id) else { return };
-                // The status report tells the follower about the quorum loss. The follower may have received the report even
-                // if no response arrives.
-                let answer = store.exchange_reports(id, &address).await.map(drop);
-                tracing::info!(replica = id, ?answer, "lost quorum, asked another replica to start an election");
-            }
-        };
-        on_quorum_loss(self.inner().contact.clone(), others, notify).await;
-    }
-
-    /// Starts an election when the leader reports that it has no quorum.
-    pub(crate) fn campaign_when_leader_steps_down(&self, report: &ReplicaReport) {
-        let is_from_leader = {
-            let now = self.raft().metrics();
-            let now = now.borrow();
-            now.current_leader == Some(report.id) && now.current_term == report.term && report.id != self.id()
-        };
-        if is_from_leader && report.lost_quorum && self.voters().contains(&self.id()) {
-            tracing::info!(leader = report.id, term = report.term, "leader lost its quorum, starting an election");
-            let raft = self.raft().clone();
-            tokio::spawn(async move { raft.trigger().elect().await });
+/// Asks the other voters to start an election each time this leader loses its quorum. Runs until the replica stops.
+/// `exchange_reports` receives the ID and the address of a voter.
+pub(crate) async fn step_down_without_quorum<F: Future<Output = Result<ReplicaReport, CallError>>>(
+    group: GroupClient,
+    exchange_reports: impl Fn(ReplicaId, String) -> F,
+) {
+    let others = || group.voters().into_iter().filter(|id| *id != group.id).collect();
+    let notify = |id| {
+        // The status report tells the follower about the quorum loss. The follower may have received the report even if no
+        // response arrives.
+        let exchange = group.members().remove(&id).map(|address| exchange_reports(id, address));
+        async move {
+            let Some(exchange) = exchange else { return };
+            let answer = exchange.await.map(drop);
+            tracing::info!(replica = id, ?answer, "lost quorum, asked another replica to start an election");
         }
+    };
+    on_quorum_loss(group.contact.clone(), others, notify).await;
+}
+
+/// Starts an election when the leader reports that it has no quorum.
+pub(crate) fn campaign_when_leader_steps_down(group: &GroupClient, report: &ReplicaReport) {
+    let is_from_leader = {
+        let now = group.raft.metrics();
+        let now = now.borrow();
+        now.current_leader == Some(report.id) && now.current_term == report.term && report.id != group.id
+    };
+    if is_from_leader && report.lost_quorum && group.voters().contains(&group.id) {
+        tracing::info!(leader = report.id, term = report.term, "leader lost its quorum, starting an election");
+        let raft = group.raft.clone();
+        tokio::spawn(async move { raft.trigger().elect().await });
     }
 }

@@ -1,13 +1,15 @@
 //! Transfers the leadership to a chosen voter.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
 use openraft::ServerState;
+use tokio::sync::{Mutex, RwLock};
 
-use crate::RaftStore;
+use crate::election::timeouts::ElectionTimeouts;
 use crate::format::raft_types::ReplicaId;
+use crate::rpc::group_client::GroupClient;
 use crate::rpc::message::{Reply, Request};
 
 /// How long a candidate waits to win an election, on a local network. The wait doubles after each failed election, up
@@ -18,7 +20,19 @@ const ELECTION_WAIT_DOUBLINGS: u32 = 5;
 /// How long the target of a leadership transfer may take to catch up with the leader's log, on a local network.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
-impl RaftStore {
+/// Both sides of a leadership transfer.
+pub(crate) struct LeadershipTransfer {
+    group: GroupClient,
+    timeouts: ElectionTimeouts,
+    /// The number of consecutive failed attempts to transfer the leadership to this replica. Each attempt is one election.
+    failed_campaigns: AtomicU32,
+}
+
+impl LeadershipTransfer {
+    pub(crate) fn new(group: GroupClient, timeouts: ElectionTimeouts) -> Self {
+        Self { group, timeouts, failed_campaigns: AtomicU32::default() }
+    }
+
     /// Transfers the leadership from this replica to `target`.
     ///
     /// openraft 0.9 has no command for a leadership transfer. A single election is not enough either, because voters
@@ -31,21 +45,26 @@ impl RaftStore {
     ///
     /// All steps are ordinary elections, so no committed write can be lost. Writes and membership changes wait during
     /// the transfer, because a voter with a newer log entry would reject the target.
-    pub(crate) async fn transfer_as_leader(&self, target: ReplicaId) -> Reply {
-        let members = self.members();
-        let voters = self.voters();
+    pub(crate) async fn hand_over(
+        &self,
+        target: ReplicaId,
+        membership_lock: &Mutex<()>,
+        proposal_lock: &RwLock<()>,
+    ) -> Reply {
+        let members = self.group.members();
+        let voters = self.group.voters();
         let Some(address) = members.get(&target).filter(|_| voters.contains(&target)) else {
             return Reply::Refused(format!("replica {target} is not a voter"));
         };
-        if target == self.id() {
+        if target == self.group.id {
             return Reply::Done;
         }
-        let catch_up_max = CATCH_UP_MAX + self.inner().election_timeouts.round_trip() * 4;
-        let locks = async { (self.membership_lock().lock().await, self.proposal_lock().write().await) };
+        let catch_up_max = CATCH_UP_MAX + self.timeouts.round_trip() * 4;
+        let locks = async { (membership_lock.lock().await, proposal_lock.write().await) };
         let Ok(_guards) = tokio::time::timeout(catch_up_max, locks).await else {
             return Reply::Refused("other writes or membership changes did not finish in time, try again".to_owned());
         };
-        let mut metrics = self.raft().metrics();
+        let mut metrics = self.group.raft.metrics();
         let caught_up = metrics.wait_for(|m| {
             let matched = m.replication.as_ref().and_then(|r| r.get(&target).copied().flatten());
             m.state != ServerState::Leader || matched.map(|id| id.index) == m.last_log_index
@@ -56,23 +75,23 @@ impl RaftStore {
             Err(_) => return Reply::Refused(format!("replica {target} did not catch up in time")),
         }
         let helpers = (voters.len() / 2 + 1).saturating_sub(2);
-        let others = voters.iter().filter(|id| **id != target && **id != self.id()).take(helpers);
+        let others = voters.iter().filter(|id| **id != target && **id != self.group.id).take(helpers);
         for other in others.filter_map(|id| members.get(id)) {
             // Ignore a failed call: the target may win the election without this voter.
-            drop(self.call(other, &Request::Elect, catch_up_max).await);
+            drop(self.group.call(other, &Request::Elect, catch_up_max).await);
         }
         let start = Instant::now();
-        while start.elapsed() < self.timeout() {
-            match self.call(address, &Request::Elect, self.timeout()).await {
+        while start.elapsed() < self.group.timeout {
+            match self.group.call(address, &Request::Elect, self.group.timeout).await {
                 Ok(Reply::Done) => return Reply::Done,
                 Ok(_) => {}
                 Err(error) => return Reply::Refused(error.to_string()),
             }
             let leader = metrics.borrow_and_update().current_leader;
-            if leader.is_some_and(|leader| leader != self.id() && leader != target) {
+            if leader.is_some_and(|leader| leader != self.group.id && leader != target) {
                 return Reply::NotLeader(leader);
             }
-            if self.raft().trigger().heartbeat().await.is_err() {
+            if self.group.raft.trigger().heartbeat().await.is_err() {
                 break;
             }
         }
@@ -82,17 +101,17 @@ impl RaftStore {
     /// Starts an election, and replies with [`Reply::Done`] if this replica wins in time. The timeout doubles after
     /// each failure. Otherwise, on a slow host, each new election could interrupt the previous one.
     pub(crate) async fn campaign(&self) -> Reply {
-        let mut metrics = self.raft().metrics();
+        let mut metrics = self.group.raft.metrics();
         let leads = metrics.borrow_and_update().state == ServerState::Leader;
-        if !leads && self.raft().trigger().elect().await.is_err() {
-            return Reply::Refused(self.stop_reason());
+        if !leads && self.group.raft.trigger().elect().await.is_err() {
+            return Reply::Refused(self.group.stop_reason());
         }
-        let failures = self.failed_campaigns().fetch_add(1, Ordering::Relaxed).min(ELECTION_WAIT_DOUBLINGS);
+        let failures = self.failed_campaigns.fetch_add(1, Ordering::Relaxed).min(ELECTION_WAIT_DOUBLINGS);
         let won = metrics.wait_for(|now| now.state == ServerState::Leader);
-        let wait = ELECTION_WAIT * 2u32.pow(failures) + self.inner().election_timeouts.vote_delay();
+        let wait = ELECTION_WAIT * 2u32.pow(failures) + self.timeouts.vote_delay();
         match tokio::time::timeout(wait, won).await {
             Ok(Ok(_)) => {
-                self.failed_campaigns().store(0, Ordering::Relaxed);
+                self.failed_campaigns.store(0, Ordering::Relaxed);
                 Reply::Done
             }
             Ok(Err(_)) | Err(_) => Reply::NotLeader(None),

@@ -1,6 +1,6 @@
 //! How a group is created, and how replicas join it, change their address, and leave it.
 
-mod address_change;
+pub(crate) mod address_change;
 pub(crate) mod bootstrap;
 pub(crate) mod join;
 pub(crate) mod removal;

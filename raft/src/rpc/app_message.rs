@@ -101,7 +101,7 @@ impl RaftStore {
 
     /// Sends a message to every other replica. Returns one future per replica, which resolves within `timeout`.
     pub fn ask_others(&self, question: &Value, timeout: Duration) -> Vec<BoxFuture<'static, AppReply>> {
-        let others = self.members().into_iter().filter(|(id, _)| *id != self.id());
+        let others = self.group().others().into_iter();
         others
             .map(|(id, address)| {
                 let store = self.clone();
@@ -124,7 +124,7 @@ impl RaftStore {
     ) -> Result<Value, AppMessageError> {
         let _open = self.app_exchange().app_messages.open.try_acquire().map_err(|_| AppMessageError::TooManyOpen)?;
         let request = Request::AppMessage(serde_json::to_vec(question)?.into());
-        match self.call_replica(id, address, &request, timeout).await? {
+        match self.group().call_replica(id, address, &request, timeout).await? {
             Reply::AppMessage(text) => off_thread(move || serde_json::from_slice(&text)).await,
             Reply::Refused(why) => Err(AppMessageError::Refused(why)),
             other => Err(AppMessageError::UnexpectedReply { address: address.to_owned(), reply: format!("{other:?}") }),

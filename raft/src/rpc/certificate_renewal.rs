@@ -74,7 +74,7 @@ impl Certificates {
         }
         *newest = term;
         tracing::info!(term, ?step, "taking a step of the certificate authority rotation");
-        self.pki.take_step(step, &store.pki_file())?;
+        self.pki.take_step(step, &store.credentials().pki_file())?;
         Ok(self.present_locked(store)?)
     }
 

@@ -101,14 +101,14 @@ impl RaftStore {
             reads_sealed_pki: true,
             term: status.term,
             leader: status.leader,
-            lost_quorum: self.inner().contact.borrow().lost_quorum,
+            lost_quorum: self.group().contact.borrow().lost_quorum,
             problem: self.problem().map(|problem| problem.to_string()),
             revision: status.revision.0,
             applied_index: status.applied_index,
             commit: status.commit,
             fsync: status.fsync,
-            join_secret: self.pki().map_or(0, |pki| pki.generation()),
-            trust: self.pki().map(Pki::trust).unwrap_or_default(),
+            join_secret: self.credentials().pki().map_or(0, |pki| pki.generation()),
+            trust: self.credentials().pki().map(Pki::trust).unwrap_or_default(),
             removed: self.removed().all(),
             note: self.app_exchange().note.lock().unwrap_or_else(PoisonError::into_inner).clone(),
         }
@@ -116,7 +116,10 @@ impl RaftStore {
 
     /// Returns the reports of all members, including this replica. Waits at most two seconds for each member's answer.
     pub async fn member_reports(&self) -> Vec<MemberReport> {
-        futures::future::join_all(self.members().into_iter().map(|(id, address)| self.member_report(id, address))).await
+        futures::future::join_all(
+            self.group().members().into_iter().map(|(id, address)| self.member_report(id, address)),
+        )
+        .await
     }
 
     pub(crate) async fn member_report(&self, id: ReplicaId, address: String) -> MemberReport {
@@ -127,10 +130,10 @@ impl RaftStore {
     /// Processes another replica's report, and replies with this replica's own report.
     pub(crate) fn answer_report(&self, json: &[u8]) -> Reply {
         if self.status().role == Role::Stopped {
-            return Reply::Refused(self.stop_reason());
+            return Reply::Refused(self.group().stop_reason());
         }
         match serde_json::from_slice::<ReplicaReport>(json) {
-            Ok(report) => self.receive(&report),
+            Ok(report) => self.receive_report(&report),
             Err(error) => return Reply::Refused(error.to_string()),
         }
         match serde_json::to_vec(&self.report()) {
@@ -139,21 +142,11 @@ impl RaftStore {
         }
     }
 
-    /// Acts on the report of another replica.
-    fn receive(&self, report: &ReplicaReport) {
-        self.removed().add(report.removed.iter().copied());
-        self.follow_address(report);
-        self.campaign_when_leader_steps_down(report);
-        if report.leader.is_some() && self.members().contains_key(&report.id) {
-            self.inner().health.record_progress(report.applied_index);
-        }
-    }
-
     /// Exchanges reports with one replica, and records the round-trip time.
     pub(crate) async fn exchange_reports(&self, id: ReplicaId, address: &str) -> Result<ReplicaReport, CallError> {
         let sent = Instant::now();
         let report = self.exchange_reports_at(Some(id), address).await?;
-        self.inner().election_timeouts.record_round_trip(id, sent.elapsed(), &self.voters());
+        self.inner().election_timeouts.record_round_trip(id, sent.elapsed(), &self.group().voters());
         Ok(report)
     }
 
@@ -166,10 +159,10 @@ impl RaftStore {
     ) -> Result<ReplicaReport, CallError> {
         let unreadable = |e: &dyn std::fmt::Display| CallError::Lost(format!("{address}: {e}"));
         let own = serde_json::to_vec(&self.report()).map_err(|e| unreadable(&e))?;
-        match self.peers()?.call(target, address, &Request::Report(own.into()), ANSWER_MAX).await? {
+        match self.group().peers()?.call(target, address, &Request::Report(own.into()), ANSWER_MAX).await? {
             Reply::Report(text) => {
                 let report: ReplicaReport = serde_json::from_slice(&text).map_err(|e| unreadable(&e))?;
-                self.receive(&report);
+                self.receive_report(&report);
                 Ok(report)
             }
             other => Err(unreadable(&format!("{other:?}"))),
@@ -192,7 +185,7 @@ impl RaftStore {
                 (false, None) => tracing::info!("this replica is healthy again"),
                 (true, None) | (false, Some(_)) => {}
             }
-            let mut others = self.members();
+            let mut others = self.group().members();
             let mut are_all_upgraded = others.remove(&self.id()).is_some();
             let asked = others.iter().map(|(id, address)| {
                 let store = self.clone();
@@ -214,9 +207,9 @@ impl RaftStore {
                 are_all_upgraded &= answer.as_ref().is_ok_and(|report| report.reads_sealed_pki);
                 is_left_behind &= matches!(answer, Err(CallError::UnknownCa(_)));
             }
-            let active_key = self.keys().active();
+            let active_key = self.credentials().keys().active();
             if are_all_upgraded && pki_sealed_with != Some(active_key) {
-                match self.seal_pki() {
+                match self.credentials().seal_pki() {
                     Ok(()) => pki_sealed_with = Some(active_key),
                     Err(error) => tracing::warn!(%error, "could not encrypt cluster.pki, will retry"),
                 }
@@ -233,19 +226,11 @@ impl RaftStore {
         }
     }
 
-    /// Leaves the CA and the join secret on disk only under the active key. Until then, a replica with the files of an earlier
-    /// release can go back to that release.
-    fn seal_pki(&self) -> std::io::Result<()> {
-        let Some(pki) = self.pki() else { return Ok(()) };
-        pki.reseal(&self.pki_file())?;
-        self.dir().remove_join_token()
-    }
-
     /// Sends the current join secret to a replica whose report shows that it missed a rotation of the secret.
     async fn share_secret(&self, id: ReplicaId, address: &str, report: &ReplicaReport) {
-        let Some(pki) = self.pki() else { return };
+        let Some(pki) = self.credentials().pki() else { return };
         if report.join_secret < pki.generation() {
-            let reply = self.call_replica(id, address, &Request::secret(pki), ANSWER_MAX).await;
+            let reply = self.group().call_replica(id, address, &Request::secret(pki), ANSWER_MAX).await;
             tracing::info!(replica = id, ?reply, "sent the new join token to a replica that had missed it");
         }
     }

@@ -246,7 +246,7 @@ impl ReplicaService {
     /// Rejects a call if its connection may have been authenticated with a CA that is no longer trusted. Each server
     /// keeps the CA list that it was started with, so a CA rotation can make that list outdated.
     fn check_trust(&self) -> Result<(), Status> {
-        let is_dropped = self.store.pki().is_none_or(|pki| {
+        let is_dropped = self.store.credentials().pki().is_none_or(|pki| {
             let trusted = pki.trusted();
             self.trusted.iter().any(|ca| !trusted.contains(ca))
         });
@@ -359,7 +359,7 @@ async fn receive_snapshot(
     let head: SnapshotHead = codec::decode(&first.body).map_err(|e| Status::invalid_argument(e.to_string()))?;
     let unavailable = |e: &dyn std::fmt::Display| Status::unavailable(e.to_string());
     let file = *store.raft().begin_receiving_snapshot().await.map_err(|e| unavailable(&e))?;
-    let received = receive_chunks(&file, &mut frames, store.keys()).await;
+    let received = receive_chunks(&file, &mut frames, store.credentials().keys()).await;
     let file = match received.and_then(|contents| service.check_trust().map(|()| contents)) {
         Ok(contents) => file.with_decoded(contents),
         Err(status) => {

@@ -2,6 +2,7 @@
 //! secrets.
 
 pub(crate) mod ca;
+pub(crate) mod credentials;
 pub(crate) mod join_token;
 pub(crate) mod key_check;
 pub(crate) mod key_file;
