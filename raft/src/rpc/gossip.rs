@@ -33,11 +33,12 @@ pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(2);
 #[serde(default, rename_all = "camelCase")]
 pub struct ReplicaReport {
     pub id: ReplicaId,
-    /// The `host:port` that the replica advertises. Empty in reports from release 0.1.0.
+    /// The `host:port` that the replica advertises. Empty if the replica has no listener.
     pub address: String,
     /// The newest record format that the replica can read.
     pub reads_format: u8,
-    /// Whether the replica can read a sealed `cluster.pki`, which releases before 0.4 cannot.
+    /// Whether the replica can read a sealed `cluster.pki`. An existing file is sealed only when all members can, so that
+    /// an upgrade can be rolled back until then.
     pub reads_sealed_pki: bool,
     /// The current term, as far as the replica knows.
     pub term: u64,
@@ -186,7 +187,7 @@ impl RaftStore {
                 (true, None) | (false, Some(_)) => {}
             }
             let mut others = self.group().members();
-            let mut are_all_upgraded = others.remove(&self.id()).is_some();
+            let mut all_read_sealed_pki = others.remove(&self.id()).is_some();
             let asked = others.iter().map(|(id, address)| {
                 let store = self.clone();
                 async move {
@@ -204,11 +205,11 @@ impl RaftStore {
                     Ok(_) => unreachable.record(id, address, Ok(())),
                     Err(error) => unreachable.record(id, address, Err(error)),
                 }
-                are_all_upgraded &= answer.as_ref().is_ok_and(|report| report.reads_sealed_pki);
+                all_read_sealed_pki &= answer.as_ref().is_ok_and(|report| report.reads_sealed_pki);
                 is_left_behind &= matches!(answer, Err(CallError::UnknownCa(_)));
             }
             let active_key = self.credentials().keys().active();
-            if are_all_upgraded && pki_sealed_with != Some(active_key) {
+            if all_read_sealed_pki && pki_sealed_with != Some(active_key) {
                 match self.credentials().seal_pki() {
                     Ok(()) => pki_sealed_with = Some(active_key),
                     Err(error) => tracing::warn!(%error, "could not encrypt cluster.pki, will retry"),

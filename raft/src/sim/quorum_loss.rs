@@ -151,7 +151,7 @@ fn a_returning_follower_does_not_cause_an_election_timeout() {
             group.network.cut(away, other);
         }
         assert!(write(&leader).await.expect("it leads").is_ok());
-        // Force an election on the isolated follower. This imitates a release that has no pre-vote.
+        // Force an election on the isolated follower without a pre-vote, as a leadership transfer does.
         running(&group, away).raft.trigger().elect().await.expect("it runs");
         tokio::time::sleep(ELECTION_TIMEOUT_MIN * 8).await;
         group.network.heal();

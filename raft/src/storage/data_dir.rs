@@ -218,7 +218,7 @@ impl DataDir {
         self.path.join("expelled")
     }
 
-    /// Deletes the unencrypted copy of the join token that releases before 0.4 wrote.
+    /// Deletes the unencrypted copy of the join token, which a directory with an unsealed `cluster.pki` may have.
     pub(crate) fn remove_join_token(&self) -> io::Result<()> {
         self.remove(&self.path.join("join-token"))
     }

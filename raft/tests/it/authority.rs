@@ -240,7 +240,7 @@ async fn after_a_ca_rotation_only_the_new_join_token_is_valid() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_ca_rotation_needs_all_replicas_in_the_new_version() {
+async fn a_ca_rotation_needs_an_answer_from_every_replica() {
     let mut group = Group::with(3, electing).await;
     let before = agreed(&group);
     let (away, dir) = group.replicas.remove(2);
