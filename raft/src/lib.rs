@@ -40,7 +40,7 @@
 //! | `security/` | the group's certificate authority (CA), the join token, and the file with the sealing keys |
 //! | `storage/` | the data directory: the log, the vote, snapshots, and the IDs of this replica and of removed ones |
 //! | `format/` | the encoding of records on disk and on the wire, and the encryption of secrets |
-//! | `sim/` | tests only: a simulated group with random faults, and a checker for all responses to the simulated clients |
+//! | `sim/` | tests only: a simulated group with random faults of its network and disks, and a checker for all responses to the simulated clients |
 //! | `handler.rs` | passes each request and report of another replica to the code that handles it |
 //! | `load.rs` | reads the data directory, for a start or an offline recovery |
 //! | `pipeline.rs` | connects the log to the network, so that the leader and its followers sync an entry in parallel |

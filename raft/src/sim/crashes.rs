@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
@@ -13,7 +15,7 @@ use store::State;
 
 use super::disk::SimDisk;
 use super::machine::{generate_keys, open_wal, recover};
-use super::page_cache::{Crash, create_temp_dir};
+use super::page_cache::{Crash, SECTOR_BYTES, create_temp_dir};
 use crate::consensus::state_machine::StateMachine;
 use crate::format::raft_types::{Entry, LogId, SnapshotMeta, Vote, log_id};
 use crate::format::record::LogIdRecord;
@@ -45,10 +47,14 @@ enum Operation {
     Compact(LogId),
 }
 
+fn id_at(term: u64, index: u64) -> LogId {
+    log_id(LogIdRecord { term, replica: 1, index })
+}
+
 impl Stored {
     /// Draws an operation. Its new entries have the term `serial`, which tells them from all earlier ones.
     fn draw_operation(&self, serial: u64, rng: &mut StdRng) -> Operation {
-        let new = |index| log_id(LogIdRecord { term: serial, replica: 1, index });
+        let new = |index| id_at(serial, index);
         let first = self.snapshot.map_or(0, |last| last.index + 1);
         let next = first + self.entries.len() as u64;
         let existing = self.entries.get(&rng.random_range(first..=next)).copied();
@@ -138,60 +144,134 @@ impl Storage {
     }
 }
 
-/// Starts, uses and crashes a replica again and again. Returns the first violation.
-async fn find_violation(seed: u64) -> Option<String> {
-    let mut rng = StdRng::seed_from_u64(seed);
-    let disk = SimDisk::new(None);
-    let keys = generate_keys();
-    let mut before = Stored::default();
-    let mut after = Stored::default();
-    let mut serial = 0;
-    for crashes in 0..CRASHES_PER_SEED {
-        if rng.random_ratio(1, 5) {
-            disk.fail_after(rng.random_range(0..10));
-        }
-        let opened = Storage::open(&disk, keys.clone()).await;
-        let mut has_failed = disk.repair();
-        match opened {
-            Err(_) if has_failed => {}
-            Err(error) => return Some(format!("seed {seed}, start {crashes}: {error}")),
-            Ok((_, found)) if !found.is_between(&before, &after) => {
-                return Some(format!(
-                    "seed {seed}, start {crashes}: {found:?} is not between {before:?} and {after:?}"
-                ));
-            }
-            Ok((mut storage, found)) => {
-                // openraft acknowledges the data that it finds, so that data must be durable now.
-                before = found.clone();
-                after = found;
-                for left in (0..rng.random_range(0..5)).rev() {
-                    if has_failed {
-                        break;
-                    }
-                    serial += 1;
-                    let operation = before.draw_operation(serial, &mut rng);
-                    after.apply(&operation);
-                    if left == 0 {
-                        disk.fail_after(rng.random_range(0..5));
-                    }
-                    let result = storage.execute(&operation).await;
-                    has_failed = disk.repair();
-                    match result {
-                        Ok(()) => before = after.clone(),
-                        Err(_) if has_failed => {}
-                        Err(error) => return Some(format!("seed {seed}: {operation:?} failed: {error}")),
-                    }
-                }
-            }
-        }
-        disk.crash(if rng.random_ratio(1, 4) { Crash::Process } else { Crash::Power { seed: rng.random() } });
+/// A replica, and the data that it may have.
+struct Replica {
+    /// Names the run in the message of a failure.
+    seed: u64,
+    disk: SimDisk,
+    keys: ClusterKeys,
+    /// `None` while the replica is stopped, or after its disk has failed.
+    storage: Option<Storage>,
+    acknowledged: Stored,
+    /// The data after the last operation, even if that was interrupted.
+    attempted: Stored,
+}
+
+impl Replica {
+    fn new(seed: u64) -> Self {
+        let empty = Stored::default();
+        let disk = SimDisk::new(None);
+        Self { seed, disk, keys: generate_keys(), storage: None, acknowledged: empty.clone(), attempted: empty }
     }
-    None
+
+    /// Recovers the data, and checks it.
+    async fn start(&mut self) {
+        let Self { seed, acknowledged, attempted, .. } = self;
+        let opened = Storage::open(&self.disk, self.keys.clone()).await;
+        if self.disk.repair() {
+            return;
+        }
+        let (storage, found) = opened.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+        assert!(
+            found.is_between(acknowledged, attempted),
+            "seed {seed}: {found:?} is not between {acknowledged:?} and {attempted:?}"
+        );
+        // openraft acknowledges the data that it finds, so that data must be durable now.
+        self.acknowledged = found.clone();
+        self.attempted = found;
+        self.storage = Some(storage);
+    }
+
+    async fn execute(&mut self, operation: Operation) {
+        let Some(storage) = &mut self.storage else { return };
+        self.attempted.apply(&operation);
+        let result = storage.execute(&operation).await;
+        if self.disk.repair() {
+            self.storage = None;
+        }
+        match result {
+            Ok(()) => self.acknowledged = self.attempted.clone(),
+            Err(error) => assert!(self.storage.is_none(), "seed {}: {operation:?}: {error}", self.seed),
+        }
+    }
+
+    fn crash(&mut self, crash: Crash) {
+        self.disk.crash(crash);
+        self.storage = None;
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn acknowledged_data_survives_a_crash_at_any_step() {
     for seed in 0..test_support::short_or_long(40, 400) {
-        assert_eq!(find_violation(seed).await, None);
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut replica = Replica::new(seed);
+        let mut serial = 0;
+        for _ in 0..CRASHES_PER_SEED {
+            if rng.random_ratio(1, 5) {
+                replica.disk.fail_after(rng.random_range(0..10));
+            }
+            replica.start().await;
+            for left in (0..rng.random_range(0..5)).rev() {
+                if left == 0 {
+                    replica.disk.fail_after(rng.random_range(0..5));
+                }
+                serial += 1;
+                replica.execute(replica.acknowledged.draw_operation(serial, &mut rng)).await;
+            }
+            replica.crash(if rng.random_ratio(1, 4) { Crash::Process } else { Crash::Power { seed: rng.random() } });
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_directories_of_a_new_replica_survive_a_power_failure() {
+    for seed in 0..16 {
+        let mut replica = Replica::new(seed);
+        replica.start().await;
+        replica.execute(Operation::Vote(1)).await;
+        replica.execute(Operation::Compact(id_at(1, 5))).await;
+        replica.crash(Crash::Power { seed });
+        replica.start().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_that_a_killed_process_has_renamed_survives_a_power_failure() {
+    for seed in 0..16 {
+        let mut replica = Replica::new(seed);
+        replica.start().await;
+        // The file is synced, but its directory is not.
+        replica.disk.fail_after(1);
+        replica.execute(Operation::Compact(id_at(1, 5))).await;
+        replica.crash(Crash::Process);
+        replica.start().await;
+        assert!(replica.acknowledged.snapshot.is_some());
+        replica.crash(Crash::Power { seed });
+        replica.start().await;
+    }
+}
+
+/// A stale record is only revived if it starts exactly at a sector, which random operations rarely achieve.
+#[test]
+fn a_second_power_failure_does_not_revive_the_record_after_a_torn_one() {
+    const FILE_HEAD_BYTES: usize = 16;
+    const VALUE_BYTES: usize = SECTOR_BYTES - 12;
+    for seed in 0..64 {
+        let disk = SimDisk::new(None);
+        let wal = open_wal(&disk, SEGMENT_BYTES).unwrap();
+        wal.append(&[(1, vec![1; VALUE_BYTES - FILE_HEAD_BYTES])]).unwrap();
+        wal.sync().unwrap();
+        wal.append(&[(2, vec![2; VALUE_BYTES]), (3, vec![3; VALUE_BYTES])]).unwrap();
+        let path = disk.root().join("log/entries/00000000000000000001.log");
+        let file = File::options().read(true).write(true).open(path).unwrap();
+        file.write_all_at(&[0; SECTOR_BYTES], SECTOR_BYTES as u64).unwrap();
+        disk.mount().sync_file(&file).unwrap();
+        disk.crash(Crash::Power { seed });
+
+        open_wal(&disk, SEGMENT_BYTES).unwrap().append(&[(2, vec![4; VALUE_BYTES])]).unwrap();
+        disk.crash(Crash::Power { seed });
+        let (last, _) = open_wal(&disk, SEGMENT_BYTES).unwrap().last().unwrap().unwrap();
+        assert!(last < 3, "seed {seed}");
     }
 }

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The unit in which a write is torn. Real sectors are larger, but so are real log entries.
-const SECTOR_BYTES: usize = 64;
+pub(super) const SECTOR_BYTES: usize = 64;
 
 /// How a replica ends.
 #[derive(Clone, Copy, Debug)]
