@@ -71,10 +71,6 @@ pub(crate) async fn undrain(flags: &UndrainFlags) -> Result<()> {
 
 async fn send(state: &StateDir, proxy: &JoinedProxy, path: &str, query: &[(&str, &str)]) -> Result<()> {
     let (status, text) = requests::post(state, proxy, path, query).await?;
-    ensure!(
-        status != StatusCode::NOT_FOUND || !text.is_empty(),
-        "the control plane is too old for this command: upgrade it"
-    );
     ensure!(status.is_success(), text);
     Ok(())
 }

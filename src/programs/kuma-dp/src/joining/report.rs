@@ -167,7 +167,6 @@ async fn check_arrival(state: &StateDir, proxy: &JoinedProxy) -> Option<String> 
     }
     let why = match requests::post(state, proxy, "/inbound-check", &[]).await {
         Ok((StatusCode::NO_CONTENT, _)) => return None,
-        Ok((StatusCode::NOT_FOUND, _)) => "the control plane is too old to check it".to_owned(),
         Ok((_, why)) => why,
         Err(error) => format!("{error:#}"),
     };
@@ -222,10 +221,7 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy, dataplane: &LocalDatapla
     if proxy.redirects_mesh_only() {
         let announced = state.virtual_ranges().read()?;
         let installed = RulesStatus::read(&state.rules_status_file());
-        ensure!(
-            !announced.is_empty(),
-            "the control plane has not sent its virtual IP ranges; upgrade it if it is older"
-        );
+        ensure!(!announced.is_empty(), "the control plane has not sent its virtual IP ranges");
         ensure!(installed.and_then(|it| it.ranges) == Some(announced), "the virtual IP ranges are not redirected yet");
     }
     // Lines are `name::address`.

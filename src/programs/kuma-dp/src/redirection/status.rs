@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long `kumactl check` warns about a repair.
 const REPAIR_WARNING_TIME: Duration = Duration::from_secs(3600);
 
-/// A file in the state directory that root writes, in JSON. A watcher of release 0.2.0 writes only the ranges.
+/// A file in the state directory that root writes, in JSON.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct RulesStatus {

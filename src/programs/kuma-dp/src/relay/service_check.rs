@@ -28,7 +28,7 @@ const PATH: &str = "/service-check";
 
 /// How long the control plane holds a request with `wait=true`.
 const HOLD_TIME_MAX: Duration = Duration::from_secs(2);
-/// The first pause between two requests. It grows with the time that has passed, because release 0.2 answers at once.
+/// The pause between two requests.
 const PAUSE: Duration = Duration::from_millis(100);
 /// By how much a control plane that does not answer delays readiness.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -51,7 +51,8 @@ enum Unconfirmed {
     Drained(String),
     #[error("{0}")]
     NotRedirected(String),
-    #[error("the control plane is too old to say whether the instance is in service")]
+    /// Kuma's control plane does not know the question.
+    #[error("the control plane does not say whether the instance is in service")]
     Unsupported,
     #[error("the control plane cannot say whether the instance is in service: {0:#}")]
     NoAnswer(#[from] anyhow::Error),
@@ -106,7 +107,7 @@ impl ServiceCheck {
             match self.confirm(std::mem::replace(&mut is_repeated, true)).await {
                 Ok(()) | Err(Unconfirmed::Unsupported) => return,
                 Err(Unconfirmed::Pending | Unconfirmed::NotRedirected(_)) if start.elapsed() >= WAIT_MAX => break,
-                Err(Unconfirmed::Pending | Unconfirmed::NotRedirected(_)) => sleep(PAUSE + start.elapsed() / 4).await,
+                Err(Unconfirmed::Pending | Unconfirmed::NotRedirected(_)) => sleep(PAUSE).await,
                 Err(why @ (Unconfirmed::ProbeFailed(_) | Unconfirmed::Drained(_))) => {
                     return tracing::info!("the proxy is ready, but gets no calls: {why}");
                 }
@@ -162,8 +163,7 @@ impl ServiceCheck {
             ((StatusCode::CONFLICT, reason), _) => return Err(Unconfirmed::Drained(model::printable(&reason))),
             (_, Some(why)) => return Err(Unconfirmed::ProbeFailed(why)),
             ((StatusCode::NO_CONTENT, _), _) => return Ok(()),
-            // An earlier release can also list host names, which Envoy has not probed yet.
-            ((StatusCode::ACCEPTED, probes), _) => serde_json::from_str(&probes).unwrap_or_default(),
+            ((StatusCode::ACCEPTED, probes), _) => serde_json::from_str(&probes).context("its answer is malformed")?,
             ((StatusCode::NOT_FOUND, _), _) => return Err(Unconfirmed::Unsupported),
             ((status, text), _) => return Err(anyhow::anyhow!("{status}: {text}").into()),
         };

@@ -87,9 +87,7 @@ pub(super) async fn request(process: i32, request: &ReloadRequest) -> Result<Out
         write_line(&mut stream, request).await?;
         return read_line(&mut stream).await.context("could not read the answer of the proxy");
     }
-    bail!(
-        "process {process} is not the main process of a proxy that can reload; if it runs an older release, restart it"
-    )
+    bail!("process {process} is not the main process of a proxy that can reload")
 }
 
 async fn read_line<T: serde::de::DeserializeOwned>(stream: impl AsyncRead + Unpin) -> Result<T, ReadError> {

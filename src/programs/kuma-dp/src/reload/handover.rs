@@ -243,7 +243,7 @@ async fn report_stream(stream: &StreamStatus) {
             && last.is_refusal
             && refused_since.get_or_insert_with(Instant::now).elapsed() > CONNECT_TIMEOUT
         {
-            let hint = "With Kuma's control plane or an older release, a proxy can only be restarted";
+            let hint = "With Kuma's control plane, a proxy can only be restarted";
             let why = format!("the control plane refuses the new process: {}. {hint}", last.message);
             generation.report(GenerationReport::Failed(why));
         }
