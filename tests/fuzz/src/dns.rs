@@ -7,7 +7,7 @@ const TABLE: &[u8] = br#"{"records":[{"name":"web.mesh","ips":["241.0.0.1","fd00
 
 /// Any bytes as a message over the network.
 pub(crate) fn ask(data: &[u8]) {
-    let Some(answer) = kuma_dp::answer_from(TABLE, data) else { return };
+    let Some(answer) = dns_server::answer_from(TABLE, data) else { return };
     assert_eq!(answer.get(..2), data.get(..2), "the answer has the id of the question");
     Message::from_vec(&answer).expect("an answer can be read");
 }

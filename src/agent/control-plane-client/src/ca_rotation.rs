@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use dynamic_config::DocumentHandler;
 use identity::x509::CaUpdate;
+use machine::RepeatFilter;
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::client::ProxyClient;
-use crate::dynamic_config::Handler;
-use crate::log::RepeatFilter;
+use crate::client::ProxyClient;
 
 /// The path at the control plane, and in the dynamic configuration.
 const PATH: &str = "/control-plane-ca";
@@ -22,14 +22,14 @@ const PATH: &str = "/control-plane-ca";
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 /// Receives the announced version of the CA, and the hosts of the replicas.
-pub(crate) struct AnnouncementHandler {
-    pub(crate) version: watch::Sender<u64>,
+pub struct AnnouncementHandler {
+    pub version: watch::Sender<u64>,
     /// Only compared: a renewal fetches the addresses from the control plane.
-    pub(crate) hosts: watch::Sender<String>,
-    pub(crate) replicas_changed: Arc<Notify>,
+    pub hosts: watch::Sender<String>,
+    pub replicas_changed: Arc<Notify>,
 }
 
-impl Handler for AnnouncementHandler {
+impl DocumentHandler for AnnouncementHandler {
     fn path(&self) -> &'static str {
         PATH
     }
@@ -47,15 +47,15 @@ impl Handler for AnnouncementHandler {
 }
 
 /// Applies and acknowledges the announced updates of the CA.
-pub(crate) struct CaRotation {
-    pub(crate) client: ProxyClient,
-    /// What the relay trusts if the proxy has no CA of its own; `None` with a replica.
-    pub(crate) bootstrap_ca: Option<String>,
+pub struct CaRotation {
+    pub client: ProxyClient,
+    /// The CAs that the relay trusts if the proxy has none of its own; `None` with a replica.
+    pub bootstrap_ca: Option<String>,
 }
 
 impl CaRotation {
     /// Follows the announced versions until `stop`. No failure stops the proxy.
-    pub(crate) async fn run(self, mut announced: watch::Receiver<u64>, stop: CancellationToken) -> Result<()> {
+    pub async fn run(self, mut announced: watch::Receiver<u64>, stop: CancellationToken) -> Result<()> {
         loop {
             let version = *announced.borrow_and_update();
             let follow = async {

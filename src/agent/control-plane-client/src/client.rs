@@ -10,17 +10,17 @@ use http::{Method, StatusCode};
 use identity::client_tls::{Trust, client_config};
 use reqwest::{RequestBuilder, Url};
 
+use crate::access::ControlPlaneAccess;
 use crate::credentials::CredentialSources;
-use crate::settings::{ControlPlane, Settings};
 
 /// How long a replica may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Orders the addresses for this process. Its requests and its stream go to one replica, and those of other proxies to others.
-pub(crate) static ADDRESS_ORDER: LazyLock<u64> = LazyLock::new(|| uuid::Uuid::new_v4().as_u64_pair().0);
+pub static ADDRESS_ORDER: LazyLock<u64> = LazyLock::new(|| uuid::Uuid::new_v4().as_u64_pair().0);
 
 /// A client that trusts `ca_cert`, or the CAs of the system if that is empty. Its requests have no timeout of their own.
-pub(crate) fn connector(control_plane: &ControlPlane, ca_cert: &str) -> Result<Connector> {
+pub fn connector(control_plane: &ControlPlaneAccess, ca_cert: &str) -> Result<Connector> {
     let trust = match ca_cert {
         _ if control_plane.tls_skip_verify => Trust::InsecureSkipVerify,
         "" => Trust::System,
@@ -30,7 +30,7 @@ pub(crate) fn connector(control_plane: &ControlPlane, ca_cert: &str) -> Result<C
 }
 
 /// The current addresses without their paths, which Kuma ignores too.
-pub(crate) fn addresses(control_plane: &ControlPlane) -> Result<AddressList> {
+pub fn addresses(control_plane: &ControlPlaneAccess) -> Result<AddressList> {
     let learned = control_plane.learned_url.as_ref().map(|url| url.borrow().clone());
     let addresses: AddressList = learned.as_ref().unwrap_or(&control_plane.url).parse().context("--cp-address")?;
     if !matches!(addresses.scheme(), "http" | "https") {
@@ -40,36 +40,30 @@ pub(crate) fn addresses(control_plane: &ControlPlane) -> Result<AddressList> {
 }
 
 /// The error and its remedy in one line.
-pub(crate) fn explain(error: SendError) -> anyhow::Error {
+pub fn explain(error: SendError) -> anyhow::Error {
     anyhow!("{error}. {}", error.cause().remedy("--cp-address", "--ca-cert-file"))
 }
 
 /// Sends requests about this proxy, with its current credentials.
 #[derive(Clone)]
-pub(crate) struct ProxyClient {
-    pub(super) control_plane: ControlPlane,
+pub struct ProxyClient {
+    pub control_plane: ControlPlaneAccess,
     node: String,
-    pub(super) credentials: CredentialSources,
+    pub credentials: CredentialSources,
 }
 
 impl ProxyClient {
-    pub(crate) fn new(settings: &Settings, credentials: CredentialSources) -> Self {
-        let node = format!("{}.{}", settings.dataplane.mesh, settings.dataplane.name);
-        Self { control_plane: settings.control_plane.clone(), node, credentials }
+    pub fn new(control_plane: ControlPlaneAccess, mesh: &str, name: &str, credentials: CredentialSources) -> Self {
+        Self { control_plane, node: format!("{mesh}.{name}"), credentials }
     }
 
     /// The path and query of a request about this proxy.
-    pub(crate) fn format_path(&self, path: &str, query: &[(&str, &str)]) -> Result<String> {
+    pub fn format_path(&self, path: &str, query: &[(&str, &str)]) -> Result<String> {
         format_path(&self.node, path, query)
     }
 
     /// The status and text of the response. Each `attempt` starts at another replica.
-    pub(crate) async fn post(
-        &self,
-        path: &str,
-        query: &[(&str, &str)],
-        attempt: usize,
-    ) -> Result<(StatusCode, String)> {
+    pub async fn post(&self, path: &str, query: &[(&str, &str)], attempt: usize) -> Result<(StatusCode, String)> {
         let token = self.credentials.token().await?.unwrap_or_default();
         let connector = connector(&self.control_plane, &self.credentials.ca_cert().await?)?.for_attempt(attempt);
         post_as_proxy(&connector, &self.node, &token, path, query).await
@@ -77,7 +71,7 @@ impl ProxyClient {
 }
 
 /// Sends a request about the proxy `node`, which is `MESH.NAME`. Returns the status and text of the response.
-pub(crate) async fn post_as_proxy(
+pub async fn post_as_proxy(
     connector: &Connector,
     node: &str,
     token: &str,
@@ -102,7 +96,7 @@ mod tests {
 
     #[test]
     fn the_path_of_an_address_is_ignored() {
-        let of = |url: &str| addresses(&ControlPlane { url: url.to_owned(), ..Settings::default().control_plane });
+        let of = |url: &str| addresses(&ControlPlaneAccess { url: url.to_owned(), ..ControlPlaneAccess::default() });
         assert_eq!(of("https://cp:5678/some/path").unwrap(), of("https://cp:5678").unwrap());
         assert_eq!(of("ftp://cp").unwrap_err().to_string(), "unsupported URL scheme \"ftp\", must be http or https");
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 
-use super::client::ProxyClient;
+use crate::client::ProxyClient;
 
 /// How long the control plane may take. The proxy then stops without its answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -13,19 +13,19 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const UNKNOWN_STOP: &str = "could not tell the control plane that this proxy stops: callers may see errors";
 
 /// The notice that a proxy is about to stop.
-pub(crate) struct StopNotice {
+pub struct StopNotice {
     client: ProxyClient,
-    pub(crate) agent_id: String,
+    pub agent_id: String,
 }
 
 impl StopNotice {
     /// For a proxy that registers its own Dataplane. Other Dataplanes are changed only by their operator.
-    pub(crate) fn new(client: ProxyClient, agent_id: String) -> Self {
+    pub fn new(client: ProxyClient, agent_id: String) -> Self {
         Self { client, agent_id }
     }
 
     /// Sends the notice. A control plane of Kuma does not support it, and notices only that the stream ends.
-    pub(crate) async fn send(&self) {
+    pub async fn send(&self) {
         match tokio::time::timeout(TIMEOUT, self.request()).await {
             Ok(Ok(())) => {
                 tracing::info!("told the control plane that this proxy stops, so it sends callers to other instances")

@@ -6,9 +6,8 @@ use anyhow::{Context, Result, anyhow, bail};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use credential_files::CredentialFile;
+use machine::files;
 use model::jwt::JwtSegments;
-
-use crate::machine::private_files;
 
 /// The advice in errors about an unusable token.
 const ADVICE: &str = "the dataplane token is invalid (on Kubernetes, mount a service account token; on Universal, \
@@ -19,7 +18,7 @@ const ADVICE: &str = "the dataplane token is invalid (on Kubernetes, mount a ser
 ///
 /// # Errors
 /// When the file cannot be written or read, or its content is no token.
-pub(super) async fn prepare(inline: &str, path: &str, work_dir: &Path, name: &str) -> Result<Option<CredentialFile>> {
+pub async fn prepare_token(inline: &str, path: &str, work_dir: &Path, name: &str) -> Result<Option<CredentialFile>> {
     let path = if inline.is_empty() {
         if path.is_empty() {
             return Ok(None);
@@ -27,7 +26,7 @@ pub(super) async fn prepare(inline: &str, path: &str, work_dir: &Path, name: &st
         PathBuf::from(path)
     } else {
         let path = work_dir.join(name);
-        private_files::write_generated(&path, inline.as_bytes())?;
+        files::write_generated(&path, inline.as_bytes())?;
         path
     };
     let file = CredentialFile::token(path);
@@ -59,7 +58,7 @@ mod tests {
     #[tokio::test]
     async fn an_inline_token_becomes_a_private_file() {
         let dir = tempfile::tempdir().unwrap();
-        let file = prepare(TOKEN, "/elsewhere", dir.path(), "web-1").await.unwrap().unwrap();
+        let file = prepare_token(TOKEN, "/elsewhere", dir.path(), "web-1").await.unwrap().unwrap();
         assert_eq!(file.path(), dir.path().join("web-1"));
         assert_eq!(file.read().await.unwrap(), TOKEN);
         assert_eq!(std::fs::metadata(file.path()).unwrap().permissions().mode() & 0o777, 0o600);
@@ -71,7 +70,7 @@ mod tests {
         let error = async |content: &str| {
             let path = dir.path().join("token");
             std::fs::write(&path, content).unwrap();
-            format!("{:#}", prepare("", path.to_str().unwrap(), dir.path(), "x").await.unwrap_err())
+            format!("{:#}", prepare_token("", path.to_str().unwrap(), dir.path(), "x").await.unwrap_err())
         };
         assert!(error("").await.contains("is empty"));
         assert!(error("a\nb").await.contains("line breaks within the token"));
@@ -80,6 +79,6 @@ mod tests {
 
     #[tokio::test]
     async fn no_token_is_allowed_here() {
-        assert!(prepare("", "", Path::new("/tmp"), "x").await.unwrap().is_none());
+        assert!(prepare_token("", "", Path::new("/tmp"), "x").await.unwrap().is_none());
     }
 }

@@ -8,19 +8,19 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::client::addresses;
-use crate::settings::ControlPlane;
+use crate::access::ControlPlaneAccess;
+use crate::client::addresses;
 
 const FIRST_ADDRESS: &str = "/loadAssignment/endpoints/0/lbEndpoints/0/endpoint/address/socketAddress";
 const CA_SECRET: &str = "cp_validation_ctx";
 
-/// What a bootstrap says about the connection for ADS and HDS.
+/// The server for ADS and HDS, according to a bootstrap.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct XdsServer {
+pub struct XdsServer {
     /// Replaces `--cp-address`, because of `bootstrapServer.params.xdsHost` or `xdsPort`.
-    pub(crate) url: Option<String>,
+    pub url: Option<String>,
     /// The CAs in PEM, for a proxy that has none of its own.
-    pub(crate) ca_cert: String,
+    pub ca_cert: String,
 }
 
 #[derive(Deserialize)]
@@ -35,7 +35,7 @@ impl XdsServer {
     ///
     /// # Errors
     /// If an address or the CA is malformed.
-    pub(crate) fn take(bootstrap: &mut Value, control_plane: &ControlPlane) -> Result<Self> {
+    pub(crate) fn take(bootstrap: &mut Value, control_plane: &ControlPlaneAccess) -> Result<Self> {
         let [ads, _] = ["/dynamicResources/adsConfig/grpcServices", "/hdsConfig/grpcServices"]
             .map(|services| bootstrap.pointer_mut(services).map(Value::take).unwrap_or_default());
         let cluster_name: Option<String> = read(Some(ads), "/0/envoyGrpc/clusterName")?;
@@ -56,7 +56,7 @@ impl XdsServer {
     }
 
     /// The URL of a host and a port.
-    pub(crate) fn url((host, port): (&str, u16)) -> String {
+    pub fn url((host, port): (&str, u16)) -> String {
         if host.contains(':') { format!("https://[{host}]:{port}") } else { format!("https://{host}:{port}") }
     }
 }
@@ -77,7 +77,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::settings::Settings;
 
     #[test]
     fn only_an_address_that_the_operator_has_chosen_replaces_ours() {
@@ -91,7 +90,7 @@ mod tests {
             let cluster = json!({"name": "ads", "loadAssignment": {"endpoints": [{"lbEndpoints": [endpoint]}]}});
             let api = json!({"grpcServices": [{"envoyGrpc": {"clusterName": "ads"}, "initialMetadata": "token"}]});
             let mut bootstrap = json!({"dynamicResources": {"adsConfig": api}, "hdsConfig": api, "staticResources": {"clusters": [cluster]}});
-            let control_plane = ControlPlane { url: own.to_owned(), ..Settings::default().control_plane };
+            let control_plane = ControlPlaneAccess { url: own.to_owned(), ..ControlPlaneAccess::default() };
             let mut malformed = serde_json::from_str(&bootstrap.to_string().replace("5678", "70000")).unwrap();
             assert!(XdsServer::take(&mut malformed, &control_plane).is_err());
             assert_eq!(XdsServer::take(&mut bootstrap, &control_plane).unwrap().url.as_deref(), expected);

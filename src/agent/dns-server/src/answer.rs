@@ -1,9 +1,9 @@
-//! What is answered from the table.
+//! Answers queries from the table.
 
 use hickory_proto::op::{Message, MessageType, ResponseCode};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 
-use super::records::Records;
+use crate::records::Records;
 
 /// The header of a message (12 bytes), and the longest question: a name of 255 bytes, its type and its class.
 const QUESTION_END_MAX: usize = 12 + 255 + 4;

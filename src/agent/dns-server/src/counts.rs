@@ -1,4 +1,4 @@
-//! What the server counts and times.
+//! The metrics of the server.
 
 use tokio::time::Instant;
 
@@ -6,11 +6,11 @@ use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 use metrics::{counter, gauge, histogram};
 
-use super::answer::response_code;
+use crate::answer::response_code;
 
 /// Where an answer comes from.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Source {
+pub(crate) enum Source {
     /// The table of mesh names.
     Local,
     /// Another resolver, or its silence.
@@ -18,7 +18,7 @@ pub(super) enum Source {
 }
 
 /// An answer to a query that came at `begun`.
-pub(super) fn answered(query: &Message, source: Source, answer: &[u8], begun: Instant) {
+pub(crate) fn answered(query: &Message, source: Source, answer: &[u8], begun: Instant) {
     let question = match query.queries.first().map(|question| question.query_type()) {
         Some(RecordType::A) => "A",
         Some(RecordType::AAAA) => "AAAA",
@@ -40,23 +40,23 @@ pub(super) fn answered(query: &Message, source: Source, answer: &[u8], begun: In
 }
 
 /// Another resolver answered, or none did.
-pub(super) fn forwarded(is_answered: bool, begun: Instant) {
+pub(crate) fn forwarded(is_answered: bool, begun: Instant) {
     histogram!("dns_upstream_request_duration_seconds").record(begun.elapsed());
     counter!("dns_upstream_request_failure_count").increment(u64::from(!is_answered));
 }
 
 /// A query was evicted, because too many wait.
-pub(super) fn refused() {
+pub(crate) fn refused() {
     counter!("dns_queries_refused_total").increment(1);
 }
 
 /// The table was replaced.
-pub(super) fn names(count: usize) {
+pub(crate) fn names(count: usize) {
     // A double is exact for numbers of this size.
     gauge!("dns_entries_total").set(count as f64);
 }
 
 /// The first table came.
-pub(super) fn configured(begun: Instant) {
+pub(crate) fn configured(begun: Instant) {
     histogram!("dns_config_ready_wait_seconds").record(begun.elapsed());
 }

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use server::socket_table::list_connected_udp;
 
 /// The peer of the local UDP socket at `client`. `None` if it is not connected or on another machine, or the kernel does not tell.
-pub(super) fn peer_of(client: SocketAddr) -> Option<SocketAddr> {
+pub(crate) fn peer_of(client: SocketAddr) -> Option<SocketAddr> {
     let sockets = list_connected_udp(client.port()).ok()?;
     sockets.iter().find(|socket| socket.local.ip() == client.ip()).map(|socket| socket.peer)
 }

@@ -4,13 +4,13 @@ use call_stats::LookupResult;
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 
-use super::answer::response_code;
+use crate::answer::response_code;
 
 /// The records of a longer answer are not read, because each of their names can follow thousands of compression pointers.
 const ANSWER_LEN_MAX: usize = 1500;
 
 /// The name in lower case without its final dot, and the result. `None` for queries that say nothing about calls.
-pub(super) fn read_lookup(query: &Message, answer: &[u8]) -> Option<(String, LookupResult)> {
+pub(crate) fn read_lookup(query: &Message, answer: &[u8]) -> Option<(String, LookupResult)> {
     let question = query.queries.first()?;
     let result = match (question.query_type(), response_code(answer)?) {
         (RecordType::A | RecordType::AAAA, ResponseCode::NoError) if answer.len() <= ANSWER_LEN_MAX => {
@@ -33,7 +33,7 @@ mod tests {
     use hickory_proto::rr::{Name, RData, Record};
 
     use super::*;
-    use crate::dns::answer::reply;
+    use crate::answer::reply;
 
     #[test]
     fn only_queries_for_addresses_count() {

@@ -1,16 +1,11 @@
-//! The table of mesh names, and how it is replaced.
+//! The tables with the names of the mesh.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
-use tokio::time::Instant;
+use std::sync::{Arc, PoisonError, RwLock};
 
 use anyhow::{Context, Result};
 use serde::Deserialize;
-
-use super::counts;
-use crate::dynamic_config::Handler;
-use crate::health::readiness::Readiness;
 
 /// Unlike a virtual address, that of an instance changes when its machine is replaced.
 const INSTANCE_TTL_S: u32 = 5;
@@ -49,7 +44,11 @@ impl Records {
         self.names.get(&name.trim_end_matches('.').to_ascii_lowercase())
     }
 
-    pub(super) fn parse(body: &[u8]) -> Result<Self> {
+    pub(crate) fn count_names(&self) -> usize {
+        self.names.len()
+    }
+
+    pub(crate) fn parse(body: &[u8]) -> Result<Self> {
         let config: Config = serde_json::from_slice(body).context("the DNS configuration is not valid")?;
         let mut names = BTreeMap::new();
         for record in config.records {
@@ -63,7 +62,7 @@ impl Records {
     }
 }
 
-/// What the control plane sends on `/dns`.
+/// The document that the control plane sends on `/dns`.
 #[derive(Deserialize)]
 struct Config {
     #[serde(default)]
@@ -81,7 +80,7 @@ struct Record {
 
 /// The tables in force, each replaced as a whole.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SharedRecords {
+pub struct SharedRecords {
     services: Arc<RwLock<Arc<Records>>>,
     instances: Arc<RwLock<Arc<Records>>>,
 }
@@ -97,47 +96,14 @@ impl SharedRecords {
         Arc::clone(&self.instances.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    fn replace(&self, records: Records) {
+    pub(crate) fn replace(&self, records: Records) {
         *self.services.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(records);
     }
 
-    pub(crate) fn replace_instances(&self, instances: &BTreeMap<String, IpAddr>) {
+    pub fn replace_instances(&self, instances: &BTreeMap<String, IpAddr>) {
         let names = instances.iter().map(|(name, ip)| (name.clone(), [*ip].into_iter().collect())).collect();
         *self.instances.write().unwrap_or_else(PoisonError::into_inner) =
             Arc::new(Records { names, ttl: INSTANCE_TTL_S });
-    }
-}
-
-/// Takes the table from dynamic configuration.
-pub(crate) struct DnsHandler {
-    records: SharedRecords,
-    readiness: Arc<Readiness>,
-    /// When it began to wait for the first table.
-    waits_since: Mutex<Option<Instant>>,
-}
-
-impl DnsHandler {
-    /// Replaces `records`, and tells `readiness` that there is a table.
-    pub(crate) fn new(records: SharedRecords, readiness: Arc<Readiness>) -> Self {
-        Self { records, readiness, waits_since: Mutex::new(Some(Instant::now())) }
-    }
-}
-
-impl Handler for DnsHandler {
-    fn path(&self) -> &'static str {
-        "/dns"
-    }
-
-    fn changed(&self, body: Option<&[u8]>) -> Result<()> {
-        let records = body.map(Records::parse).transpose()?.unwrap_or_default();
-        tracing::debug!(names = records.names.len(), "DNS table replaced");
-        counts::names(records.names.len());
-        self.records.replace(records);
-        if let Some(begun) = self.waits_since.lock().unwrap_or_else(PoisonError::into_inner).take() {
-            counts::configured(begun);
-        }
-        self.readiness.dns_configured();
-        Ok(())
     }
 }
 
@@ -155,17 +121,5 @@ mod tests {
         assert_eq!(web.v6, ["fd00::1".parse::<Ipv6Addr>().unwrap()]);
         assert_eq!(records.ttl, 30);
         assert_eq!(records.lookup("other."), None);
-    }
-
-    #[test]
-    fn a_removed_configuration_empties_the_table() {
-        let records = SharedRecords::default();
-        let readiness = Arc::new(Readiness::new(true, None).unwrap());
-        let handler = DnsHandler::new(records.clone(), readiness);
-        handler.changed(Some(br#"{"records":[{"name":"a","ips":["1.1.1.1"]}]}"#)).unwrap();
-        assert!(records.current().lookup("a").is_some());
-        handler.changed(None).unwrap();
-        assert!(records.current().lookup("a").is_none());
-        assert!(handler.changed(Some(b"{")).is_err());
     }
 }

@@ -7,21 +7,21 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// The port of name servers.
-pub(super) const DNS_PORT: u16 = 53;
+pub(crate) const DNS_PORT: u16 = 53;
 
 /// The content of `resolv.conf`. `attempts` is missing because clients repeat their queries themselves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ResolvConf {
-    pub(super) servers: Vec<SocketAddr>,
+    pub(crate) servers: Vec<SocketAddr>,
     /// How long a client waits for one server.
-    pub(super) timeout: Duration,
+    pub(crate) timeout: Duration,
     /// Whether the servers take turns.
-    pub(super) rotate: bool,
+    pub(crate) rotate: bool,
 }
 
 impl ResolvConf {
     /// Has the defaults of glibc, and skips invalid lines as it does.
-    pub(super) fn parse(text: &str) -> Self {
+    pub(crate) fn parse(text: &str) -> Self {
         let mut servers: Vec<_> =
             iptables::name_servers(text).into_iter().map(|ip| SocketAddr::new(ip, DNS_PORT)).collect();
         if servers.is_empty() {
@@ -40,18 +40,18 @@ impl ResolvConf {
 type FileVersion = Option<(u64, u64, u64, i64, i64)>;
 
 /// A `resolv.conf` that is read again only when it has changed.
-pub(super) struct ResolvConfFile {
+pub(crate) struct ResolvConfFile {
     path: PathBuf,
     last: Mutex<(FileVersion, ResolvConf)>,
 }
 
 impl ResolvConfFile {
-    pub(super) fn new(path: impl Into<PathBuf>) -> Self {
+    pub(crate) fn new(path: impl Into<PathBuf>) -> Self {
         Self { path: path.into(), last: Mutex::new((None, ResolvConf::parse(""))) }
     }
 
     /// The current content; the defaults if the file cannot be read.
-    pub(super) fn read(&self) -> ResolvConf {
+    pub(crate) fn read(&self) -> ResolvConf {
         let metadata = std::fs::metadata(&self.path).ok();
         let version = metadata.map(|it| (it.dev(), it.ino(), it.len(), it.ctime(), it.ctime_nsec()));
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,6 +1,6 @@
 //! The server's sockets.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use anyhow::{Context, Result};
 use call_stats::LookupResult;
 use futures::future::{BoxFuture, OptionFuture};
+use generation::sockets;
 use hickory_proto::op::{Message, ResponseCode};
 use server::limits::{Gate, GateLimits, LimitedListener, ReceiveBuffers};
 use socket2::{Domain, Socket, Type};
@@ -17,18 +18,15 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::answer::{from_table, read_query, reply};
-use super::counts::{self, Source};
-use super::destination::peer_of;
-use super::lookups::read_lookup;
-use super::records::SharedRecords;
-use super::resolv_conf::DNS_PORT;
-use super::upstream::{Recipient, Transport, Upstreams, read_framed, write_framed};
-use super::waiting::WaitingQueries;
-use crate::generation::sockets;
-use crate::on_demand::ServiceLoader;
-use crate::relay::CallRecorder;
-use crate::settings::{Dns, TransparentProxy};
+use crate::answer::{from_table, read_query, reply};
+use crate::counts::{self, Source};
+use crate::destination::peer_of;
+use crate::lookups::read_lookup;
+use crate::records::SharedRecords;
+use crate::resolv_conf::DNS_PORT;
+use crate::settings::DnsSettings;
+use crate::upstream::{Recipient, Transport, Upstreams, read_framed, write_framed};
+use crate::waiting::WaitingQueries;
 
 /// The largest query that is taken over UDP.
 const QUERY_LEN_MAX: usize = 4096;
@@ -39,41 +37,29 @@ const TCP_IDLE: Duration = Duration::from_secs(10);
 /// Connections that the system accepts before the server does.
 const BACKLOG: i32 = 1024;
 
-/// Where the server listens: on loopback, where queries of this machine are redirected to. Those of virtual
-/// networks come from outside, in the address family of their network.
-pub(crate) fn listen_addresses(proxy: Option<&TransparentProxy>, port: u16) -> Vec<SocketAddr> {
-    let networks = proxy.map_or(&[][..], |proxy| &proxy.redirect.vnet.networks);
-    let has_network = |is_ipv6| {
-        networks.iter().filter_map(|text| text.split_once(':')).any(|(_, cidr)| cidr.contains(':') == is_ipv6)
-    };
-    let has_ipv6 = proxy.is_some_and(|proxy| proxy.ip_family_mode != "ipv4");
-    let v4 = if has_network(false) { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
-    let v6 = if has_network(true) { Ipv6Addr::UNSPECIFIED } else { Ipv6Addr::LOCALHOST };
-    let ips = std::iter::once(IpAddr::V4(v4)).chain(has_ipv6.then_some(IpAddr::V6(v6)));
-    ips.map(|ip| SocketAddr::new(ip, port)).collect()
-}
-
 /// A bound server.
-pub(crate) struct DnsServer {
+pub struct DnsServer {
     udp: Vec<Arc<UdpSocket>>,
     tcp: Vec<LimitedListener>,
     resolver: Resolver,
 }
 
-/// What a query is answered from.
+/// Gets the name and the result of a lookup, and can return a future that the answer waits for.
+type LookupObserver = dyn Fn(&str, &LookupResult) -> Option<BoxFuture<'static, ()>> + Send + Sync;
+
+/// The sources of answers.
 #[derive(Clone)]
 struct Resolver {
     records: SharedRecords,
     upstreams: Upstreams,
     /// Queries over UDP that wait for other resolvers.
     forwarded: WaitingQueries,
-    calls: CallRecorder,
-    loader: ServiceLoader,
+    observer: Arc<LookupObserver>,
 }
 
-/// What is known of a query without asking anybody.
+/// The result of a lookup in the tables.
 enum Known {
-    /// The bytes of the answer, and the load of its services that it must wait for.
+    /// The bytes of the answer, and the future that it must wait for.
     Answer(Vec<u8>, Option<BoxFuture<'static, ()>>),
     /// Another resolver may know.
     Forward(Message),
@@ -84,11 +70,11 @@ impl DnsServer {
     ///
     /// # Errors
     /// The first address that cannot be bound.
-    pub(crate) fn bind(
+    pub fn bind(
         addresses: &[SocketAddr],
         records: SharedRecords,
         upstreams: Upstreams,
-        settings: &Dns,
+        settings: &DnsSettings,
     ) -> Result<Self> {
         let connections = settings.max_tcp_connections as usize;
         let limits =
@@ -107,20 +93,16 @@ impl DnsServer {
             tcp.push(LimitedListener::new(listener, gate.clone(), ReceiveBuffers::Small)?);
         }
         let forwarded = WaitingQueries::new(settings.max_forwarded_queries as usize);
-        let resolver = Resolver {
-            records,
-            upstreams,
-            forwarded,
-            calls: CallRecorder::default(),
-            loader: ServiceLoader::default(),
-        };
+        let resolver = Resolver { records, upstreams, forwarded, observer: Arc::new(|_, _| None) };
         Ok(Self { udp, tcp, resolver })
     }
 
-    /// Passes the results of queries on to the call reports, and loads the services that they name.
-    pub(crate) fn observe(mut self, calls: CallRecorder, loader: ServiceLoader) -> Self {
-        self.resolver.calls = calls;
-        self.resolver.loader = loader;
+    /// Calls `observer` with the name and the result of each lookup. The answer waits for the future that it returns.
+    pub fn observe(
+        mut self,
+        observer: impl Fn(&str, &LookupResult) -> Option<BoxFuture<'static, ()>> + Send + Sync + 'static,
+    ) -> Self {
+        self.resolver.observer = Arc::new(observer);
         self
     }
 
@@ -128,7 +110,7 @@ impl DnsServer {
     ///
     /// # Errors
     /// When a socket fails.
-    pub(crate) async fn run(self, stop: CancellationToken) -> Result<()> {
+    pub async fn run(self, stop: CancellationToken) -> Result<()> {
         let mut loops = JoinSet::new();
         for socket in self.udp {
             loops.spawn(background::named("dns-udp", serve_udp(socket, self.resolver.clone())));
@@ -256,7 +238,7 @@ async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, resolver: &Re
 }
 
 impl Resolver {
-    /// What the table says; `None` for what is no DNS query.
+    /// Looks a query up in the tables; `None` if the bytes are no DNS query.
     fn look_up(&self, bytes: &[u8]) -> Option<Known> {
         let begun = Instant::now();
         let query = read_query(bytes)?;
@@ -269,7 +251,7 @@ impl Resolver {
         Some(Known::Answer(answer, loaded))
     }
 
-    /// What another resolver says, or that none does.
+    /// The answer of another resolver, or a failure if none answers.
     async fn forward(
         &self,
         query: &Message,
@@ -291,13 +273,11 @@ impl Resolver {
         Some(answer)
     }
 
-    /// Returns the load of the services in the answer, if Envoy lacks any.
+    /// Returns the future that the answer must wait for, if the observer has one.
     fn record(&self, query: &Message, source: Source, answer: &[u8], begun: Instant) -> Option<BoxFuture<'static, ()>> {
         counts::answered(query, source, answer, begun);
         let (name, result) = read_lookup(query, answer)?;
-        self.calls.add_lookup(&name, &result);
-        let LookupResult::Found(addresses) = result else { return None };
-        Some(Box::pin(self.loader.load_resolved(&addresses)?))
+        (self.observer)(&name, &result)
     }
 }
 

@@ -5,16 +5,16 @@ use serde::Serialize;
 /// The embedded DNS server.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Dns {
-    pub(crate) enabled: bool,
-    pub(crate) proxy_port: u32,
+pub struct DnsSettings {
+    pub enabled: bool,
+    pub proxy_port: u32,
     /// Queries over UDP that may wait for the machine's resolvers at once.
-    pub(crate) max_forwarded_queries: u32,
+    pub max_forwarded_queries: u32,
     /// Open connections over TCP.
-    pub(crate) max_tcp_connections: u32,
+    pub max_tcp_connections: u32,
 }
 
-impl Default for Dns {
+impl Default for DnsSettings {
     fn default() -> Self {
         Self { enabled: true, proxy_port: 15053, max_forwarded_queries: 512, max_tcp_connections: 256 }
     }

@@ -18,8 +18,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::answer::response_code;
-use super::resolv_conf::{ResolvConf, ResolvConfFile};
+use crate::answer::response_code;
+use crate::resolv_conf::{ResolvConf, ResolvConfFile};
 
 /// The longest timeout that `resolv.conf` can set. Conntrack also forgets an unanswered query after this time.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -42,7 +42,7 @@ pub(crate) enum Transport {
 
 /// Who gets a query.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Recipient {
+pub(crate) enum Recipient {
     /// The server that the client sent it to.
     Chosen(SocketAddr),
     /// The servers of the machine. `duplicates` counts the older queries that wait with the same question.
@@ -51,7 +51,7 @@ pub(super) enum Recipient {
 
 /// The name servers of the machine.
 #[derive(Clone)]
-pub(crate) struct Upstreams {
+pub struct Upstreams {
     read_conf: Arc<dyn Fn() -> ResolvConf + Send + Sync>,
     /// Counts queries, for `options rotate`.
     turn: Arc<AtomicUsize>,
@@ -59,12 +59,12 @@ pub(crate) struct Upstreams {
 
 impl Upstreams {
     /// The servers that this file lists at the time of each query.
-    pub(crate) fn from_resolv_conf(path: &'static str) -> Self {
+    pub fn from_resolv_conf(path: &'static str) -> Self {
         let file = ResolvConfFile::new(path);
         Self::new(move || file.read())
     }
 
-    pub(super) fn new(read_conf: impl Fn() -> ResolvConf + Send + Sync + 'static) -> Self {
+    pub(crate) fn new(read_conf: impl Fn() -> ResolvConf + Send + Sync + 'static) -> Self {
         Self { read_conf: Arc::new(read_conf), turn: Arc::default() }
     }
 
@@ -72,7 +72,7 @@ impl Upstreams {
     ///
     /// # Errors
     /// When no server answered.
-    pub(super) async fn forward(&self, query: &[u8], transport: Transport, recipient: Recipient) -> Result<Vec<u8>> {
+    pub(crate) async fn forward(&self, query: &[u8], transport: Transport, recipient: Recipient) -> Result<Vec<u8>> {
         let answer = async {
             match recipient {
                 Recipient::Chosen(server) => ask(server, query, transport).await,

@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 
 /// The queries that wait.
 #[derive(Clone, Debug)]
-pub(super) struct WaitingQueries {
+pub(crate) struct WaitingQueries {
     len_max: usize,
     by_arrival: Arc<Mutex<BTreeMap<u64, Entry>>>,
 }
@@ -20,20 +20,20 @@ struct Entry {
 }
 
 /// The place of one query, until it is dropped.
-pub(super) struct WaitingQuery {
+pub(crate) struct WaitingQuery {
     all: WaitingQueries,
     number: u64,
     /// Cancelled when a newer query needs the place.
-    pub(super) evicted: CancellationToken,
+    pub(crate) evicted: CancellationToken,
 }
 
 impl WaitingQueries {
-    pub(super) fn new(len_max: usize) -> Self {
+    pub(crate) fn new(len_max: usize) -> Self {
         Self { len_max, by_arrival: Arc::default() }
     }
 
     /// Adds a query, and evicts the oldest one if there are too many.
-    pub(super) fn add(&self, question: Option<Query>) -> WaitingQuery {
+    pub(crate) fn add(&self, question: Option<Query>) -> WaitingQuery {
         let mut all = self.by_arrival.lock().unwrap_or_else(PoisonError::into_inner);
         let number = all.last_key_value().map_or(0, |(last, _)| last + 1);
         let evicted = CancellationToken::new();
@@ -49,7 +49,7 @@ impl WaitingQueries {
 
 impl WaitingQuery {
     /// How many older queries wait with the same question.
-    pub(super) fn count_duplicates(&self) -> usize {
+    pub(crate) fn count_duplicates(&self) -> usize {
         let all = self.all.by_arrival.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(own) = all.get(&self.number) else { return 0 };
         all.range(..self.number).filter(|(_, older)| older.question == own.question).count()

@@ -13,8 +13,8 @@ use tokio_util::sync::CancellationToken;
 /// How long one answer may take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Something that is configured this way. `body` is `None` when the configuration was removed.
-pub(crate) trait Handler: Send + Sync {
+/// Receives one document of the dynamic configuration. `body` is `None` when the configuration was removed.
+pub trait DocumentHandler: Send + Sync {
     /// The path on the listener.
     fn path(&self) -> &'static str;
 
@@ -27,26 +27,26 @@ pub(crate) trait Handler: Send + Sync {
 
 /// A handler and what it has processed last.
 struct Subscription {
-    handler: Box<dyn Handler>,
+    handler: Box<dyn DocumentHandler>,
     /// The ETag of the last configuration that was processed.
     etag: Option<String>,
     configured: bool,
 }
 
 /// Polls the listener for all handlers.
-pub(crate) struct Fetcher {
+pub struct DocumentFetcher {
     http: reqwest::Client,
     interval: Duration,
     subscriptions: Vec<Subscription>,
 }
 
-impl Fetcher {
+impl DocumentFetcher {
     /// A fetcher on the socket of Envoy's listener.
     ///
     /// # Errors
     /// When no HTTP client can be made.
-    pub(crate) fn new(socket: &str, interval: Duration, handlers: Vec<Box<dyn Handler>>) -> Result<Self> {
-        let http = crate::http::local_client_builder()
+    pub fn new(socket: &str, interval: Duration, handlers: Vec<Box<dyn DocumentHandler>>) -> Result<Self> {
+        let http = machine::http::local_client_builder()
             .timeout(REQUEST_TIMEOUT)
             .unix_socket(socket)
             .build()
@@ -56,7 +56,7 @@ impl Fetcher {
     }
 
     /// Asks until `stop`.
-    pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<()> {
+    pub async fn run(mut self, stop: CancellationToken) -> Result<()> {
         let mut ticks = tokio::time::interval(self.interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -119,7 +119,7 @@ mod tests {
 
     struct Recorder(watch::Sender<Vec<Option<String>>>);
 
-    impl Handler for Recorder {
+    impl DocumentHandler for Recorder {
         fn path(&self) -> &'static str {
             "/dns"
         }
@@ -158,9 +158,9 @@ mod tests {
         tokio::spawn(async move { axum::serve(listener, app).await });
 
         let seen = watch::Sender::new(Vec::new());
-        let handlers: Vec<Box<dyn Handler>> = vec![Box::new(Recorder(seen.clone()))];
+        let handlers: Vec<Box<dyn DocumentHandler>> = vec![Box::new(Recorder(seen.clone()))];
         let stop = CancellationToken::new();
-        let fetcher = Fetcher::new(socket.to_str().unwrap(), Duration::from_millis(5), handlers).unwrap();
+        let fetcher = DocumentFetcher::new(socket.to_str().unwrap(), Duration::from_millis(5), handlers).unwrap();
         let running = tokio::spawn(fetcher.run(stop.clone()));
 
         unchanged.subscribe().wait_for(|n| *n >= 2).await.unwrap();

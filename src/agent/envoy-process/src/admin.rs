@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// Where Envoy's admin interface listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum AdminAddress {
+pub enum AdminAddress {
     /// A Unix socket.
     Socket(String),
     /// An address and a port.
@@ -21,7 +21,7 @@ pub(crate) enum AdminAddress {
 
 impl AdminAddress {
     /// Reads the address out of a bootstrap; `None` when Envoy has no admin interface.
-    pub(crate) fn from_bootstrap(bootstrap: &Value) -> Option<Self> {
+    pub fn from_bootstrap(bootstrap: &Value) -> Option<Self> {
         let address = bootstrap.get("admin")?.get("address")?;
         if let Some(path) = address.pointer("/pipe/path").and_then(Value::as_str) {
             return Some(Self::Socket(path.to_owned()));
@@ -34,7 +34,7 @@ impl AdminAddress {
 
 /// A client of the admin interface.
 #[derive(Clone, Debug)]
-pub(crate) struct AdminClient {
+pub struct AdminClient {
     http: reqwest::Client,
     base: String,
 }
@@ -44,8 +44,8 @@ impl AdminClient {
     ///
     /// # Errors
     /// When no HTTP client can be made.
-    pub(crate) fn new(address: &AdminAddress, timeout: Duration) -> Result<Self> {
-        let builder = crate::http::local_client_builder().timeout(timeout).connect_timeout(Duration::from_secs(5));
+    pub fn new(address: &AdminAddress, timeout: Duration) -> Result<Self> {
+        let builder = machine::http::local_client_builder().timeout(timeout).connect_timeout(Duration::from_secs(5));
         let (builder, base) = match address {
             AdminAddress::Socket(path) => (builder.unix_socket(path.as_str()), "http://localhost".to_owned()),
             // Envoy's admin is asked over loopback whatever it is bound to.
@@ -59,7 +59,7 @@ impl AdminClient {
     ///
     /// # Errors
     /// When Envoy cannot be reached or answers with another status than 200.
-    pub(crate) async fn post(&self, path: &str) -> Result<()> {
+    pub async fn post(&self, path: &str) -> Result<()> {
         let response = self.http.post(format!("{}{path}", self.base)).send().await?;
         if response.status().as_u16() != 200 {
             bail!("Envoy answered {} to {path}", response.status());
@@ -71,7 +71,7 @@ impl AdminClient {
     ///
     /// # Errors
     /// When Envoy cannot be reached.
-    pub(crate) async fn get(&self, path: &str) -> Result<reqwest::Response> {
+    pub async fn get(&self, path: &str) -> Result<reqwest::Response> {
         Ok(self.http.get(format!("{}{path}", self.base)).send().await?)
     }
 }

@@ -6,32 +6,31 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use machine::own_path;
 use serde::Serialize;
 
-use crate::machine::own_path;
-
 /// The default of `--binary-path`.
-pub(crate) const DEFAULT_PATH: &str = "envoy";
+pub const DEFAULT_PATH: &str = "envoy";
 /// The versions of Envoy that this kuma-dp was made for. Earlier ones have CVE-2026-73548.
 const MADE_FOR: Range<[u32; 3]> = [1, 39, 1]..[1, 41, 0];
 
 /// The version of an Envoy, as it is reported to the control plane.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Version {
-    pub(crate) version: String,
+pub struct BinaryVersion {
+    pub version: String,
     pub(crate) build: String,
-    pub(crate) kuma_dp_compatible: bool,
+    pub kuma_dp_compatible: bool,
 }
 
-impl Version {
+impl BinaryVersion {
     /// Whether it is older than those that kuma-dp was made for.
-    pub(crate) fn is_outdated(&self) -> bool {
+    pub fn is_outdated(&self) -> bool {
         numbers(&self.version).is_some_and(|numbers| numbers < MADE_FOR.start)
     }
 
     /// Whether a draining Envoy resets WebSockets toward the end of its drain time, unless a runtime guard is turned off.
-    pub(crate) fn resets_drained_streams(&self) -> bool {
+    pub fn resets_drained_streams(&self) -> bool {
         numbers(&self.version).is_some_and(|numbers| numbers >= [1, 40, 0])
     }
 }
@@ -41,7 +40,7 @@ impl Version {
 ///
 /// # Errors
 /// When there is none, with the places that were looked at.
-pub(crate) fn find(configured: &str) -> Result<PathBuf> {
+pub fn find(configured: &str) -> Result<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let beside = own_path().ok().and_then(|exe| Some(exe.parent()?.join("envoy")));
     let candidates = candidates(configured, &path, beside.clone());
@@ -56,11 +55,16 @@ pub(crate) fn find(configured: &str) -> Result<PathBuf> {
     }
 }
 
-/// Finds another program of this release: beside kuma-dp, or else in `PATH`.
-pub(super) fn find_sibling(name: &str) -> Option<PathBuf> {
-    let beside = own_path().ok().map(|exe| exe.with_file_name(name));
-    let in_path = candidates(name, &std::env::var_os("PATH").unwrap_or_default(), None);
-    beside.into_iter().chain(in_path).find(|path| is_executable(path))
+/// Finds `kuma-cp`, which runs the replica of a zone ingress: beside kuma-dp, or else in `PATH`.
+///
+/// # Errors
+/// If it is not installed.
+pub fn find_replica() -> Result<PathBuf> {
+    const NAME: &str = "kuma-cp";
+    let beside = own_path().ok().map(|exe| exe.with_file_name(NAME));
+    let in_path = candidates(NAME, &std::env::var_os("PATH").unwrap_or_default(), None);
+    let found = beside.into_iter().chain(in_path).find(|path| is_executable(path));
+    found.context("an ingress replica needs the program kuma-cp: install it in the directory of kuma-dp or in PATH")
 }
 
 /// Where Envoy may be. Nothing is searched in the current directory, because others may write there.
@@ -90,7 +94,7 @@ fn is_executable(path: &Path) -> bool {
 ///
 /// # Errors
 /// When it cannot be run or says something else.
-pub(crate) async fn version(binary: &Path) -> Result<Version> {
+pub async fn version(binary: &Path) -> Result<BinaryVersion> {
     let output = tokio::process::Command::new(binary)
         .arg("--version")
         .output()
@@ -105,7 +109,7 @@ pub(crate) async fn version(binary: &Path) -> Result<Version> {
     parse(&String::from_utf8_lossy(&output.stdout))
 }
 
-fn parse(text: &str) -> Result<Version> {
+fn parse(text: &str) -> Result<BinaryVersion> {
     let build = text.split_once("version:").map_or("", |(_, build)| build.trim());
     let parts: Vec<_> = build.split('/').collect();
     let [_, version, _, _, _] = parts.as_slice() else {
@@ -114,7 +118,7 @@ fn parse(text: &str) -> Result<Version> {
     let version = (*version).to_owned();
     let build = build.to_owned();
     let kuma_dp_compatible = is_compatible(&version);
-    Ok(Version { version, build, kuma_dp_compatible })
+    Ok(BinaryVersion { version, build, kuma_dp_compatible })
 }
 
 fn is_compatible(version: &str) -> bool {

@@ -9,14 +9,14 @@ const CONNECTION_BYTES: u64 = 32 << 10;
 ///
 /// An accepted connection needs a second file to pass it on. A fifth of the files, and a quarter of the memory, are left for
 /// everything else.
-pub(crate) fn fitting(open_files: Option<u64>, memory_bytes: Option<u64>) -> Option<u64> {
+pub fn fitting(open_files: Option<u64>, memory_bytes: Option<u64>) -> Option<u64> {
     let limits = [open_files.map(|files| files / 5 * 2), memory_bytes.map(|bytes| bytes / 4 * 3 / CONNECTION_BYTES)];
     limits.into_iter().flatten().min()
 }
 
 /// Writes the limit into Envoy's bootstrap, unless the control plane says something about overload. The admin interface
 /// stays reachable, so that readiness is reported and the proxy can be drained.
-pub(crate) fn apply(bootstrap: &mut Value, connections_max: u64, memory_bytes: Option<u64>) {
+pub fn apply(bootstrap: &mut Value, connections_max: u64, memory_bytes: Option<u64>) {
     let Some(bootstrap) = bootstrap.as_object_mut().filter(|fields| !fields.contains_key("overloadManager")) else {
         return;
     };
@@ -46,7 +46,7 @@ pub(crate) fn apply(bootstrap: &mut Value, connections_max: u64, memory_bytes: O
 }
 
 /// Envoy accepts no connections while its heap takes this share of the memory.
-pub(super) const REFUSING_SHARE: f64 = 0.9;
+pub(crate) const REFUSING_SHARE: f64 = 0.9;
 const HEAP_MONITOR: &str = "envoy.resource_monitors.fixed_heap";
 
 fn heap_monitor(memory_bytes: u64) -> Value {

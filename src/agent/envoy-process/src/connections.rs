@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use super::admin::AdminClient;
+use crate::admin::AdminClient;
 
 /// For how many seconds in a row there must be no connection.
 const IDLE_POLLS: u32 = 3;
 
 /// Returns when Envoy has had no connection for a few seconds.
-pub(crate) async fn until_none(admin: &AdminClient) {
+pub async fn until_none(admin: &AdminClient) {
     let mut ticks = tokio::time::interval(Duration::from_secs(1));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut idle_polls = 0;
@@ -19,7 +19,7 @@ pub(crate) async fn until_none(admin: &AdminClient) {
 }
 
 /// `None` if Envoy does not tell.
-pub(crate) async fn count(admin: &AdminClient) -> Option<u64> {
+pub async fn count(admin: &AdminClient) -> Option<u64> {
     let answer = admin.get("/stats?type=Gauges&filter=^listener\\..*downstream_cx_active$").await.ok()?;
     sum(&answer.text().await.ok()?)
 }

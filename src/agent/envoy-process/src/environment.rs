@@ -5,7 +5,7 @@
 
 use std::ffi::OsString;
 
-/// What Envoy and its libraries read, and where the proxy runs. A `*` stands for any ending.
+/// The variables that Envoy and its libraries read, or that say where the proxy runs. A `*` stands for any ending.
 const PASSED: &[&str] = &[
     // The system.
     "PATH",
@@ -68,7 +68,7 @@ const PASSED: &[&str] = &[
 ];
 
 /// The variables for Envoy among those of kuma-dp. `further` lists names that the operator adds, separated by commas.
-pub(super) fn for_envoy(
+pub(crate) fn for_envoy(
     variables: impl Iterator<Item = (OsString, OsString)>,
     further: &str,
 ) -> impl Iterator<Item = (OsString, OsString)> {

@@ -7,8 +7,8 @@ use serde_with::{DisplayFromStr, serde_as};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use super::admin::AdminClient;
-use super::connection_limit::REFUSING_SHARE;
+use crate::admin::AdminClient;
+use crate::connection_limit::REFUSING_SHARE;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -32,7 +32,7 @@ impl HeapUse {
 }
 
 /// Calls `report` whenever the heap is too large for new connections, until `stop`.
-pub(crate) async fn watch(
+pub async fn watch(
     admin: AdminClient,
     memory_bytes: u64,
     report: impl Fn(),

@@ -1,14 +1,23 @@
-//! Envoy: found, asked for its version, run, watched, stopped.
+//! Envoy as a child process: finds it, fits it to the machine, confines it, runs it, and asks its admin API. Policies can run code
+//! in Envoy, so it gets neither the credentials nor the environment of `kuma-dp`.
+//!
+//! ```text
+//! binary --> Invocation --> kuma-dp exec-envoy (confinement) --> Envoy <-- AdminClient <-- connections, heap
+//! ```
+//!
+//! [`workers`], [`connection_limit`] and [`source_address`] choose and check its settings before it starts.
 
-pub(crate) mod admin;
-pub(crate) mod binary;
-pub(crate) mod connection_limit;
-pub(crate) mod connections;
+mod admin;
+pub mod binary;
+pub mod confinement;
+pub mod connection_limit;
+pub mod connections;
 mod environment;
-pub(crate) mod heap;
+pub mod heap;
 mod log;
-pub(crate) mod process;
-pub(crate) mod replica;
-pub(crate) mod source_address;
-pub(crate) mod stream_status;
-pub(crate) mod workers;
+mod process;
+pub mod source_address;
+pub mod workers;
+
+pub use admin::{AdminAddress, AdminClient};
+pub use process::{CallLog, EnvoyProcess, Invocation, exec_tied_to_parent};

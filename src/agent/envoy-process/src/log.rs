@@ -1,10 +1,9 @@
 //! Passes on Envoy's log without secrets. When Envoy rejects a resource, it logs the whole message, with its private key. At
 //! the level `debug` it logs the dataplane token.
 
+use machine::RepeatFilter;
 use model::envoy::quotes::without_credentials;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
-
-use crate::log::RepeatFilter;
 
 /// The rest of a longer line is dropped, in bytes. By itself it could be the rest of a key.
 const LINE_LEN_MAX: u64 = 4 << 20;
@@ -23,7 +22,7 @@ const RETRY_WARNINGS: [&str; 4] = [
 ];
 
 /// Copies lines until `log` ends. Errors of `out` are ignored, because Envoy would wait if its log were not read.
-pub(super) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrite + Unpin) {
+pub(crate) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrite + Unpin) {
     let mut log = BufReader::new(log);
     let mut is_line_start = true;
     let mut lines = Vec::new();

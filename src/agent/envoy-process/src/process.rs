@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use caps::Capability::CAP_NET_RAW;
+use machine::capabilities;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::Pid;
@@ -16,13 +17,8 @@ use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{environment, log};
-use crate::confinement::ruleset;
-use crate::machine::capabilities;
-use crate::settings::confinement_flags::ConfinementFlags;
-
-/// The cluster by which Envoy reaches kuma-dp.
-pub(crate) const RELAY_CLUSTER: &str = "system_ads";
+use crate::confinement::{ConfinementFlags, ruleset};
+use crate::{environment, log};
 
 /// How long Envoy may take to stop before it is killed.
 const STOP_GRACE: Duration = Duration::from_secs(5);
@@ -31,28 +27,28 @@ const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How Envoy is run.
 #[derive(Clone, Debug)]
-pub(crate) struct Invocation {
-    pub(crate) binary: PathBuf,
-    pub(crate) config_path: PathBuf,
-    pub(crate) drain_time: Duration,
-    pub(crate) log_level: String,
-    pub(crate) component_log_level: String,
+pub struct Invocation {
+    pub binary: PathBuf,
+    pub config_path: PathBuf,
+    pub drain_time: Duration,
+    pub log_level: String,
+    pub component_log_level: String,
     /// Worker threads; 0 leaves it to the cpuset.
-    pub(crate) concurrency: u32,
+    pub concurrency: u32,
     /// Names of variables that Envoy gets besides those that it needs.
-    pub(crate) further_variables: String,
+    pub further_variables: String,
     /// Whether Envoy gets the capability `CAP_NET_RAW`.
-    pub(crate) has_net_raw: bool,
-    pub(crate) confinement: ConfinementFlags,
+    pub has_net_raw: bool,
+    pub confinement: ConfinementFlags,
     /// The arguments for hot restarts. Without any, they are disabled.
-    pub(crate) hot_restart: Option<Vec<OsString>>,
+    pub hot_restart: Option<Vec<OsString>>,
 }
 
 /// Where Envoy writes a line for each call.
-pub(crate) struct CallLog {
-    pub(crate) pipe: std::io::PipeWriter,
+pub struct CallLog {
+    pub pipe: std::io::PipeWriter,
     /// The value of [`call_stats::LOG_KEY_VARIABLE`].
-    pub(crate) key: String,
+    pub key: String,
 }
 
 impl Invocation {
@@ -84,10 +80,10 @@ impl Invocation {
     ///
     /// # Errors
     /// When it cannot be started.
-    pub(crate) fn spawn(&self, call_log: CallLog) -> Result<EnvoyProcess> {
+    pub fn spawn(&self, call_log: CallLog) -> Result<EnvoyProcess> {
         // The journal of systemd is a socket, which Envoy cannot open for an access log in /dev/stdout.
         let is_socket = std::fs::metadata("/dev/stdout").is_ok_and(|file| file.file_type().is_socket());
-        let mut child = Command::new(crate::machine::own_path()?)
+        let mut child = Command::new(machine::own_path()?)
             .arg("exec-envoy")
             .args(self.has_net_raw.then_some("--net-raw"))
             .args(self.confinement.to_arguments())
@@ -119,7 +115,7 @@ impl Invocation {
 
 /// A running Envoy.
 #[derive(Debug)]
-pub(crate) struct EnvoyProcess {
+pub struct EnvoyProcess {
     child: Child,
     /// Ends when all of its log was passed on.
     log: JoinHandle<()>,
@@ -127,7 +123,7 @@ pub(crate) struct EnvoyProcess {
 
 impl EnvoyProcess {
     /// Its process id.
-    pub(crate) fn id(&self) -> Option<u32> {
+    pub fn id(&self) -> Option<u32> {
         self.child.id()
     }
 
@@ -135,7 +131,7 @@ impl EnvoyProcess {
     ///
     /// # Errors
     /// When Envoy exits with another code than 0 without having been asked to stop.
-    pub(crate) async fn watch(mut self, stop: CancellationToken) -> Result<()> {
+    pub async fn watch(mut self, stop: CancellationToken) -> Result<()> {
         let ended = self.run_until(stop).await;
         // Its last lines say why it has ended.
         drop(tokio::time::timeout(LAST_LINES_TIMEOUT, self.log).await);
@@ -177,7 +173,7 @@ fn describe(status: ExitStatus) -> String {
 /// Becomes `command` with the parent-death signal set, so that no Envoy outlives its kuma-dp, and with an
 /// umask that keeps other users from connecting to its sockets and from reading its logs, and confined.
 /// Returns only on failure.
-pub(crate) fn exec_tied_to_parent(
+pub fn exec_tied_to_parent(
     parent: i32,
     has_net_raw: bool,
     confinement: &ConfinementFlags,

@@ -5,11 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use caps::Capability::CAP_NET_RAW;
+use machine::{capabilities, source_for};
 use serde_json::Value;
 use socket2::{Domain, Socket, Type};
-
-use crate::machine::{capabilities, source_for};
-use crate::settings::TransparentProxy;
 
 /// Documentation addresses (RFC 5737, RFC 3849) that stand for a caller.
 const CALLER_V4: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 254);
@@ -24,16 +22,13 @@ const NO_RULES: &str = "preserveSourceAddress is set, but a connection from the 
     iptables rules with the same setting, by the kumactl, kuma-init or CNI plugin of this release, and let the firewall accept \
     all sources on the loopback interface";
 
-/// With that setting, enables the capability that Envoy needs, and connects to this machine as Envoy will.
+/// Enables the capability that Envoy needs, and connects to this machine as Envoy will.
 ///
 /// # Errors
 /// If the capability, the iptables rules or the route for replies are missing.
-pub(crate) fn prepare(settings: &TransparentProxy) -> Result<()> {
-    if !settings.preserve_source_address {
-        return Ok(());
-    }
+pub fn prepare(has_ipv6: bool) -> Result<()> {
     capabilities::pass_on(CAP_NET_RAW).context(NO_CAPABILITY)?;
-    let ipv6 = (settings.ip_family_mode != "ipv4").then_some(CALLER_V6.into());
+    let ipv6 = has_ipv6.then_some(CALLER_V6.into());
     for caller in [IpAddr::from(CALLER_V4)].into_iter().chain(ipv6) {
         // Without a route to the caller, the kernel would send no reply.
         if let Some(own) = source_for((caller, 1).into()).filter(is_routed) {
@@ -44,7 +39,7 @@ pub(crate) fn prepare(settings: &TransparentProxy) -> Result<()> {
 }
 
 /// Checks that the control plane knows the setting: it then repeats it in the bootstrap.
-pub(crate) fn check_bootstrap(bootstrap: &Value) -> Result<()> {
+pub fn check_bootstrap(bootstrap: &Value) -> Result<()> {
     ensure!(
         bootstrap["node"]["metadata"]["transparentProxy"]["preserveSourceAddress"] == true,
         "the control plane does not support preserveSourceAddress: upgrade it, or remove the setting"

@@ -6,12 +6,12 @@ const WORKER_BYTES: u64 = 128 << 20;
 const WORKERS_MIN: u32 = 2;
 
 /// How many workers Envoy starts by itself.
-pub(crate) fn cores() -> u32 {
+pub fn cores() -> u32 {
     std::thread::available_parallelism().map_or(1, |cores| u32::try_from(cores.get()).unwrap_or(u32::MAX))
 }
 
 /// How many workers fit into the memory; `None` if there can be one for each core.
-pub(crate) fn fitting(cores: u32, memory_bytes: Option<u64>) -> Option<u32> {
+pub fn fitting(cores: u32, memory_bytes: Option<u64>) -> Option<u32> {
     Some(u32::try_from(memory_bytes? / WORKER_BYTES).ok()?.max(WORKERS_MIN)).filter(|workers| *workers < cores)
 }
 

@@ -8,26 +8,26 @@ use logging::SystemdState;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::messages::{GenerationReport, Inheritance, Order};
+use crate::messages::{GenerationReport, Inheritance, Order};
 
 static CURRENT: OnceLock<Generation> = OnceLock::new();
 
 /// The role of a generation. One of them serves at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub enum Phase {
     /// A reload has started it, and its predecessor still serves.
     Starting,
-    /// It answers DNS and probes, writes the shared files, and represents the proxy at the control plane.
+    /// The generation answers DNS and probes, writes the shared files, and represents the proxy at the control plane.
     Serving,
-    /// It only keeps its open connections.
+    /// The generation only keeps its open connections.
     Draining,
 }
 
 /// The link of this agent to its supervisor.
-pub(crate) struct Generation {
-    pub(crate) inheritance: Inheritance,
+pub struct Generation {
+    pub inheritance: Inheritance,
     /// Cancelled by [`Order::DrainInbounds`].
-    pub(crate) drain_inbounds: CancellationToken,
+    pub drain_inbounds: CancellationToken,
     phase: watch::Sender<Phase>,
     stops: Semaphore,
     reports: mpsc::UnboundedSender<GenerationReport>,
@@ -35,20 +35,20 @@ pub(crate) struct Generation {
 }
 
 /// The directory with the sockets that belong to one generation. The name is short, because their paths are limited.
-pub(crate) fn directory(work_dir: &Path, number: u32) -> PathBuf {
+pub fn directory(work_dir: &Path, number: u32) -> PathBuf {
     work_dir.join(format!(".g{number}"))
 }
 
 impl Generation {
     /// Sets the generation of this process, before anything asks for it. Returns its reports.
-    pub(crate) fn install(inheritance: Inheritance) -> mpsc::UnboundedReceiver<GenerationReport> {
+    pub fn install(inheritance: Inheritance) -> mpsc::UnboundedReceiver<GenerationReport> {
         let (reports, receiver) = mpsc::unbounded_channel();
         CURRENT.get_or_init(|| Self::new(inheritance, reports));
         receiver
     }
 
     /// Without a supervisor, it is one that always serves.
-    pub(crate) fn current() -> &'static Self {
+    pub fn current() -> &'static Self {
         CURRENT.get_or_init(|| Self::new(Inheritance::default(), mpsc::unbounded_channel().0))
     }
 
@@ -63,13 +63,13 @@ impl Generation {
         }
     }
 
-    /// What later generations inherit from this one.
-    pub(crate) fn pass_on(&self) -> Inheritance {
+    /// The inheritance of later generations.
+    pub fn pass_on(&self) -> Inheritance {
         Inheritance { input: self.input.get().cloned(), ..self.inheritance.clone() }
     }
 
     /// The standard input of `kuma-dp run`.
-    pub(crate) fn read_input(&self) -> Result<String> {
+    pub fn read_input(&self) -> Result<String> {
         if let Some(text) = self.input.get() {
             return Ok(text.clone());
         }
@@ -77,7 +77,7 @@ impl Generation {
         Ok(self.input.get_or_init(|| text).clone())
     }
 
-    pub(crate) fn apply(&self, order: Order) {
+    pub fn apply(&self, order: Order) {
         match order {
             Order::Serve => self.phase.send_modify(|phase| *phase = Phase::Serving),
             Order::Retire => self.phase.send_modify(|phase| *phase = Phase::Draining),
@@ -86,53 +86,53 @@ impl Generation {
         }
     }
 
-    pub(crate) fn report(&self, report: GenerationReport) {
+    pub fn report(&self, report: GenerationReport) {
         // Without a supervisor, the process is about to exit.
         self.reports.send(report).ok();
     }
 
     /// Sets the status in systemd, which listens only to the supervisor.
-    pub(crate) fn report_status(&self, state: SystemdState, text: String) {
+    pub fn report_status(&self, state: SystemdState, text: String) {
         self.report(GenerationReport::Status { is_ready: state == SystemdState::Ready, text });
     }
 
-    pub(crate) fn phase(&self) -> Phase {
+    pub fn phase(&self) -> Phase {
         *self.phase.borrow()
     }
 
-    pub(crate) fn watch_phase(&self) -> watch::Receiver<Phase> {
+    pub fn watch_phase(&self) -> watch::Receiver<Phase> {
         self.phase.subscribe()
     }
 
     /// Waits until the phase is another one.
-    pub(crate) async fn leave(&self, phase: Phase) {
+    pub async fn leave(&self, phase: Phase) {
         self.watch_phase().wait_for(|now| *now != phase).await.ok();
     }
 
     /// Waits for [`Phase::Draining`].
-    pub(crate) async fn retired(&self) {
+    pub async fn retired(&self) {
         self.watch_phase().wait_for(|now| *now == Phase::Draining).await.ok();
     }
 
-    /// What a new stream to the control plane must present; `None` in the serving generation.
-    pub(crate) fn standby_key(&self) -> Option<&str> {
+    /// The key that a new stream to the control plane must present; `None` in the serving generation.
+    pub fn standby_key(&self) -> Option<&str> {
         (self.phase() != Phase::Serving).then_some(&self.inheritance.standby_key)
     }
 
     /// Waits until a stream that was opened with this result of [`Self::standby_key`] must be replaced.
-    pub(crate) async fn role_changed(&self, standby_key: Option<&str>) {
+    pub async fn role_changed(&self, standby_key: Option<&str>) {
         self.watch_phase().wait_for(|now| (*now == Phase::Serving) == standby_key.is_some()).await.ok();
     }
 
     /// Waits for the next stop signal.
-    pub(crate) async fn stop_signal(&self) {
+    pub async fn stop_signal(&self) {
         if let Ok(permit) = self.stops.acquire().await {
             permit.forget();
         }
     }
 
     /// Runs a part only in [`Phase::Serving`]; its token is cancelled afterwards. Returns at `stop`, or if the part ends by itself.
-    pub(crate) async fn while_serving<P: Future<Output = Result<()>>>(
+    pub async fn while_serving<P: Future<Output = Result<()>>>(
         &self,
         stop: CancellationToken,
         part: impl FnOnce(CancellationToken) -> P,

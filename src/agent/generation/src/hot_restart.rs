@@ -13,32 +13,32 @@ use rustix::net::{
 };
 
 /// Envoy splits longer messages. Only statistics are longer, and they are not passed on.
-pub(crate) const DATAGRAM_LEN_MAX: usize = 4096;
+pub const DATAGRAM_LEN_MAX: usize = 4096;
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct HotRestartMessage {
+pub struct HotRestartMessage {
     #[prost(message, optional, tag = "1")]
-    pub(crate) request: Option<ChildRequest>,
+    pub request: Option<ChildRequest>,
     #[prost(message, optional, tag = "2")]
     reply: Option<ParentReply>,
 }
 
-/// One field is set.
+/// A request of the new process. Exactly one field is set.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct ChildRequest {
+pub struct ChildRequest {
     #[prost(message, optional, tag = "1")]
-    pub(crate) pass_listen_socket: Option<SocketRequest>,
+    pub pass_listen_socket: Option<SocketRequest>,
     #[prost(message, optional, tag = "2")]
-    pub(crate) shutdown_admin: Option<()>,
+    pub shutdown_admin: Option<()>,
     #[prost(message, optional, tag = "4")]
-    pub(crate) drain_listeners: Option<()>,
+    pub drain_listeners: Option<()>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct SocketRequest {
+pub struct SocketRequest {
     /// Such as `tcp://127.0.0.1:8080`.
     #[prost(string, tag = "1")]
-    pub(crate) address: String,
+    pub address: String,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -65,26 +65,26 @@ struct AdminReply {
 }
 
 impl HotRestartMessage {
-    pub(crate) fn from_request(request: ChildRequest) -> Self {
+    pub fn from_request(request: ChildRequest) -> Self {
         Self { request: Some(request), reply: None }
     }
 
-    pub(crate) fn socket_reply() -> Self {
+    pub fn socket_reply() -> Self {
         let reply = ParentReply { pass_listen_socket: Some(SocketReply { fd: -1 }), shutdown_admin: None };
         Self { request: None, reply: Some(reply) }
     }
 
-    pub(crate) fn admin_reply() -> Self {
+    pub fn admin_reply() -> Self {
         let now = clock::now().as_second().unsigned_abs();
         let admin = AdminReply { original_start_time_unix_seconds: now, enable_reuse_port_default: true };
         Self { request: None, reply: Some(ParentReply { pass_listen_socket: None, shutdown_admin: Some(admin) }) }
     }
 
-    pub(crate) fn parse(datagram: &[u8]) -> Option<Self> {
+    pub fn parse(datagram: &[u8]) -> Option<Self> {
         Self::decode(datagram.get(size_of::<u64>()..)?).ok()
     }
 
-    pub(crate) fn send(&self, from: &UnixDatagram, to: &Path, socket: Option<&OwnedFd>) -> io::Result<()> {
+    pub fn send(&self, from: &UnixDatagram, to: &Path, socket: Option<&OwnedFd>) -> io::Result<()> {
         let len = (self.encoded_len() as u64).to_be_bytes();
         let body = self.encode_to_vec();
         let attached = socket.map(AsFd::as_fd);
@@ -101,7 +101,7 @@ impl HotRestartMessage {
 }
 
 /// Reads the reply to a [`SocketRequest`].
-pub(crate) fn receive_socket(from: &UnixDatagram) -> io::Result<Option<OwnedFd>> {
+pub fn receive_socket(from: &UnixDatagram) -> io::Result<Option<OwnedFd>> {
     let mut datagram = [0; DATAGRAM_LEN_MAX];
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut parts = [IoSliceMut::new(&mut datagram)];

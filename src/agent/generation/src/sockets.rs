@@ -7,11 +7,11 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use super::current::Generation;
-use super::hot_restart::{ChildRequest, HotRestartMessage, SocketRequest, receive_socket};
+use crate::current::Generation;
+use crate::hot_restart::{ChildRequest, HotRestartMessage, SocketRequest, receive_socket};
 
 /// Distinguishes the addresses of the agent from those of Envoy.
-pub(crate) const SCHEME: &str = "agent:";
+pub const SCHEME: &str = "agent:";
 
 static OPEN: Mutex<BTreeMap<String, OwnedFd>> = Mutex::new(BTreeMap::new());
 
@@ -19,7 +19,7 @@ static OPEN: Mutex<BTreeMap<String, OwnedFd>> = Mutex::new(BTreeMap::new());
 ///
 /// # Errors
 /// Those of `bind`, or the predecessor is unreachable.
-pub(crate) fn inherit_or_bind(name: &str, bind: impl FnOnce() -> io::Result<OwnedFd>) -> io::Result<OwnedFd> {
+pub fn inherit_or_bind(name: &str, bind: impl FnOnce() -> io::Result<OwnedFd>) -> io::Result<OwnedFd> {
     let predecessor = Generation::current().inheritance.predecessor.as_deref();
     let inherited = predecessor.map(|broker| request(broker, name)).transpose()?.flatten();
     let socket = inherited.map_or_else(bind, Ok)?;
@@ -28,12 +28,12 @@ pub(crate) fn inherit_or_bind(name: &str, bind: impl FnOnce() -> io::Result<Owne
 }
 
 /// Keeps a socket open until the process exits.
-pub(crate) fn keep(name: &str, socket: OwnedFd) {
+pub fn keep(name: &str, socket: OwnedFd) {
     OPEN.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), socket);
 }
 
 /// A socket for the successor.
-pub(crate) fn find(name: &str) -> io::Result<Option<OwnedFd>> {
+pub fn find(name: &str) -> io::Result<Option<OwnedFd>> {
     OPEN.lock().unwrap_or_else(PoisonError::into_inner).get(name).map(OwnedFd::try_clone).transpose()
 }
 

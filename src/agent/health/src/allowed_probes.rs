@@ -7,14 +7,14 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, header};
 
 /// Marks a lifecycle hook. Its value is a token from the spec of the Pod.
-pub(super) const HOOK_HEADER: &str = "x-kuma-probes-hook";
+pub(crate) const HOOK_HEADER: &str = "x-kuma-probes-hook";
 
 /// The names, in lower case, and values of the headers of one probe.
 type ProbeHeaders = Vec<(String, String)>;
 
 /// Which probes are answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Probes {
+pub(crate) enum Probes {
     /// All, when the injector did not say which ones the Pod has.
     All,
     /// Those with one of these paths and queries, decoded.
@@ -23,7 +23,7 @@ pub(super) enum Probes {
 
 impl Probes {
     /// Reads `KUMA_APPLICATION_PROBES`: `*`, or on each line a path with its query, and its headers after tabs.
-    pub(super) fn read(text: &str) -> Self {
+    pub(crate) fn read(text: &str) -> Self {
         if text == "*" {
             return Self::All;
         }
@@ -38,7 +38,7 @@ impl Probes {
     }
 
     /// The request with only the headers that the kubelet would send; `None` when the Pod has no such probe.
-    pub(super) fn admit(&self, mut asked: Parts) -> Option<Parts> {
+    pub(crate) fn admit(&self, mut asked: Parts) -> Option<Parts> {
         let Self::Of(probes) = self else { return Some(asked) };
         let token = asked.headers.get(HOOK_HEADER).map(HeaderValue::as_bytes);
         let has_token =

@@ -13,8 +13,6 @@ use nix::unistd::Pid;
 use tokio::process::Command;
 use tokio::time::{Instant, timeout};
 
-use super::service_probes::ProbeKey;
-
 /// When a command is killed if its probe sets no timeout. By default, Envoy gives up earlier.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Requests within this time share one run, so that neither several ports nor local users can make a command run more often.
@@ -22,19 +20,22 @@ const REUSE_TIME: Duration = Duration::from_millis(500);
 /// How many characters of the error output are kept.
 const OUTPUT_LEN_MAX: usize = 200;
 
+/// The port of an inbound, and the role if the probe decides one.
+pub(crate) type ProbeKey = (u32, Option<String>);
+
 /// A run of a command, which ends with the reason if it fails.
 type Run = Shared<BoxFuture<'static, Option<String>>>;
 
 /// The commands of a Dataplane.
 #[derive(Debug, Default)]
-pub(crate) struct ProbeCommands {
+pub struct ProbeCommands {
     commands: BTreeMap<ProbeKey, (Vec<String>, Duration)>,
     runs: Mutex<BTreeMap<Vec<String>, (Instant, Run)>>,
 }
 
 impl ProbeCommands {
     /// Moves the commands out of a Dataplane, which can then be sent to the control plane.
-    pub(crate) fn take(dataplane: &mut Dataplane) -> Self {
+    pub fn take(dataplane: &mut Dataplane) -> Self {
         let mut commands = BTreeMap::new();
         let mut take = |key, probe: &mut ServiceProbe| {
             let limit = probe.timeout.map_or(DEFAULT_TIMEOUT, |timeout| timeout.to_std());
@@ -48,7 +49,7 @@ impl ProbeCommands {
         Self { commands, runs: Mutex::default() }
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.commands.is_empty()
     }
 
@@ -56,7 +57,7 @@ impl ProbeCommands {
     ///
     /// # Errors
     /// If the probe has no command, or the command fails.
-    pub(super) async fn run(&self, key: &ProbeKey) -> Result<()> {
+    pub(crate) async fn run(&self, key: &ProbeKey) -> Result<()> {
         let (command, limit) =
             self.commands.get(key).context("the Dataplane on this machine has no command for the probe")?;
         self.find_run(command, *limit).await.map_or(Ok(()), |why| Err(anyhow!(why)))

@@ -7,10 +7,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Result;
+use envoy_process::{AdminAddress, AdminClient};
 use http::StatusCode;
 use tokio::sync::{Semaphore, watch};
-
-use crate::envoy::admin::{AdminAddress, AdminClient};
 
 /// How long a probe waits for Envoy. The kubelet waits 3 seconds for the probe.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
@@ -18,29 +17,29 @@ const ANSWER_WAIT: Duration = Duration::from_secs(1);
 const BUSY_MAX: Duration = Duration::from_mins(10);
 
 /// The status and text of `/ready`.
-pub(super) type ReadyAnswer = (StatusCode, String);
+pub(crate) type ReadyAnswer = (StatusCode, String);
 
 /// Asks Envoy's admin API.
 #[derive(Debug)]
-pub(super) struct EnvoyState {
+pub(crate) struct EnvoyState {
     admin: AdminClient,
     /// Set when Envoy has been started.
-    pub(super) process_id: OnceLock<u32>,
-    /// One request is open at a time, and outlives the probe that has sent it.
+    pub(crate) process_id: OnceLock<u32>,
+    /// Limits the open requests to one, which outlives the probe that has sent it.
     request: Arc<Semaphore>,
     /// `None` if the last request has failed.
     last: watch::Sender<Option<ReadyAnswer>>,
 }
 
 impl EnvoyState {
-    pub(super) fn new(address: &AdminAddress) -> Result<Self> {
+    pub(crate) fn new(address: &AdminAddress) -> Result<Self> {
         let admin = AdminClient::new(address, BUSY_MAX)?;
         let request = Arc::new(Semaphore::new(1));
         Ok(Self { admin, process_id: OnceLock::new(), request, last: watch::Sender::default() })
     }
 
     /// Envoy's answer; `None` if it is dead or hung.
-    pub(super) async fn ask(&self) -> Option<ReadyAnswer> {
+    pub(crate) async fn ask(&self) -> Option<ReadyAnswer> {
         let mut answers = self.last.subscribe();
         let before = self.main_thread();
         if let Ok(permit) = Arc::clone(&self.request).try_acquire_owned() {
@@ -70,7 +69,7 @@ async fn read(admin: &AdminClient) -> Result<ReadyAnswer> {
 
 #[derive(Clone, Copy)]
 struct ThreadActivity {
-    /// It runs, or waits for a CPU, as it does under a CPU limit.
+    /// Whether the thread runs, or waits for a CPU, as it does under a CPU limit.
     is_runnable: bool,
     cpu_ticks: u64,
 }

@@ -18,7 +18,7 @@ use rustls::{DigitallySignedStruct, SignatureScheme};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
-use super::probe_connection::Dialer;
+use crate::probe_connection::Dialer;
 
 /// The kubelet's limit for the requests of one probe, with redirects. A probe that needs more fails.
 const REQUESTS_MAX: usize = 10;
@@ -27,18 +27,18 @@ const HEADERS_MAX: usize = 1000;
 
 /// A request to the workload.
 #[derive(Clone)]
-pub(super) struct HttpProbe {
-    pub(super) is_https: bool,
-    pub(super) port: u16,
+pub(crate) struct HttpProbe {
+    pub(crate) is_https: bool,
+    pub(crate) port: u16,
     /// With the query. It is sent as it is.
-    pub(super) path: String,
+    pub(crate) path: String,
     /// Has `Host` only if the probe sets it.
-    pub(super) headers: HeaderMap,
+    pub(crate) headers: HeaderMap,
 }
 
 impl HttpProbe {
     /// The last response. Redirects are followed to any port and scheme at the address of the Pod, and nowhere else.
-    pub(super) async fn follow(mut self, dialer: &Dialer) -> Result<Response<Incoming>> {
+    pub(crate) async fn follow(mut self, dialer: &Dialer) -> Result<Response<Incoming>> {
         let has_referer = self.headers.contains_key(header::REFERER);
         for _ in 0..REQUESTS_MAX {
             let response = Box::pin(self.send(dialer)).await?;
@@ -70,7 +70,7 @@ impl HttpProbe {
     }
 
     /// The same for a lifecycle hook, which is repeated without credentials if its HTTPS port answers in plain text.
-    pub(super) async fn follow_as_hook(mut self, dialer: &Dialer) -> Result<Response<Incoming>> {
+    pub(crate) async fn follow_as_hook(mut self, dialer: &Dialer) -> Result<Response<Incoming>> {
         let is_plain_text = |error: &anyhow::Error| {
             let cause = error.downcast_ref::<std::io::Error>().and_then(|error| error.get_ref()?.downcast_ref());
             matches!(cause, Some(rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType)))

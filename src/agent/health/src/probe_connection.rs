@@ -21,7 +21,7 @@ const KEPT_PORTS_MAX: usize = 512;
 #[derive(Clone, Debug)]
 pub(crate) struct Dialer {
     /// The address of the workload.
-    pub(super) address: IpAddr,
+    pub(crate) address: IpAddr,
     /// Whether connections come from the source address that is not redirected.
     binds_source: bool,
     kept_ports: Arc<Semaphore>,
@@ -52,7 +52,7 @@ impl Dialer {
     }
 }
 
-/// It ends only when it is dropped. After a shutdown, its port would be kept in spite of the reset.
+/// A connection that ends only when it is dropped. After a shutdown, its port would be kept in spite of the reset.
 pub(crate) struct Connection(TcpStream);
 
 impl AsyncRead for Connection {

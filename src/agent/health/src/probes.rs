@@ -18,6 +18,8 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::Full;
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use machine::RepeatFilter;
+use machine::grpc::{frame, unframe};
 use model::version::VERSION;
 use prost::Message;
 use server::http::{HttpServer, ReadBodyError, read_body};
@@ -25,13 +27,11 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::allowed_probes::{HOOK_HEADER, Probes};
-use super::http_probe::HttpProbe;
-use super::probe_connection::{Connection, Dialer};
-use crate::log::RepeatFilter;
-use crate::settings::Settings;
+use crate::allowed_probes::{HOOK_HEADER, Probes};
+use crate::http_probe::HttpProbe;
+use crate::probe_connection::{Connection, Dialer};
 
-/// What the names of headers begin with that are for this proxy.
+/// The prefix of the headers that are for this proxy.
 const PREFIX: &str = "x-kuma-probes-";
 /// How much of an answer is read, in bytes.
 const BODY_LEN_MAX: usize = 10 * 1024;
@@ -52,26 +52,26 @@ struct ProbeProxy {
 }
 
 /// Serves probes for the workload at `address` until the result is dropped. `None` without a port or an address.
+/// `allowed` is the value of `KUMA_APPLICATION_PROBES`.
 ///
 /// # Errors
 /// When the address is invalid, or the port is taken.
-pub(crate) fn start(settings: &Settings, address: Option<&str>) -> Result<Option<AbortOnDropHandle<Result<()>>>> {
-    let port = u16::try_from(settings.application_probe_proxy_port).context("KUMA_APPLICATION_PROBE_PROXY_PORT")?;
+pub fn start(port: u16, allowed: &str, address: Option<&str>) -> Result<Option<AbortOnDropHandle<Result<()>>>> {
     let Some(address) = address.filter(|_| port != 0) else { return Ok(None) };
     let dialer = Dialer::new(address.parse().context("the address of the Dataplane is not an IP address")?);
     // This also binds IPv6.
-    let server = super::server::bind("probes", (Ipv4Addr::UNSPECIFIED, port).into()).with_context(|| {
+    let server = crate::server::bind("probes", (Ipv4Addr::UNSPECIFIED, port).into()).with_context(|| {
         format!("could not listen on port {port} for probes (KUMA_APPLICATION_PROBE_PROXY_PORT); is it taken?")
     })?;
     Ok(Some(AbortOnDropHandle::new(tokio::spawn(background::named(
         "application-probes",
-        serve(server, dialer, Probes::read(&settings.application_probes)),
+        serve(server, dialer, Probes::read(allowed)),
     )))))
 }
 
 async fn serve(server: HttpServer, dialer: Dialer, probes: Probes) -> Result<()> {
     let proxy = Arc::new(ProbeProxy { dialer, probes, logged: std::sync::Mutex::default() });
-    super::server::serve(server, Router::new().fallback(answer).with_state(proxy), CancellationToken::new()).await
+    crate::server::serve(server, Router::new().fallback(answer).with_state(proxy), CancellationToken::new()).await
 }
 
 async fn answer(State(proxy): State<Arc<ProbeProxy>>, request: Request) -> Response {
@@ -174,7 +174,7 @@ async fn check_grpc_as_kubelet(dialer: &Dialer, port: u16, headers: &HeaderMap) 
 }
 
 /// Asks the workload by gRPC's health check. Of the `headers`, only the user agent is sent.
-pub(super) async fn check_grpc(
+pub(crate) async fn check_grpc(
     stream: Connection,
     authority: SocketAddr,
     service: &str,
@@ -182,7 +182,7 @@ pub(super) async fn check_grpc(
 ) -> Result<()> {
     let (mut sender, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
     tokio::spawn(connection);
-    let message = crate::otel::frame(&HealthCheckRequest { service: service.to_owned() }.encode_to_vec());
+    let message = frame(&HealthCheckRequest { service: service.to_owned() }.encode_to_vec());
     let mut request =
         http::Request::post(format!("http://{authority}/grpc.health.v1.Health/Check")).body(Full::new(message))?;
     let agent = HeaderValue::from_str(&format!("kube-probe/{VERSION}"))?;
@@ -195,7 +195,7 @@ pub(super) async fn check_grpc(
     }
     let answer = sender.send_request(request).await?;
     let body = read_body(answer.into_body(), BODY_LEN_MAX).await?;
-    let message = crate::otel::unframe(&body)?;
+    let message = unframe(&body)?;
     ensure!(HealthCheckResponse::decode(message)?.status == SERVING, "the status is not SERVING");
     Ok(())
 }
@@ -224,14 +224,14 @@ mod tests {
             .route("/to", get(async |uri: http::Uri| axum::response::Redirect::to(uri.query().unwrap_or("/to"))))
             .route("/bad", get(async || StatusCode::IM_A_TEAPOT));
         tokio::spawn(async move { axum::serve(workload, app).await });
-        let server = crate::health::server::bind("probes", ([127, 0, 0, 1], 0).into()).unwrap();
+        let server = crate::server::bind("probes", ([127, 0, 0, 1], 0).into()).unwrap();
         let base = format!("http://{}", server.address().unwrap());
         tokio::spawn(serve(server, Dialer::new(Ipv4Addr::LOCALHOST.into()), Probes::read(&probes(port))));
         (base, port)
     }
 
     async fn ask(url: String) -> (u16, String) {
-        let http = crate::http::client_builder().no_proxy().build().unwrap();
+        let http = machine::http::client_builder().no_proxy().build().unwrap();
         let request = http.get(url).header("x-kuma-probes-host", "app.example").header("x-mine", "1");
         let answer = request.header("x-kuma-probes-timeout", "20").send().await.unwrap();
         (answer.status().as_u16(), answer.text().await.unwrap())

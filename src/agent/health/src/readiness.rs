@@ -14,42 +14,45 @@ use axum::middleware::{self, Next};
 use axum::response::IntoResponse;
 use axum::routing::any;
 use axum::{Extension, Router};
+use envoy_process::{AdminAddress, AdminClient};
+use generation::{Generation, Phase};
 use logging::SystemdState;
+use machine::is_ipv6;
+use redirection::RulesMonitor;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::envoy_state::{EnvoyState, ReadyAnswer};
-use super::server;
-use crate::envoy::admin::{AdminAddress, AdminClient};
-use crate::generation::{Generation, Phase};
-use crate::machine::is_ipv6;
-use crate::redirection::RulesMonitor;
+use crate::envoy_state::{EnvoyState, ReadyAnswer};
+use crate::server;
 
 /// How long a missing DNS configuration holds readiness back after Envoy has become ready.
 const DNS_GATE_MAX: Duration = Duration::from_secs(15);
 
-/// What a proxy says in [`ServiceWait::Overdue`].
-pub(crate) const NOT_IN_SERVICE: &str =
+/// The message of a proxy in [`ServiceWait::Overdue`].
+pub const NOT_IN_SERVICE: &str =
     "gets no calls: the control plane has not put the instance into service; see `kumactl check`";
+
+/// Marks a response of `/in-service` whose cause the proxy cannot remove by waiting: a failed probe, or maintenance.
+pub const LASTING_CAUSE_HEADER: &str = "x-kuma-lasting-cause";
 
 /// How a starting proxy waits for the control plane to put its instance into service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ServiceWait {
+pub enum ServiceWait {
     /// The proxy is not ready yet.
     Pending,
-    /// It is ready, because its application may wait for that to make calls, but says that it gets none.
+    /// The proxy is ready, because its application may wait for that to make calls, but says that it gets none.
     Overdue,
     /// The instance is in service, or there is nothing to wait for.
     Over,
 }
 
-/// What readiness depends on; shared with the parts that change it.
+/// The state that readiness depends on; shared with the parts that change it.
 #[derive(Debug)]
-pub(crate) struct Readiness {
+pub struct Readiness {
     /// The start, or when Envoy was last found not to be ready.
     waiting_since: watch::Sender<Instant>,
-    pub(crate) terminating: CancellationToken,
+    pub terminating: CancellationToken,
     /// True until the first DNS configuration arrived, when there is a DNS server.
     waits_for_dns: AtomicBool,
     service_wait: watch::Sender<ServiceWait>,
@@ -70,7 +73,7 @@ impl Readiness {
     ///
     /// # Errors
     /// When no client for Envoy can be made.
-    pub(crate) fn new(dns_enabled: bool, admin: Option<&AdminAddress>) -> Result<Self> {
+    pub fn new(dns_enabled: bool, admin: Option<&AdminAddress>) -> Result<Self> {
         let envoy = match admin {
             Some(socket @ AdminAddress::Socket(_)) => Some(EnvoyState::new(socket)?),
             Some(AdminAddress::Tcp { .. }) | None => None,
@@ -89,23 +92,23 @@ impl Readiness {
     }
 
     /// Envoy runs as this process.
-    pub(crate) fn envoy_started(&self, process_id: Option<u32>) {
+    pub fn envoy_started(&self, process_id: Option<u32>) {
         if let Some((envoy, id)) = self.envoy.as_ref().zip(process_id) {
             envoy.process_id.get_or_init(|| id);
         }
     }
 
     /// From now on the proxy is not ready any more.
-    pub(crate) fn terminate(&self) {
+    pub fn terminate(&self) {
         self.terminating.cancel();
     }
 
     /// The DNS server has its configuration.
-    pub(crate) fn dns_configured(&self) {
+    pub fn dns_configured(&self) {
         self.waits_for_dns.store(false, Ordering::Release);
     }
 
-    pub(crate) fn set_service_wait(&self, wait: ServiceWait) {
+    pub fn set_service_wait(&self, wait: ServiceWait) {
         self.service_wait.send_replace(wait);
     }
 
@@ -114,12 +117,12 @@ impl Readiness {
     }
 
     /// Sets why the proxy gets no changes. Its status stays, because its traffic still works.
-    pub(crate) fn set_outage(&self, why: Option<String>) {
+    pub fn set_outage(&self, why: Option<String>) {
         self.outage.send_replace(why);
     }
 
     /// The proxy is not ready while Envoy has no working version of a listener or filter that it needs.
-    pub(crate) fn set_rejection(&self, name: Option<&str>) {
+    pub fn set_rejection(&self, name: Option<&str>) {
         let describe =
             |name| format!("Envoy has rejected {name}, and has no previous version of it; see `kumactl check`");
         self.rejection.send_replace(name.map(describe));
@@ -133,16 +136,16 @@ impl Readiness {
 
     /// Sets the iptables rules that the proxy needs.
     #[must_use]
-    pub(crate) fn with_rules(self, rules: Option<Arc<RulesMonitor>>) -> Self {
+    pub fn with_rules(self, rules: Option<Arc<RulesMonitor>>) -> Self {
         Self { rules, ..self }
     }
 
-    pub(crate) async fn is_ready(&self) -> bool {
+    pub async fn is_ready(&self) -> bool {
         self.state().await.0.is_success()
     }
 
     /// Sets the notice that the proxy runs from its cache; `None` when a control plane serves it.
-    pub(crate) fn set_cached(&self, notice: Option<String>) {
+    pub fn set_cached(&self, notice: Option<String>) {
         metrics::gauge!("config_from_cache").set(u8::from(notice.is_some()));
         self.cached.send_replace(notice);
     }
@@ -153,7 +156,7 @@ impl Readiness {
     }
 
     /// Keeps the status in systemd current until the proxy terminates.
-    pub(crate) async fn report_to_systemd(&self, admin: Option<&AdminClient>) {
+    pub async fn report_to_systemd(&self, admin: Option<&AdminClient>) {
         let generation = Generation::current();
         while SystemdState::is_watched() || generation.phase() == Phase::Starting {
             let mut is_ready = self.is_ready().await;
@@ -231,7 +234,7 @@ fn respond(status: StatusCode, text: String) -> Response<Body> {
 
 /// Where the reporter listens: beside a TCP admin interface, on all addresses in Kubernetes, else on
 /// loopback; the family is that of the dataplane's address.
-pub(crate) fn bind_address(
+pub fn bind_address(
     admin: Option<&AdminAddress>,
     in_kubernetes: bool,
     dataplane_address: &str,
@@ -252,7 +255,7 @@ pub(crate) fn bind_address(
 ///
 /// # Errors
 /// When the port cannot be bound.
-pub(crate) async fn serve(
+pub async fn serve(
     readiness: Arc<Readiness>,
     other: Router,
     address: SocketAddr,

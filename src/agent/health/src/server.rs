@@ -6,12 +6,11 @@ use std::os::fd::AsFd;
 use std::time::Duration;
 
 use axum::Router;
+use generation::{Generation, sockets};
 use server::http::{ClientTimeouts, HttpServer, HttpServerSettings, HttpVersions, OpenConnections};
 use server::limits::{Gate, GateLimits};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-
-use crate::generation::{Generation, sockets};
 
 /// At most this many connections are open at the same time.
 const CONNECTIONS_MAX: usize = 256;
@@ -55,7 +54,7 @@ pub(crate) fn bind(name: &'static str, address: SocketAddr) -> io::Result<HttpSe
 }
 
 /// Answers while this generation serves, and returns at `stop`.
-pub(super) async fn serve(server: HttpServer, routes: Router, stop: CancellationToken) -> anyhow::Result<()> {
+pub(crate) async fn serve(server: HttpServer, routes: Router, stop: CancellationToken) -> anyhow::Result<()> {
     let run = |stop| async {
         server.run(routes, stop).await;
         Ok(())

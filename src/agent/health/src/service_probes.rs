@@ -12,19 +12,16 @@ use axum::routing::get;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use model::kinds::dataplane::{ProbeMethod, ProbeRequest};
 use model::version::RELEASE;
+use redirection::{RulesMonitor, RulesStatus};
 use server::socket_table::list_listeners;
 
-use super::commands::ProbeCommands;
-use super::http_probe::HttpProbe;
-use super::probe_connection::Dialer;
-use super::probes::check_grpc;
-use crate::redirection::{RulesMonitor, RulesStatus};
-
-/// The port of an inbound, and the role if the probe decides one.
-pub(crate) type ProbeKey = (u32, Option<String>);
+use crate::commands::{ProbeCommands, ProbeKey};
+use crate::http_probe::HttpProbe;
+use crate::probe_connection::Dialer;
+use crate::probes::check_grpc;
 
 /// The probes of one proxy.
-pub(crate) struct ServiceProbes {
+pub struct ServiceProbes {
     commands: ProbeCommands,
     rules: Option<Arc<RulesMonitor>>,
     /// Whether connections to the address of this machine lead to Envoy instead of the application.
@@ -47,12 +44,12 @@ impl Drop for Attempt<'_> {
 }
 
 impl ServiceProbes {
-    pub(crate) fn new(commands: ProbeCommands, rules: Option<Arc<RulesMonitor>>, is_redirected: bool) -> Self {
+    pub fn new(commands: ProbeCommands, rules: Option<Arc<RulesMonitor>>, is_redirected: bool) -> Self {
         Self { commands, rules, is_redirected, results: Mutex::default() }
     }
 
     /// The routes of [`ProbeRequest`].
-    pub(crate) fn routes(self: Arc<Self>) -> Router {
+    pub fn routes(self: Arc<Self>) -> Router {
         let check_rules = |holds: fn(&RulesStatus) -> bool| {
             get(async move |State(probes): State<Arc<Self>>| {
                 to_status(probes.rules.as_ref().is_some_and(|it| holds(&it.read())))
@@ -71,7 +68,7 @@ impl ServiceProbes {
     }
 
     /// Why the probe of an inbound has failed the last time.
-    pub(crate) fn find_failure(&self) -> Option<String> {
+    pub fn find_failure(&self) -> Option<String> {
         let results = self.results.lock().unwrap_or_else(PoisonError::into_inner);
         results.iter().filter(|((_, role), _)| role.is_none()).find_map(|(_, failure)| failure.clone())
     }
@@ -80,8 +77,8 @@ impl ServiceProbes {
     ///
     /// # Errors
     /// If it does not listen.
-    pub(crate) async fn check_listening(&self, address: SocketAddr) -> Result<()> {
-        let listeners = list_listeners().ok().filter(|_| crate::machine::is_own_address(address.ip()));
+    pub async fn check_listening(&self, address: SocketAddr) -> Result<()> {
+        let listeners = list_listeners().ok().filter(|_| machine::is_own_address(address.ip()));
         let Some(listeners) = listeners else {
             let connected = self.dialer(address).connect(address.port()).await;
             return connected.map(drop).with_context(|| format!("the application does not listen on {address}"));

@@ -5,22 +5,21 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use machine::run_program;
 use nix::unistd::{User, getegid, geteuid, setegid, seteuid, setgid, setgroups, setuid};
-
-use crate::machine::run_program;
 
 /// The comment of the users that `join` creates. `leave` deletes no others.
 const COMMENT: &str = "created by kuma-dp join";
 
 /// An existing user other than root.
-pub(super) fn find(name: &str) -> Result<User> {
+pub(crate) fn find(name: &str) -> Result<User> {
     let user = User::from_name(name)?.with_context(|| format!("--user: the user {name:?} does not exist"))?;
     ensure!(!user.uid.is_root(), "--user: the proxy needs a user other than root");
     Ok(user)
 }
 
 /// Creates a system user unless it exists.
-pub(super) fn create(name: &str) -> Result<User> {
+pub(crate) fn create(name: &str) -> Result<User> {
     if User::from_name(name)?.is_none() {
         let mut useradd = Command::new("useradd");
         useradd.args(["--system", "--user-group", "--no-create-home", "--home-dir", "/nonexistent"]);
@@ -31,7 +30,7 @@ pub(super) fn create(name: &str) -> Result<User> {
 }
 
 /// Deletes a user if [`create`] has created it.
-pub(super) fn remove(name: &str) -> Result<()> {
+pub(crate) fn remove(name: &str) -> Result<()> {
     if User::from_name(name)?.is_some_and(|user| user.gecos.as_bytes() == COMMENT.as_bytes()) {
         run_program(Command::new("userdel").arg(name))?;
     }
@@ -39,7 +38,7 @@ pub(super) fn remove(name: &str) -> Result<()> {
 }
 
 /// Refuses a file that root will run or read, if `user` could replace it. Policies can run code as that user.
-pub(super) fn check_cannot_replace(user: &User, file: &Path) -> Result<()> {
+pub(crate) fn check_cannot_replace(user: &User, file: &Path) -> Result<()> {
     for path in file.canonicalize()?.ancestors() {
         let metadata = path.metadata()?;
         let write_bit = if metadata.gid() == user.gid.as_raw() { 0o020 } else { 0o002 };
@@ -57,7 +56,7 @@ pub(super) fn check_cannot_replace(user: &User, file: &Path) -> Result<()> {
 
 /// Runs `task` with the rights of `user`, in all threads. Its connections are not redirected, so it reaches the control
 /// plane even while a transparent proxy is down.
-pub(super) async fn act_as<T>(user: Option<&User>, task: impl Future<Output = Result<T>>) -> Result<T> {
+pub(crate) async fn act_as<T>(user: Option<&User>, task: impl Future<Output = Result<T>>) -> Result<T> {
     let Some(user) = user else { return task.await };
     let uid = geteuid();
     let gid = getegid();
@@ -70,7 +69,7 @@ pub(super) async fn act_as<T>(user: Option<&User>, task: impl Future<Output = Re
 }
 
 /// Gives up the rights of root for the rest of the process.
-pub(super) fn switch_to(user: &User) -> Result<()> {
+pub(crate) fn switch_to(user: &User) -> Result<()> {
     setgroups(&[]).and_then(|()| setgid(user.gid)).and_then(|()| setuid(user.uid)).with_context(|| needs_root(user))
 }
 

@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures::future::join_all;
+use machine::{is_own_address, source_for};
 use server::socket_table::list_listeners;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
-
-use crate::machine::{is_own_address, source_for};
 
 /// Allows for one lost SYN. An address that takes longer counts as silent.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -20,7 +19,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const ELSEWHERE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
 /// The source address of the route to the control plane, whose addresses are `host:port`.
-pub(super) async fn own_address(control_plane: &[String]) -> Result<IpAddr> {
+pub(crate) async fn own_address(control_plane: &[String]) -> Result<IpAddr> {
     let resolved = join_all(control_plane.iter().map(lookup_host)).await;
     let mut targets: Vec<_> = resolved.into_iter().flatten().flatten().collect();
     // IPv4 first, because the preferred IPv6 address of a machine is often temporary.
@@ -36,7 +35,7 @@ pub(super) async fn own_address(control_plane: &[String]) -> Result<IpAddr> {
 }
 
 /// Whether a program on this machine listens there. A connection would count as a failed login for some databases.
-pub(super) async fn is_listening(address: SocketAddr) -> bool {
+pub(crate) async fn is_listening(address: SocketAddr) -> bool {
     match list_listeners().ok().filter(|_| is_own_address(address.ip())) {
         Some(listeners) => listeners.iter().any(|listener| listener.accepts(address)),
         None => accepts(address).await,
@@ -44,7 +43,7 @@ pub(super) async fn is_listening(address: SocketAddr) -> bool {
 }
 
 /// The sockets at which other machines can reach the port of a local application. `own_address` is that of this machine.
-pub(super) async fn list_exposed(application: SocketAddr, own_address: IpAddr) -> BTreeSet<SocketAddr> {
+pub(crate) async fn list_exposed(application: SocketAddr, own_address: IpAddr) -> BTreeSet<SocketAddr> {
     if !is_own_address(application.ip()) {
         return BTreeSet::new();
     }
@@ -64,6 +63,6 @@ async fn accepts(address: SocketAddr) -> bool {
 
 /// Keeps other `join` commands from choosing a port that the proxy has not bound yet, until the result is dropped.
 /// `None` if one of them has chosen it.
-pub(super) fn reserve(port: u16) -> Option<UnixDatagram> {
+pub(crate) fn reserve(port: u16) -> Option<UnixDatagram> {
     UnixDatagram::bind_addr(&unix::SocketAddr::from_abstract_name(format!("kuma-dp/port/{port}")).ok()?).ok()
 }

@@ -8,38 +8,38 @@ use anyhow::{Result, bail, ensure};
 use join_client::JoinGrant;
 use serde::{Deserialize, Serialize};
 
-use crate::settings::join_flags::{OutboundFlag, ProxyFlags};
+use crate::flags::{OutboundFlag, ProxyFlags};
 
-/// What `join` was told and has found. Stored as JSON.
+/// The flags of a join, and the facts that it has found. Stored as JSON.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct JoinedProxy {
-    pub(super) name: String,
-    pub(super) grant: JoinGrant,
-    pub(super) flags: ProxyFlags,
+pub(crate) struct JoinedProxy {
+    pub(crate) name: String,
+    pub(crate) grant: JoinGrant,
+    pub(crate) flags: ProxyFlags,
     /// Has no meaning without transparent proxying.
     #[serde(default)]
-    pub(super) mode: RedirectMode,
+    pub(crate) mode: RedirectMode,
     /// The address of the machine when it joined.
-    pub(super) address: IpAddr,
+    pub(crate) address: IpAddr,
     /// The loopback address of the application; `None` if it listens only on the address of the machine.
-    pub(super) service_address: Option<IpAddr>,
+    pub(crate) service_address: Option<IpAddr>,
     /// The same for the ports on which the application was found elsewhere.
     #[serde(default)]
-    pub(super) other_service_addresses: BTreeMap<u16, Option<IpAddr>>,
-    pub(super) admin_port: u16,
-    pub(super) readiness_port: u16,
+    pub(crate) other_service_addresses: BTreeMap<u16, Option<IpAddr>>,
+    pub(crate) admin_port: u16,
+    pub(crate) readiness_port: u16,
     /// The ports of the SSH server when the machine joined.
-    pub(super) ssh_ports: BTreeSet<u16>,
+    pub(crate) ssh_ports: BTreeSet<u16>,
     /// Whether Docker ran when the machine joined, so that a container may serve a declared port.
     #[serde(default)]
-    pub(super) has_docker: bool,
-    pub(super) envoy: PathBuf,
+    pub(crate) has_docker: bool,
+    pub(crate) envoy: PathBuf,
 }
 
 /// Which traffic transparent proxying redirects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum RedirectMode {
+pub(crate) enum RedirectMode {
     /// The declared ports, and calls to the mesh.
     Declared,
     /// Everything except SSH.
@@ -52,7 +52,7 @@ pub(super) enum RedirectMode {
 
 impl RedirectMode {
     /// A repeated join keeps the mode unless it changes one of the two flags.
-    pub(super) fn choose(flags: &ProxyFlags, previous: Option<&JoinedProxy>) -> Self {
+    pub(crate) fn choose(flags: &ProxyFlags, previous: Option<&JoinedProxy>) -> Self {
         let read_flags = |flags: &ProxyFlags| (flags.transparent_proxy, flags.redirect_all, flags.redirect_mesh_only);
         match previous.filter(|previous| read_flags(&previous.flags) == read_flags(flags)) {
             Some(previous) => previous.mode,
@@ -63,45 +63,45 @@ impl RedirectMode {
 }
 
 impl JoinedProxy {
-    pub(super) fn mesh(&self) -> &str {
+    pub(crate) fn mesh(&self) -> &str {
         self.grant.mesh()
     }
 
-    pub(super) fn workload(&self) -> &str {
+    pub(crate) fn workload(&self) -> &str {
         self.grant.workload()
     }
 
-    pub(super) fn is_ingress(&self) -> bool {
+    pub(crate) fn is_ingress(&self) -> bool {
         matches!(self.grant, JoinGrant::ZoneIngress { .. })
     }
 
-    pub(super) fn has_replica(&self) -> bool {
+    pub(crate) fn has_replica(&self) -> bool {
         let is_default = matches!(self.grant, JoinGrant::ZoneIngress { replica: true, .. });
         self.flags.replica || is_default && !self.flags.no_replica
     }
 
     /// Whether only the declared ports, and calls to the mesh, are redirected.
-    pub(super) fn redirects_declared(&self) -> bool {
+    pub(crate) fn redirects_declared(&self) -> bool {
         self.flags.transparent_proxy && self.mode == RedirectMode::Declared
     }
 
     /// Whether calls to outside addresses bypass the proxy.
-    pub(super) fn redirects_mesh_only(&self) -> bool {
+    pub(crate) fn redirects_mesh_only(&self) -> bool {
         self.redirects_declared() || self.flags.redirect_mesh_only
     }
 
     /// Whether calls to the addresses of instances get mTLS.
-    pub(super) fn secures_instance_addresses(&self) -> bool {
+    pub(crate) fn secures_instance_addresses(&self) -> bool {
         self.flags.transparent_proxy && self.mode != RedirectMode::Original
     }
 
     /// The ports whose incoming connections are never redirected.
-    pub(super) fn list_excluded_ports(&self) -> BTreeSet<u16> {
+    pub(crate) fn list_excluded_ports(&self) -> BTreeSet<u16> {
         self.flags.exclude_inbound_ports.iter().map(|port| port.get()).chain(self.ssh_ports.iter().copied()).collect()
     }
 
     /// The port of a zone ingress or egress.
-    pub(super) fn zone_port(&self) -> Option<u16> {
+    pub(crate) fn zone_port(&self) -> Option<u16> {
         let default = match self.grant {
             JoinGrant::ZoneIngress { .. } => 10001,
             JoinGrant::ZoneEgress { .. } => 10002,
@@ -111,7 +111,7 @@ impl JoinedProxy {
     }
 
     /// The host and port at which other zones reach an ingress.
-    pub(super) fn advertised(&self) -> Option<(String, u16)> {
+    pub(crate) fn advertised(&self) -> Option<(String, u16)> {
         let port = self.zone_port().filter(|_| self.is_ingress())?;
         Some(match &self.flags.advertised_address {
             Some(given) => (given.host.clone(), given.port.map_or(port, u16::from)),
@@ -120,7 +120,7 @@ impl JoinedProxy {
     }
 
     /// Refuses flags that contradict the token or each other.
-    pub(super) fn check_flags(&self) -> Result<()> {
+    pub(crate) fn check_flags(&self) -> Result<()> {
         let flags = &self.flags;
         let is_workload = matches!(self.grant, JoinGrant::Workload { .. });
         for (flag, is_given, is_allowed, role) in [
@@ -180,6 +180,6 @@ impl JoinedProxy {
 }
 
 /// A port on the IPv4 loopback address.
-pub(super) fn local(port: u16) -> SocketAddr {
+pub(crate) fn local(port: u16) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, port).into()
 }

@@ -13,22 +13,21 @@ use tokio::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
 use join_client::{MemberSecret, Membership};
+use machine::WorkDir;
+use machine::files::{PRIVATE, write, write_public};
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, User, geteuid};
+use redirection::{DeclaredPort, RedirectRequest, VirtualRangesFile};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::proxy::JoinedProxy;
-use super::service::{DataplaneFile, LocalDataplane};
-use crate::control_plane::VirtualRangesFile;
-use crate::machine::WorkDir;
-use crate::machine::private_files::{PRIVATE, write, write_public};
-use crate::redirection::{DeclaredPort, RedirectRequest};
+use crate::proxy::JoinedProxy;
+use crate::service::{DataplaneFile, LocalDataplane};
 
-pub(super) const INCOMPLETE: &str = "the join was not completed: run `kuma-dp join` again";
+pub(crate) const INCOMPLETE: &str = "the join was not completed: run `kuma-dp join` again";
 
 const DIRECTORY_OF_ROOT: &str = "/var/lib/kuma-dp";
 const SETTINGS: &str = "proxy.json";
@@ -62,7 +61,7 @@ const STOP_POLL_INTERVAL: Duration = Duration::from_millis(50);
      release again; to use this one, run `kuma-dp leave` with the newer one first",
     .path.display()
 )]
-pub(super) struct NewerSettings {
+pub(crate) struct NewerSettings {
     path: PathBuf,
     version: u32,
 }
@@ -83,13 +82,13 @@ struct VersionedSettings<'a> {
 
 /// A state directory that other users cannot change.
 #[derive(Clone, Debug)]
-pub(super) struct StateDir {
+pub(crate) struct StateDir {
     path: PathBuf,
 }
 
 impl StateDir {
     /// Opens the directory, and creates it if it is missing.
-    pub(super) fn create(given: Option<&Path>) -> Result<Self> {
+    pub(crate) fn create(given: Option<&Path>) -> Result<Self> {
         let state = Self::checked(&path_or_default(given)?)?;
         // `leave` deletes what is in it.
         let is_foreign = |entry: std::fs::DirEntry| entry.file_name() != "lost+found";
@@ -100,13 +99,13 @@ impl StateDir {
     }
 
     /// Opens the directory of an earlier `join`, if there is one.
-    pub(super) fn find(given: Option<&Path>) -> Result<Option<Self>> {
+    pub(crate) fn find(given: Option<&Path>) -> Result<Option<Self>> {
         let path = path_or_default(given)?;
         path.join(SETUP_LOCK).exists().then(|| Self::checked(&path)).transpose()
     }
 
     /// Opens the directory of an earlier `join`.
-    pub(super) fn open(given: Option<&Path>) -> Result<Self> {
+    pub(crate) fn open(given: Option<&Path>) -> Result<Self> {
         let path = path_or_default(given)?;
         let remedy = "use the same user and --state-dir as for `kuma-dp join`";
         ensure!(path.join(SETUP_LOCK).exists(), "no proxy has joined in {}; {remedy}", path.display());
@@ -118,36 +117,36 @@ impl StateDir {
         Ok(Self { path: WorkDir::open(text).context("--state-dir")?.path().to_owned() })
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
     /// The name of the user, from which that of the systemd unit follows. Each proxy of a machine has its own.
-    pub(super) fn instance(&self) -> String {
+    pub(crate) fn instance(&self) -> String {
         if Path::new(DIRECTORY_OF_ROOT).canonicalize().is_ok_and(|default| default == self.path) {
             return "kuma-dp".to_owned();
         }
         model::names::synced_name("", "kuma-dp", &[&self.path.to_string_lossy()])
     }
 
-    pub(super) fn work_dir(&self) -> PathBuf {
+    pub(crate) fn work_dir(&self) -> PathBuf {
         self.path.join(WORK)
     }
 
-    pub(super) fn log_file(&self) -> PathBuf {
+    pub(crate) fn log_file(&self) -> PathBuf {
         self.path.join(LOG)
     }
 
-    pub(super) fn rules_status_file(&self) -> PathBuf {
+    pub(crate) fn rules_status_file(&self) -> PathBuf {
         self.path.join(RULES_STATUS)
     }
 
-    pub(super) fn redirect_request_file(&self) -> PathBuf {
+    pub(crate) fn redirect_request_file(&self) -> PathBuf {
         self.work_dir().join("redirect.json")
     }
 
     /// The copy of the last Dataplane file with which the proxy has run.
-    pub(super) fn accepted_dataplane_file(&self) -> PathBuf {
+    pub(crate) fn accepted_dataplane_file(&self) -> PathBuf {
         self.work_dir().join("dataplane.yaml")
     }
 
@@ -156,40 +155,40 @@ impl StateDir {
     }
 
     /// Whether the proxy has never been ready with its iptables rules. They are then removed when it ends.
-    pub(super) fn is_join_unfinished(&self) -> bool {
+    pub(crate) fn is_join_unfinished(&self) -> bool {
         self.unfinished_join_file().symlink_metadata().is_ok()
     }
 
     /// Root must do this as the user of the proxy.
-    pub(super) fn set_join_unfinished(&self, is_unfinished: bool) -> Result<()> {
+    pub(crate) fn set_join_unfinished(&self, is_unfinished: bool) -> Result<()> {
         set_marker(&self.unfinished_join_file(), is_unfinished)
     }
 
     /// Whether `leave` is ending the stored membership, and will drain the proxy itself.
-    pub(super) fn is_membership_ending(&self) -> bool {
+    pub(crate) fn is_membership_ending(&self) -> bool {
         self.credential(ENDING).symlink_metadata().is_ok()
     }
 
     /// Root must do this as the user of the proxy. A failure only costs the drain, so a full disk does not stop the command.
-    pub(super) fn set_membership_ending(&self, is_ending: bool) {
+    pub(crate) fn set_membership_ending(&self, is_ending: bool) {
         if let Err(error) = set_marker(&self.credential(ENDING), is_ending) {
             tracing::warn!("the proxy may stop without draining: {error:#}");
         }
     }
 
-    pub(super) fn virtual_ranges(&self) -> VirtualRangesFile {
+    pub(crate) fn virtual_ranges(&self) -> VirtualRangesFile {
         VirtualRangesFile(self.work_dir().join("virtual-ranges"))
     }
 
-    pub(super) fn token_file(&self) -> PathBuf {
+    pub(crate) fn token_file(&self) -> PathBuf {
         self.credential("token")
     }
 
-    pub(super) fn ca_file(&self) -> PathBuf {
+    pub(crate) fn ca_file(&self) -> PathBuf {
         self.credential("ca.crt")
     }
 
-    pub(super) fn credentials_dir(&self) -> PathBuf {
+    pub(crate) fn credentials_dir(&self) -> PathBuf {
         self.path.join(CREDENTIALS)
     }
 
@@ -198,7 +197,7 @@ impl StateDir {
     }
 
     /// Creates what the proxy writes to, and gives it to `user`.
-    pub(super) fn prepare(&self, user: Option<&User>) -> Result<()> {
+    pub(crate) fn prepare(&self, user: Option<&User>) -> Result<()> {
         self.lock_file(PROXY_LOCK)?;
         for name in [CREDENTIALS, WORK] {
             private_files::create_dir(&self.path.join(name))?;
@@ -213,7 +212,7 @@ impl StateDir {
     }
 
     /// The user who owns the credentials, if that is another one than we are.
-    pub(super) fn user(&self) -> Result<Option<User>> {
+    pub(crate) fn user(&self) -> Result<Option<User>> {
         match self.path.join(CREDENTIALS).metadata() {
             Ok(metadata) if metadata.uid() != geteuid().as_raw() => {
                 let uid = metadata.uid();
@@ -227,7 +226,7 @@ impl StateDir {
 
     /// # Errors
     /// If the settings are damaged, or are [`NewerSettings`].
-    pub(super) fn proxy(&self) -> Result<Option<JoinedProxy>> {
+    pub(crate) fn proxy(&self) -> Result<Option<JoinedProxy>> {
         let path = self.path.join(SETTINGS);
         match read_json(&path)? {
             Some(SettingsHeader { version: Some(version) }) if version > SETTINGS_VERSION => {
@@ -238,29 +237,29 @@ impl StateDir {
     }
 
     /// The last Dataplane file with which the proxy has run. Root must read it as the user of the proxy.
-    pub(super) fn accepted_dataplane(&self, proxy: &JoinedProxy) -> Option<DataplaneFile> {
+    pub(crate) fn accepted_dataplane(&self, proxy: &JoinedProxy) -> Option<DataplaneFile> {
         let text = String::from_utf8(read(&self.accepted_dataplane_file()).ok()??).ok()?;
         DataplaneFile::parse(proxy.flags.dataplane_file.as_ref()?, text).ok()
     }
 
-    pub(super) fn save_proxy(&self, proxy: &JoinedProxy) -> Result<()> {
+    pub(crate) fn save_proxy(&self, proxy: &JoinedProxy) -> Result<()> {
         let settings = VersionedSettings { version: SETTINGS_VERSION, proxy };
         write_public(&self.path.join(SETTINGS), &serde_json::to_vec_pretty(&settings)?)
     }
 
     /// Replaces the ports in the request of the previous proxy. Root must do this as the user of the proxy.
-    pub(super) fn request_ports(&self, dataplane: &LocalDataplane) -> Result<()> {
+    pub(crate) fn request_ports(&self, dataplane: &LocalDataplane) -> Result<()> {
         let Ok(Some(previous)) = read_json(&self.redirect_request_file()) else { return Ok(()) };
         let request = RedirectRequest { ports: DeclaredPort::list(&dataplane.spec), ..previous };
         write(&self.redirect_request_file(), &serde_json::to_vec(&request)?)
     }
 
-    pub(super) fn has_secret(&self) -> bool {
+    pub(crate) fn has_secret(&self) -> bool {
         self.credential(SECRET).symlink_metadata().is_ok()
     }
 
     /// The secret by which the control plane recognizes a repeated join. It is on the disk before it is used.
-    pub(super) fn secret(&self) -> Result<MemberSecret> {
+    pub(crate) fn secret(&self) -> Result<MemberSecret> {
         let path = self.credential(SECRET);
         if let Some(secret) = read_json(&path)? {
             return Ok(secret);
@@ -271,7 +270,7 @@ impl StateDir {
     }
 
     /// The membership, with the CAs of the CA file: a rotation changes that file.
-    pub(super) fn membership(&self) -> Result<Option<Membership>> {
+    pub(crate) fn membership(&self) -> Result<Option<Membership>> {
         let mut membership: Option<Membership> = read_json(&self.credential("membership.json"))?;
         if let (Some(membership), Some(ca)) = (&mut membership, read(&self.ca_file())?) {
             membership.ca_pem = String::from_utf8(ca)?;
@@ -280,40 +279,40 @@ impl StateDir {
     }
 
     /// Writes the membership last, so that it never exists without the other files.
-    pub(super) fn save_membership(&self, membership: &Membership) -> Result<()> {
+    pub(crate) fn save_membership(&self, membership: &Membership) -> Result<()> {
         write(&self.ca_file(), membership.ca_pem.as_bytes())?;
         write(&self.token_file(), membership.token.as_bytes())?;
         write(&self.credential("membership.json"), &serde_json::to_vec(membership)?)
     }
 
     /// Keeps other `join` and `leave` commands out until the file is dropped.
-    pub(super) fn lock_setup(&self) -> Result<File> {
+    pub(crate) fn lock_setup(&self) -> Result<File> {
         self.lock(SETUP_LOCK, "another `kuma-dp join` or `kuma-dp leave`")
     }
 
     /// Makes this process the proxy of the directory until the file is dropped.
-    pub(super) fn lock_proxy(&self) -> Result<File> {
+    pub(crate) fn lock_proxy(&self) -> Result<File> {
         self.lock(PROXY_LOCK, "a proxy")
     }
 
     /// The process of the proxy. The kernel names it, so it is never stale. The proxy itself must not ask: closing the
     /// file would release its lock.
-    pub(super) fn running_proxy(&self) -> Result<Option<Pid>> {
+    pub(crate) fn running_proxy(&self) -> Result<Option<Pid>> {
         self.find_holder(PROXY_LOCK)
     }
 
     /// Makes this process the watcher of the iptables rules until the file is dropped.
-    pub(super) fn lock_watcher(&self) -> Result<File> {
+    pub(crate) fn lock_watcher(&self) -> Result<File> {
         self.lock(WATCHER_LOCK, "a watcher of the iptables rules")
     }
 
     /// The process that watches the iptables rules.
-    pub(super) fn running_watcher(&self) -> Result<Option<Pid>> {
+    pub(crate) fn running_watcher(&self) -> Result<Option<Pid>> {
         self.find_holder(WATCHER_LOCK)
     }
 
     /// Sends SIGTERM to the process that `find` names, and waits until it has released its lock.
-    pub(super) async fn terminate(name: &str, find: impl Fn() -> Result<Option<Pid>>) -> Result<()> {
+    pub(crate) async fn terminate(name: &str, find: impl Fn() -> Result<Option<Pid>>) -> Result<()> {
         let Some(process) = find()? else { return Ok(()) };
         match kill(process, Signal::SIGTERM) {
             Ok(()) | Err(Errno::ESRCH) => {}
@@ -353,7 +352,7 @@ impl StateDir {
     }
 
     /// Deletes the credentials and the files of the proxy.
-    pub(super) fn remove_credentials(&self) -> Result<()> {
+    pub(crate) fn remove_credentials(&self) -> Result<()> {
         for path in [WORK, CREDENTIALS].map(|name| self.path.join(name)).iter().filter(|path| path.exists()) {
             std::fs::remove_dir_all(path).with_context(|| format!("could not delete {}", path.display()))?;
         }
@@ -361,7 +360,7 @@ impl StateDir {
     }
 
     /// Deletes the rest. The directory stays if it is a mount point or has files of others.
-    pub(super) fn remove(self) -> Result<()> {
+    pub(crate) fn remove(self) -> Result<()> {
         for path in [SETTINGS, RULES_STATUS, LOG, WATCHER_LOCK, PROXY_LOCK, SETUP_LOCK]
             .map(|name| self.path.join(name))
             .iter()
@@ -376,7 +375,7 @@ impl StateDir {
     }
 }
 
-pub(super) fn path_or_default(given: Option<&Path>) -> Result<PathBuf> {
+pub(crate) fn path_or_default(given: Option<&Path>) -> Result<PathBuf> {
     match given {
         Some(path) => Ok(path.to_owned()),
         None if geteuid().is_root() => Ok(DIRECTORY_OF_ROOT.into()),
@@ -417,7 +416,7 @@ fn read(path: &Path) -> Result<Option<Vec<u8>>> {
 }
 
 /// The content of a JSON file; `None` if it does not exist.
-pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
+pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
     let damaged = || format!("{} is damaged; run `kuma-dp leave --force`, and join again", path.display());
     read(path)?.map(|bytes| serde_json::from_slice(&bytes).with_context(damaged)).transpose()
 }
@@ -428,7 +427,7 @@ mod tests {
 
     use super::*;
 
-    const RELEASE_0_3: &str = include_str!("../../tests/releases/0.3.0/proxy.json");
+    const RELEASE_0_3: &str = include_str!("../tests/releases/0.3.0/proxy.json");
 
     fn place_settings(text: &str) -> (tempfile::TempDir, StateDir) {
         let directory = tempfile::tempdir().unwrap();

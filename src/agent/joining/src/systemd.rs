@@ -10,21 +10,21 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use machine::files::write_public;
+use machine::{own_path, run_program};
 use nix::unistd::{User, geteuid};
 
-use super::account;
-use super::proxy::JoinedProxy;
-use super::revocation::REVOKED_EXIT_CODE;
-use super::service::LocalDataplane;
-use super::state::StateDir;
-use crate::machine::private_files::write_public;
-use crate::machine::{own_path, run_program};
+use crate::account;
+use crate::proxy::JoinedProxy;
+use crate::revocation::REVOKED_EXIT_CODE;
+use crate::service::LocalDataplane;
+use crate::state::StateDir;
 
 const DIRECTORY: &str = "/etc/systemd/system";
 /// Packages install this as `kuma-dp.service` and `kuma-dp@.service`. Its first line identifies it in all releases.
 const UNIT: &str = concat!(
-    include_str!("../../../../../deploy/packages/systemd/kuma-dp.service"),
-    include_str!("../../../../../deploy/packages/systemd/shared.conf"),
+    include_str!("../../../../deploy/packages/systemd/kuma-dp.service"),
+    include_str!("../../../../deploy/packages/systemd/shared.conf"),
 );
 /// Sorts before the `override.conf` of `systemctl edit`. `deploy/packages/services.sh` finds joined proxies by it.
 const DROP_IN: &str = "10-join.conf";
@@ -32,27 +32,27 @@ const DROP_IN: &str = "10-join.conf";
 const GATEWAY_DRAIN_ALLOWANCE: Duration = Duration::from_mins(2);
 
 /// The unit of a state directory. It may not exist.
-pub(super) struct SystemdUnit {
-    pub(super) name: String,
+pub(crate) struct SystemdUnit {
+    pub(crate) name: String,
     /// Where the unit is if no package has it.
     copy: PathBuf,
     drop_ins: PathBuf,
 }
 
 /// Whether systemd runs, and we may install units.
-pub(super) fn is_available() -> bool {
+pub(crate) fn is_available() -> bool {
     geteuid().is_root() && Path::new("/run/systemd/system").is_dir()
 }
 
 impl SystemdUnit {
-    pub(super) fn new(state: &StateDir) -> Self {
+    pub(crate) fn new(state: &StateDir) -> Self {
         let name = format!("{}.service", state.instance().replace("kuma-dp-", "kuma-dp@"));
         let directory = Path::new(DIRECTORY);
         Self { copy: directory.join(&name), drop_ins: directory.join(format!("{name}.d")), name }
     }
 
     /// The drop-in that `join` has installed.
-    pub(super) fn installed(&self) -> Option<String> {
+    pub(crate) fn installed(&self) -> Option<String> {
         std::fs::read_to_string(self.drop_ins.join(DROP_IN)).ok()
     }
 
@@ -63,7 +63,7 @@ impl SystemdUnit {
     }
 
     /// Checks that the drop-in can be written, and takes over no proxy of the operator.
-    pub(super) fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> Result<()> {
         if self.installed().is_none() {
             let variables = Path::new("/etc/kuma").join(&self.name).with_extension("env");
             for path in self.file()?.into_iter().chain([variables]).filter(|path| path.exists()) {
@@ -77,7 +77,7 @@ impl SystemdUnit {
     }
 
     /// Writes the drop-in, enables the unit and begins its start. A running proxy is not restarted.
-    pub(super) fn start(&self, drop_in: &str) -> Result<()> {
+    pub(crate) fn start(&self, drop_in: &str) -> Result<()> {
         std::fs::create_dir_all(&self.drop_ins)?;
         std::fs::set_permissions(&self.drop_ins, Permissions::from_mode(0o755))?;
         write_public(&self.drop_ins.join(DROP_IN), drop_in.as_bytes())?;
@@ -94,7 +94,7 @@ impl SystemdUnit {
     }
 
     /// Waits until systemd knows that the proxy is ready.
-    pub(super) async fn until_active(&self, timeout: Duration) -> Result<()> {
+    pub(crate) async fn until_active(&self, timeout: Duration) -> Result<()> {
         let start = tokio::process::Command::new("systemctl").args(["start", &self.name]).kill_on_drop(true).status();
         let is_active = matches!(tokio::time::timeout(timeout, start).await, Ok(Ok(status)) if status.success());
         ensure!(is_active, "{0} is not active; see `journalctl -u {0}`", self.name);
@@ -102,7 +102,7 @@ impl SystemdUnit {
     }
 
     /// Drains and stops the proxy, if `join` has set up the unit.
-    pub(super) fn stop(&self) -> Result<()> {
+    pub(crate) fn stop(&self) -> Result<()> {
         if self.installed().is_some() && is_available() && self.file()?.is_some() {
             systemctl(&["stop", &self.name])?;
         }
@@ -110,7 +110,7 @@ impl SystemdUnit {
     }
 
     /// Disables the stopped unit, and deletes what `join` has written. The drop-in goes last, so this can be repeated.
-    pub(super) fn remove(&self) -> Result<()> {
+    pub(crate) fn remove(&self) -> Result<()> {
         if self.installed().is_none() {
             return Ok(());
         }
@@ -136,7 +136,7 @@ fn is_our_unit(path: &Path) -> bool {
 }
 
 /// The text of the drop-in. An empty assignment removes that of the unit.
-pub(super) fn drop_in(
+pub(crate) fn drop_in(
     state: &StateDir,
     proxy: &JoinedProxy,
     dataplane: &LocalDataplane,
@@ -190,11 +190,11 @@ RestartPreventExitStatus={REVOKED_EXIT_CODE}
 }
 
 /// The unit of the watcher. It keeps running while the proxy is stopped. A machine has at most one transparent proxy.
-pub(super) struct WatcherUnit;
+pub(crate) struct WatcherUnit;
 
 impl WatcherUnit {
     /// The name must not match `kuma-dp*`, with which operators reload all proxies of a machine.
-    pub(super) const NAME: &str = "kuma-redirect.service";
+    pub(crate) const NAME: &str = "kuma-redirect.service";
 
     fn path() -> PathBuf {
         Path::new(DIRECTORY).join(Self::NAME)
@@ -207,7 +207,7 @@ impl WatcherUnit {
     }
 
     /// Writes the unit. That of the proxy starts it, also at boot: after the firewalls, and before the servers.
-    pub(super) fn install(state: &StateDir) -> Result<()> {
+    pub(crate) fn install(state: &StateDir) -> Result<()> {
         let program = quoted(own_path()?)?;
         let directory = quoted(state.path())?;
         let text = format!(
@@ -229,7 +229,7 @@ RestartSec=1
         write_public(&Self::path(), text.as_bytes())
     }
 
-    pub(super) fn stop(state: &StateDir) {
+    pub(crate) fn stop(state: &StateDir) {
         if Self::is_installed(state) && is_available() {
             // Fails if an interrupted join has not loaded the unit.
             systemctl(&["stop", Self::NAME]).ok();
@@ -237,7 +237,7 @@ RestartSec=1
     }
 
     /// Deletes the stopped unit.
-    pub(super) fn remove(state: &StateDir) -> Result<()> {
+    pub(crate) fn remove(state: &StateDir) -> Result<()> {
         if Self::is_installed(state) {
             std::fs::remove_file(Self::path())
                 .with_context(|| format!("could not delete {}", Self::path().display()))?;

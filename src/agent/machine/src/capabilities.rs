@@ -10,7 +10,7 @@ use caps::{CapSet, Capability, Capability::CAP_NET_RAW};
 use nix::sys::prctl;
 
 /// Runs `switch_user`, which gives up root, and keeps only this capability.
-pub(crate) fn keep_during(kept: Capability, switch_user: impl FnOnce() -> Result<()>) -> Result<()> {
+pub fn keep_during(kept: Capability, switch_user: impl FnOnce() -> Result<()>) -> Result<()> {
     prctl::set_keepcaps(true)?;
     switch_user()?;
     prctl::set_keepcaps(false)?;
@@ -23,13 +23,13 @@ pub(crate) fn keep_during(kept: Capability, switch_user: impl FnOnce() -> Result
 ///
 /// # Errors
 /// If the thread does not have it.
-pub(crate) fn pass_on(capability: Capability) -> Result<(), CapsError> {
+pub fn pass_on(capability: Capability) -> Result<(), CapsError> {
     let sets = [CapSet::Effective, CapSet::Inheritable, CapSet::Ambient];
     sets.into_iter().try_for_each(|set| caps::raise(None, set, capability))
 }
 
 /// Keeps the next program from getting the file capability by starting kuma-dp. Docker permits it in every container.
-pub(crate) fn withhold_net_raw() -> Result<()> {
+pub fn withhold_net_raw() -> Result<()> {
     let has = |set| caps::has_cap(None, set, CAP_NET_RAW);
     if has(CapSet::Permitted)? && !has(CapSet::Effective)? {
         prctl::set_no_new_privs()?;

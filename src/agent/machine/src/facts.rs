@@ -1,11 +1,11 @@
-//! What kuma-dp finds out about the machine that it runs on.
+//! The addresses, routes and well-known files of the machine.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use server::interfaces::interface_addresses;
 
 /// Where the name servers are listed.
-pub(crate) const RESOLV_CONF: &str = "/etc/resolv.conf";
+pub const RESOLV_CONF: &str = "/etc/resolv.conf";
 
 /// Where distributions keep the bundle of trusted CAs.
 const SYSTEM_CA_PATHS: &[&str] = &[
@@ -18,7 +18,7 @@ const SYSTEM_CA_PATHS: &[&str] = &[
 ];
 
 /// The first CA bundle that exists, or nothing.
-pub(crate) fn system_ca_path() -> String {
+pub fn system_ca_path() -> String {
     SYSTEM_CA_PATHS
         .iter()
         .find(|path| std::path::Path::new(path).exists())
@@ -26,17 +26,17 @@ pub(crate) fn system_ca_path() -> String {
 }
 
 /// Whether any interface but loopback has an IPv6 address.
-pub(crate) fn has_ipv6() -> bool {
+pub fn has_ipv6() -> bool {
     interface_addresses().any(|(_, ip)| ip.is_ipv6() && !ip.is_loopback())
 }
 
 /// Whether an interface of this machine has the address.
-pub(crate) fn is_own_address(address: IpAddr) -> bool {
+pub fn is_own_address(address: IpAddr) -> bool {
     address.is_loopback() || interface_addresses().any(|(_, own)| own == address)
 }
 
 /// The source address of the route to `target`. Nothing is sent.
-pub(crate) fn source_for(target: SocketAddr) -> Option<IpAddr> {
+pub fn source_for(target: SocketAddr) -> Option<IpAddr> {
     let any: IpAddr = if target.is_ipv6() { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0)).ok()?;
     socket.connect(target).ok()?;
@@ -44,13 +44,13 @@ pub(crate) fn source_for(target: SocketAddr) -> Option<IpAddr> {
 }
 
 /// Whether an address text is IPv6.
-pub(crate) fn is_ipv6(address: &str) -> bool {
+pub fn is_ipv6(address: &str) -> bool {
     matches!(address.parse(), Ok(IpAddr::V6(_)))
 }
 
 /// The path of a socket in the work directory. A path too long for a socket address is cut to 98
 /// bytes before `.sock`; the control plane, which knows only the parts, cuts it the same way.
-pub(crate) fn socket_path(work_dir: &str, stem: &str) -> String {
+pub fn socket_path(work_dir: &str, stem: &str) -> String {
     const LEN_MAX: usize = 98;
     let mut path = format!("{}/{stem}", work_dir.trim_end_matches('/'));
     if path.len() > LEN_MAX {
@@ -62,7 +62,7 @@ pub(crate) fn socket_path(work_dir: &str, stem: &str) -> String {
 }
 
 /// Whether this process runs in a Kubernetes Pod.
-pub(crate) fn is_pod() -> bool {
+pub fn is_pod() -> bool {
     std::env::var_os("POD_NAME").is_some()
 }
 

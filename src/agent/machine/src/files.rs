@@ -10,18 +10,18 @@ use nix::sys::stat::Mode;
 use tokio::net::UnixListener;
 
 /// Read and write for the owner, nothing for others.
-pub(crate) const PRIVATE: u32 = 0o600;
+pub const PRIVATE: u32 = 0o600;
 
 /// Writes a file, in place of one that is there: readers who had that open see nothing of the new one.
 ///
 /// # Errors
 /// When the directory cannot be written.
-pub(crate) fn write(path: &Path, content: &[u8]) -> Result<()> {
+pub fn write(path: &Path, content: &[u8]) -> Result<()> {
     private_files::replace(path, content).with_context(|| format!("could not write {}", path.display()))
 }
 
 /// Like [`write`], for a file that is generated at each start. On a full disk, it takes the space of the previous version.
-pub(crate) fn write_generated(path: &Path, content: &[u8]) -> Result<()> {
+pub fn write_generated(path: &Path, content: &[u8]) -> Result<()> {
     let is_full = |error: &std::io::Error| matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
     // Removing the file would free nothing while the Landlock rules of the previous Envoy refer to it.
     let truncate = || File::options().write(true).truncate(true).open(path);
@@ -32,7 +32,7 @@ pub(crate) fn write_generated(path: &Path, content: &[u8]) -> Result<()> {
 }
 
 /// Like [`write`], for a file that everybody may read.
-pub(crate) fn write_public(path: &Path, content: &[u8]) -> Result<()> {
+pub fn write_public(path: &Path, content: &[u8]) -> Result<()> {
     private_files::replace_with(path, content, |file| file.set_permissions(Permissions::from_mode(0o644)))
         .with_context(|| format!("could not write {}", path.display()))
 }
@@ -41,7 +41,7 @@ pub(crate) fn write_public(path: &Path, content: &[u8]) -> Result<()> {
 ///
 /// # Errors
 /// When the directory cannot be written.
-pub(crate) fn make_pipe(path: &Path) -> Result<()> {
+pub fn make_pipe(path: &Path) -> Result<()> {
     match std::fs::remove_file(path) {
         Ok(()) => {}
         Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -58,7 +58,7 @@ pub(crate) fn make_pipe(path: &Path) -> Result<()> {
 ///
 /// # Errors
 /// When the directory cannot be written, or a directory is in the place of the socket.
-pub(crate) fn listen(path: &Path) -> Result<UnixListener> {
+pub fn listen(path: &Path) -> Result<UnixListener> {
     let make = || -> std::io::Result<UnixListener> {
         let private = Permissions::from_mode(0o700);
         let room = tempfile::Builder::new().prefix(".").permissions(private).tempdir_in(directory(path))?;

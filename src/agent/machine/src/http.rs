@@ -9,12 +9,12 @@ fn new_builder() -> reqwest::ClientBuilder {
 }
 
 /// A builder of clients for Envoy on this machine. They need no TLS, so they load no certificate authorities.
-pub(crate) fn local_client_builder() -> reqwest::ClientBuilder {
+pub fn local_client_builder() -> reqwest::ClientBuilder {
     new_builder().tls_certs_only([]).no_proxy().redirect(redirects_within_server())
 }
 
 /// A builder of clients. They trust the certificate authorities of the system, and refuse long certificate chains.
-pub(crate) fn client_builder() -> reqwest::ClientBuilder {
+pub fn client_builder() -> reqwest::ClientBuilder {
     let builder = new_builder();
     // Without such authorities the caller must name others, or `build` fails for the same reason.
     let Ok(mut tls) = client_config(&Trust::System, None) else { return builder };
@@ -23,7 +23,7 @@ pub(crate) fn client_builder() -> reqwest::ClientBuilder {
 }
 
 /// Follows a few redirects to other paths of the same server. Some applications redirect `/metrics` to `/metrics/`.
-pub(crate) fn redirects_within_server() -> reqwest::redirect::Policy {
+pub fn redirects_within_server() -> reqwest::redirect::Policy {
     const REDIRECTS_MAX: usize = 3;
     reqwest::redirect::Policy::custom(|attempt| {
         let is_same_server = attempt.previous().iter().all(|former| former.origin() == attempt.url().origin());

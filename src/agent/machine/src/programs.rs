@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 ///
 /// # Errors
 /// If `/proc` is not mounted.
-pub(crate) fn own_path() -> Result<&'static Path> {
+pub fn own_path() -> Result<&'static Path> {
     static PATH: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
         let resolved = std::env::current_exe().ok()?;
         // `install.sh` gives each release a directory, and points the link `current` beside it to the installed one.
@@ -24,7 +24,7 @@ pub(crate) fn own_path() -> Result<&'static Path> {
 ///
 /// # Errors
 /// If it cannot be started or fails, with its own message.
-pub(crate) fn run_program(command: &mut Command) -> Result<String> {
+pub fn run_program(command: &mut Command) -> Result<String> {
     let name = command.get_program().display().to_string();
     let output = command.output().with_context(|| format!("could not run {name}"))?;
     ensure!(output.status.success(), "{name} failed: {}", String::from_utf8_lossy(&output.stderr).trim());

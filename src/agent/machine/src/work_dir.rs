@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use nix::unistd::{getegid, geteuid};
 use tempfile::TempDir;
 
+use crate::facts::is_pod;
+
 /// Others may pass, because Envoy's sockets and files have rights of their own.
 const MODE: u32 = 0o711;
 /// Maximum length of the path, in bytes. Paths of sockets are cut to 98 bytes, and the longest fixed name has 23.
@@ -20,7 +22,7 @@ const STICKY: u32 = 0o1000;
 
 /// Why a directory cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum WorkDirError {
+pub enum WorkDirError {
     #[error("could not make a temporary work directory")]
     Temporary(#[source] std::io::Error),
     #[error("could not make or read {}", .0.display())]
@@ -43,7 +45,7 @@ pub(crate) enum WorkDirError {
 
 /// Where kuma-dp and Envoy keep their files.
 #[derive(Debug)]
-pub(crate) struct WorkDir {
+pub struct WorkDir {
     path: PathBuf,
     /// Removes the directory at exit if it is ours.
     _temporary: Option<TempDir>,
@@ -56,7 +58,7 @@ impl WorkDir {
     ///
     /// # Errors
     /// If other users could replace files in it, or if its path is too long.
-    pub(crate) fn open(configured: &str) -> Result<Self, WorkDirError> {
+    pub fn open(configured: &str) -> Result<Self, WorkDirError> {
         let opened = Self::make(configured)?;
         if opened.path.as_os_str().len() > LEN_MAX {
             return Err(WorkDirError::TooLong(opened.path));
@@ -66,7 +68,7 @@ impl WorkDir {
 
     /// Like [`Self::open`], but the default is the same at each start of a proxy, because its cached configuration names
     /// sockets there.
-    pub(crate) fn for_proxy(configured: &str, mesh: &str, name: &str) -> Result<Self, WorkDirError> {
+    pub fn for_proxy(configured: &str, mesh: &str, name: &str) -> Result<Self, WorkDirError> {
         if !configured.is_empty() {
             return Self::open(configured);
         }
@@ -76,7 +78,7 @@ impl WorkDir {
             std::env::var_os("CACHE_DIRECTORY").map(PathBuf::from),
             std::env::home_dir().map(|home| home.join(".kuma")),
         ];
-        let parents = parents.into_iter().flatten().filter(|_| !super::is_pod());
+        let parents = parents.into_iter().flatten().filter(|_| !is_pod());
         let mut durable = parents.flat_map(|parent| [parent.join(format!("{mesh}.{name}")), parent.join(&short)]);
         let open = |path: PathBuf| Self::open(path.to_str().filter(|path| path.len() <= LEN_MAX)?).ok();
         if let Some(opened) = durable.find_map(open).and_then(|opened| Self::lock(opened.path)) {
@@ -85,7 +87,7 @@ impl WorkDir {
         let path = std::env::temp_dir().join(&short);
         let is_usable = path.as_os_str().len() <= LEN_MAX && private_files::create_dir(&path).is_ok();
         let opened = is_usable.then_some(path).and_then(Self::lock);
-        if opened.is_none() || !super::is_pod() {
+        if opened.is_none() || !is_pod() {
             tracing::warn!(
                 "the configuration cache is in a temporary directory: set --work-dir to one that survives a reboot"
             );
@@ -117,7 +119,7 @@ impl WorkDir {
         Ok(Self { path, _temporary: None, _lock: None })
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.path
     }
 }

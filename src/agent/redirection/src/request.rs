@@ -9,26 +9,26 @@ use serde::{Deserialize, Serialize};
 /// A file in the work directory, in JSON. Policies can run code as the user of the proxy, so root must not trust it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct RedirectRequest {
+pub struct RedirectRequest {
     /// The ports of the Dataplane that the proxy runs with.
-    pub(crate) ports: BTreeSet<DeclaredPort>,
+    pub ports: BTreeSet<DeclaredPort>,
     /// The ports of other instances that Envoy calls with mTLS.
-    pub(crate) instances: BTreeSet<SocketAddr>,
+    pub instances: BTreeSet<SocketAddr>,
     /// Those of `instances` that accept no connections at the moment.
-    pub(crate) unreachable: BTreeSet<SocketAddr>,
+    pub unreachable: BTreeSet<SocketAddr>,
 }
 
 /// A port that other machines reach only through the proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct DeclaredPort {
-    pub(crate) port: u16,
+pub struct DeclaredPort {
+    pub port: u16,
     /// Where the proxy connects to the application.
-    pub(crate) application: SocketAddr,
+    pub application: SocketAddr,
 }
 
 impl DeclaredPort {
     /// The port of each inbound, and that of its application, which must not stay open beside it.
-    pub(crate) fn list(dataplane: &Dataplane) -> BTreeSet<Self> {
+    pub fn list(dataplane: &Dataplane) -> BTreeSet<Self> {
         let ports = dataplane.inbounds().iter().filter_map(|inbound| {
             let application = Self::find_application(dataplane, inbound)?;
             Some([inbound.port.try_into().ok()?, application.port()].map(|port| Self { port, application }))
@@ -37,7 +37,7 @@ impl DeclaredPort {
     }
 
     /// Where the proxy connects to the application of an inbound; `None` if the inbound is invalid.
-    pub(crate) fn find_application(dataplane: &Dataplane, inbound: &Inbound) -> Option<SocketAddr> {
+    pub fn find_application(dataplane: &Dataplane, inbound: &Inbound) -> Option<SocketAddr> {
         let own = dataplane.networking.as_ref()?.inbound_address(inbound);
         let host = if inbound.service_address.is_empty() { own } else { &inbound.service_address };
         Some(SocketAddr::new(host.parse().ok()?, inbound.workload_port().try_into().ok()?))

@@ -13,14 +13,14 @@ use anyhow::Result;
 use futures::StreamExt;
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream::FuturesUnordered;
+use machine::files::write_generated;
 use model::instances::KnownInstances;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{DeclaredPort, RedirectRequest};
-use crate::machine::private_files::write_generated;
+use crate::request::{DeclaredPort, RedirectRequest};
 
 /// Allows for one lost SYN.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,23 +28,23 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The part of the serving generation that writes the request.
-pub(crate) struct RedirectRequester {
-    pub(crate) file: PathBuf,
-    pub(crate) ports: BTreeSet<DeclaredPort>,
+pub struct RedirectRequester {
+    pub file: PathBuf,
+    pub ports: BTreeSet<DeclaredPort>,
     /// The address table that Envoy has accepted; `None` until Envoy has a complete configuration.
-    pub(crate) table: watch::Receiver<Option<KnownInstances>>,
+    pub table: watch::Receiver<Option<KnownInstances>>,
     /// The addresses to which Envoy's passthrough could not connect.
-    pub(crate) failures: mpsc::Receiver<SocketAddr>,
+    pub failures: mpsc::Receiver<SocketAddr>,
     /// Reports a failed attempt to connect to an instance.
-    pub(crate) report_unreachable: Box<dyn Fn(SocketAddr) + Send>,
+    pub report_unreachable: Box<dyn Fn(SocketAddr) + Send>,
     /// Gives the names of the instances to the DNS server.
-    pub(crate) publish_names: Box<dyn Fn(&KnownInstances) + Send>,
+    pub publish_names: Box<dyn Fn(&KnownInstances) + Send>,
 }
 
 impl RedirectRequester {
     /// Runs until `stop`. The previous request stays in force until Envoy has its configuration, so that no call to an instance
     /// leaves in plaintext while the proxy restarts.
-    pub(crate) async fn run(self, stop: CancellationToken) -> Result<()> {
+    pub async fn run(self, stop: CancellationToken) -> Result<()> {
         stop.run_until_cancelled(self.follow()).await;
         stop.cancelled().await;
         Ok(())

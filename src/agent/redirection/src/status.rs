@@ -24,40 +24,40 @@ const REPAIR_WARNING_TIME: Duration = Duration::from_secs(3600);
 /// A file in the state directory that root writes, in JSON.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct RulesStatus {
+pub struct RulesStatus {
     /// The process that compares the rules with the kernel.
-    pub(crate) watcher: Option<i32>,
+    pub watcher: Option<i32>,
     /// Why the rules are not in place.
-    pub(crate) problem: Option<String>,
+    pub problem: Option<String>,
     /// Why nothing protects the application while the rules are deleted.
-    pub(crate) guard_problem: Option<String>,
+    pub guard_problem: Option<String>,
     /// The redirected name servers.
-    pub(crate) name_servers: BTreeSet<IpAddr>,
+    pub name_servers: BTreeSet<IpAddr>,
     /// The redirected virtual IP ranges; `None` if all destinations are redirected.
-    pub(crate) ranges: Option<Vec<IpNet>>,
+    pub ranges: Option<Vec<IpNet>>,
     /// The declared ports; `None` if all ports are redirected.
-    pub(crate) ports: Option<BTreeSet<u16>>,
+    pub ports: Option<BTreeSet<u16>>,
     /// The declared ports whose connections reach Envoy; `None` until Envoy listens. A port is closed while its application is down.
-    pub(crate) open_ports: Option<BTreeSet<u16>>,
+    pub open_ports: Option<BTreeSet<u16>>,
     /// How often the watcher has restored the rules after another program changed them.
-    pub(crate) repairs: u64,
-    pub(crate) last_repair: Option<SystemTime>,
+    pub repairs: u64,
+    pub last_repair: Option<SystemTime>,
     /// The machines that have connections to a declared port which bypass the proxy.
-    pub(crate) direct_clients: BTreeSet<IpAddr>,
+    pub direct_clients: BTreeSet<IpAddr>,
 }
 
 impl RulesStatus {
     /// `None` if the file is missing or damaged.
-    pub(crate) fn read(file: &Path) -> Option<Self> {
+    pub fn read(file: &Path) -> Option<Self> {
         serde_json::from_slice(&std::fs::read(file).ok()?).ok()
     }
 
     /// Whether the rules for declared ports wait for Envoy.
-    pub(crate) fn is_pending(&self) -> bool {
+    pub fn is_pending(&self) -> bool {
         self.ports.is_some() && self.open_ports.is_none()
     }
 
-    pub(crate) fn was_repaired_recently(&self) -> bool {
+    pub fn was_repaired_recently(&self) -> bool {
         let elapsed = self.last_repair.and_then(|time| SystemTime::from(clock::now()).duration_since(time).ok());
         elapsed.is_some_and(|elapsed| elapsed < REPAIR_WARNING_TIME)
     }
@@ -70,18 +70,18 @@ impl RulesStatus {
 
 /// Tells the proxy whether its traffic is redirected.
 #[derive(Debug)]
-pub(crate) struct RulesMonitor {
+pub struct RulesMonitor {
     file: PathBuf,
     last_watched: watch::Sender<Instant>,
 }
 
 impl RulesMonitor {
-    pub(crate) fn new(file: PathBuf) -> Self {
+    pub fn new(file: PathBuf) -> Self {
         Self { file, last_watched: watch::Sender::new(Instant::now()) }
     }
 
     /// The current status. Its `problem` also covers a watcher that is gone.
-    pub(crate) fn read(&self) -> RulesStatus {
+    pub fn read(&self) -> RulesStatus {
         let read = RulesStatus::read(&self.file);
         let is_unwatched = read.as_ref().is_none_or(RulesStatus::is_unwatched);
         let mut status = read.unwrap_or_default();
@@ -96,14 +96,14 @@ impl RulesMonitor {
     }
 
     /// Why the proxy is not ready.
-    pub(crate) fn explain_unready(&self) -> Option<String> {
+    pub fn explain_unready(&self) -> Option<String> {
         let status = self.read();
         let is_pending = status.is_pending();
         status.problem.or_else(|| is_pending.then(|| "the iptables rules do not lead to Envoy yet".to_owned()))
     }
 
     /// Waits until DNS queries go to their servers again. For declared ports, the watcher arranges that when Envoy has stopped.
-    pub(crate) async fn wait_for_direct_dns(&self) {
+    pub async fn wait_for_direct_dns(&self) {
         let start = Instant::now();
         let is_redirected = |status: RulesStatus| status.ports.is_some() && !status.name_servers.is_empty();
         while is_redirected(self.read()) && start.elapsed() < DIRECT_DNS_TIMEOUT {
@@ -112,7 +112,7 @@ impl RulesMonitor {
     }
 
     /// Whether the rules refuse connections to the port of an inbound.
-    pub(crate) fn is_closed(&self, port: u32) -> bool {
+    pub fn is_closed(&self, port: u32) -> bool {
         let status = self.read();
         status.ports.is_some() && !status.open_ports.iter().flatten().any(|open| u32::from(*open) == port)
     }

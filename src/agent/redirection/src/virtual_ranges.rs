@@ -4,24 +4,23 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
+use dynamic_config::DocumentHandler;
 use ipnet::IpNet;
-
-use crate::dynamic_config::Handler;
-use crate::machine::private_files::write;
+use machine::files::write;
 
 /// Enough for 20,000 ranges. A control plane has three, and a cluster adds one for each Pod of a headless Service.
 const FILE_LEN_MAX: usize = 1 << 20;
 
 /// A file with ranges in CIDR notation, separated by spaces.
 #[derive(Clone, Debug)]
-pub(crate) struct VirtualRangesFile(pub(crate) PathBuf);
+pub struct VirtualRangesFile(pub PathBuf);
 
 impl VirtualRangesFile {
     /// The ranges; none until the proxy has been configured once.
     ///
     /// # Errors
     /// If the file cannot be read, or has anything but ranges.
-    pub(crate) fn read(&self) -> Result<Vec<IpNet>> {
+    pub fn read(&self) -> Result<Vec<IpNet>> {
         let ranges = match private_files::read_regular(&self.0, FILE_LEN_MAX) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
             read => read.map_err(Into::into).and_then(|bytes| parse(&bytes)),
@@ -30,7 +29,7 @@ impl VirtualRangesFile {
     }
 }
 
-impl Handler for VirtualRangesFile {
+impl DocumentHandler for VirtualRangesFile {
     fn path(&self) -> &'static str {
         "/virtual-ranges"
     }

@@ -8,12 +8,12 @@ use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::generation::hot_restart::{ChildRequest, DATAGRAM_LEN_MAX, HotRestartMessage, receive_socket};
-use crate::generation::{Generation, Phase, sockets};
+use generation::hot_restart::{ChildRequest, DATAGRAM_LEN_MAX, HotRestartMessage, receive_socket};
+use generation::{Generation, Phase, sockets};
 
-pub(super) struct Broker {
+pub(crate) struct Broker {
     /// Where the successor reaches it.
-    pub(super) path: PathBuf,
+    pub(crate) path: PathBuf,
     requests: UnixDatagram,
     /// Where our Envoy sends its replies.
     replies: UnixDatagram,
@@ -22,7 +22,7 @@ pub(super) struct Broker {
 
 impl Broker {
     /// Answers at `path` until the process exits. Our Envoy listens at `envoy`, and expects its successor at `child`.
-    pub(super) fn start(path: PathBuf, envoy: PathBuf, child: &Path) -> io::Result<Arc<Self>> {
+    pub(crate) fn start(path: PathBuf, envoy: PathBuf, child: &Path) -> io::Result<Arc<Self>> {
         let requests = UnixDatagram::bind(&path)?;
         let replies = UnixDatagram::bind(child)?;
         let broker = Arc::new(Self { path, requests, replies, envoy });
@@ -38,7 +38,7 @@ impl Broker {
     }
 
     /// Makes our Envoy stop accepting, and close each HTTP connection after its next response.
-    pub(super) fn drain_envoy(&self) -> io::Result<()> {
+    pub(crate) fn drain_envoy(&self) -> io::Result<()> {
         let request = ChildRequest { drain_listeners: Some(()), ..ChildRequest::default() };
         HotRestartMessage::from_request(request).send(&self.replies, &self.envoy, None)
     }

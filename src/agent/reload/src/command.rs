@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, bail};
 use model::printable;
 
-use super::control::{self, ReloadRequest};
+use crate::control::{self, Outcome, ReloadRequest};
 
 /// Covers the handover, or the end of a process that has failed.
 const EXTRA_TIME: Duration = Duration::from_secs(60);
@@ -14,13 +14,14 @@ const EXTRA_TIME: Duration = Duration::from_secs(60);
 ///
 /// # Errors
 /// Why the new version has not taken over.
-pub(crate) async fn run(process: i32, timeout: Duration) -> Result<()> {
+pub async fn request_reload(process: i32, timeout: Duration) -> Result<()> {
     let request = ReloadRequest { timeout };
     let answer = tokio::time::timeout(timeout + EXTRA_TIME, control::request(process, &request)).await;
     let outcome = answer.with_context(|| format!("process {process} does not answer"))??;
     // Policies can run code as the user of the proxy, and this may be the terminal of root.
-    for line in outcome.map_err(|why| anyhow!(printable(&why)))? {
-        println!("{}", printable(&line));
+    match outcome {
+        Outcome::Reloaded(lines) => lines.iter().for_each(|line| println!("{}", printable(line))),
+        Outcome::Failed(why) => bail!(printable(&why)),
     }
     Ok(())
 }

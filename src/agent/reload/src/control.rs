@@ -1,6 +1,6 @@
 //! The socket at which a supervisor takes requests to reload.
 //!
-//! It is abstract, so that it can be found from the process id alone, and its name ends at random, so that nobody can occupy it.
+//! The socket is abstract, so that it can be found from the process id alone, and its name ends at random, so that nobody can occupy it.
 //! Everybody can connect to such a socket or create a similar one, so both sides ask the kernel who the other is.
 
 use std::time::Duration;
@@ -16,15 +16,23 @@ const PREFIX: &str = "kuma-dp/reload";
 const LINE_LEN_MAX: u64 = 1 << 20;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// One line of JSON. Later releases send it to earlier ones.
+/// A request, as one line of JSON. Later releases send it to earlier ones.
 #[derive(Serialize, Deserialize)]
-pub(super) struct ReloadRequest {
+pub(crate) struct ReloadRequest {
     /// How long the new generation may take to become ready.
-    pub(super) timeout: Duration,
+    pub(crate) timeout: Duration,
 }
 
-/// Lines for the operator, or the reason of the failure.
-pub(super) type Outcome = Result<Vec<String>, String>;
+/// The answer to a [`ReloadRequest`], as one line of JSON. Earlier releases send it to later ones.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Outcome {
+    /// With lines for the operator.
+    #[serde(rename = "Ok")]
+    Reloaded(Vec<String>),
+    /// With the reason.
+    #[serde(rename = "Err")]
+    Failed(String),
+}
 
 #[derive(Debug, thiserror::Error)]
 enum ReadError {
@@ -37,7 +45,7 @@ enum ReadError {
 }
 
 /// Passes on the requests of root and of our own user.
-pub(super) async fn serve(requests: mpsc::Sender<(ReloadRequest, oneshot::Sender<Outcome>)>) {
+pub(crate) async fn serve(requests: mpsc::Sender<(ReloadRequest, oneshot::Sender<Outcome>)>) {
     let listener = match UnixListener::bind(format!("\0{PREFIX}/{}/{}", std::process::id(), uuid::Uuid::new_v4())) {
         Ok(listener) => listener,
         Err(error) => return tracing::warn!(%error, "could not listen for `kuma-dp reload`"),
@@ -58,7 +66,7 @@ pub(super) async fn serve(requests: mpsc::Sender<(ReloadRequest, oneshot::Sender
                     requests.send((request, reply)).await.ok()?;
                     outcome.await.ok()?
                 }
-                Err(error) => Err(format!("the proxy could not read the request: {error}")),
+                Err(error) => Outcome::Failed(format!("the proxy could not read the request: {error}")),
             };
             write_line(&mut stream, &outcome).await.ok()
         });
@@ -70,7 +78,7 @@ fn may_reload(user: u32, owner: u32) -> bool {
 }
 
 /// Asks the supervisor with this process id, and waits for the end of the reload.
-pub(super) async fn request(process: i32, request: &ReloadRequest) -> Result<Outcome> {
+pub(crate) async fn request(process: i32, request: &ReloadRequest) -> Result<Outcome> {
     let sockets = std::fs::read("/proc/net/unix").context("could not read /proc/net/unix")?;
     let sockets = String::from_utf8_lossy(&sockets);
     let prefix = format!("{PREFIX}/{process}/");
@@ -99,7 +107,7 @@ async fn read_line<T: serde::de::DeserializeOwned>(stream: impl AsyncRead + Unpi
     }
 }
 
-pub(super) async fn write_line(stream: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> Result<()> {
+pub(crate) async fn write_line(stream: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> Result<()> {
     Ok(stream.write_all((serde_json::to_string(message)? + "\n").as_bytes()).await?)
 }
 
@@ -115,6 +123,17 @@ mod tests {
         {
             let error = read_line::<u8>(line.as_bytes()).await.unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn an_outcome_keeps_its_form() {
+        for (line, outcome) in [
+            (r#"{"Ok":["a"]}"#, Outcome::Reloaded(vec!["a".to_owned()])),
+            (r#"{"Err":"a"}"#, Outcome::Failed("a".to_owned())),
+        ] {
+            assert_eq!(serde_json::to_string(&outcome).unwrap(), line);
+            assert_eq!(serde_json::from_str::<Outcome>(line).unwrap(), outcome);
         }
     }
 }

@@ -7,20 +7,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use control_plane_client::StreamStatus;
+use envoy_process::{AdminAddress, AdminClient, binary, connections};
+use generation::{Generation, GenerationReport, Phase};
+use health::readiness::Readiness;
+use machine::files::PRIVATE;
+use model::kinds::duration::GoDuration;
 use model::version::RELEASE;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::broker::Broker;
-use super::shared_memory::{ID_SCALE, SharedMemory};
-use crate::envoy::admin::{AdminAddress, AdminClient};
-use crate::envoy::stream_status::StreamStatus;
-use crate::envoy::{binary, connections};
-use crate::generation::{self, Generation, GenerationReport, Phase};
-use crate::health::readiness::Readiness;
-use crate::machine::private_files::PRIVATE;
-use crate::{go_duration, machine};
+use crate::broker::Broker;
+use crate::shared_memory::{ID_SCALE, SharedMemory};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a stream may take to open. A refusal can pass too: the replica may not know the standby key yet.
@@ -29,12 +28,12 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Envoy also becomes ready without the resources that it has rejected, or has waited for in vain.
 const MISSING_RESOURCES: &str = "/stats?usedonly&type=Counters&filter=(update_rejected|init_fetch_timeout)$";
 
-/// What lets an Envoy take over from another, and hand over to the next.
-pub(crate) struct Handover {
+/// Lets an Envoy take over from another, and hand over to the next.
+pub struct Handover {
     /// Further arguments of Envoy.
-    pub(crate) arguments: Vec<OsString>,
+    pub arguments: Vec<OsString>,
     /// Reaches the Envoy of this generation. The path in the bootstrap is a link to that of the serving one.
-    pub(crate) admin: AdminAddress,
+    pub admin: AdminAddress,
     directory: PathBuf,
     /// Files of this generation, and the paths at which they are published while it serves.
     links: Vec<(PathBuf, PathBuf)>,
@@ -48,8 +47,8 @@ impl Handover {
     /// `None` if the first generation has to run without it. A reload then fails with the reason.
     ///
     /// # Errors
-    /// That reason, in a later generation.
-    pub(crate) async fn prepare(work_dir: &Path, envoy: &Path, admin: Option<&AdminAddress>) -> Result<Option<Self>> {
+    /// The same reason, in a later generation.
+    pub async fn prepare(work_dir: &Path, envoy: &Path, admin: Option<&AdminAddress>) -> Result<Option<Self>> {
         let generation = Generation::current();
         match Self::create(work_dir, envoy, admin).await {
             Err(error) if generation.inheritance.number == 0 => {
@@ -112,7 +111,7 @@ impl Handover {
     }
 
     /// Keeps the pipe for access logs. A successor replaces it before it is known to work.
-    pub(crate) fn keep_pipe(&mut self, pipe: &Path) -> Result<()> {
+    pub fn keep_pipe(&mut self, pipe: &Path) -> Result<()> {
         let own = self.directory.join("pipe");
         std::fs::hard_link(pipe, &own).with_context(|| format!("could not create {}", own.display()))?;
         self.links.push((own, pipe.to_owned()));
@@ -120,7 +119,7 @@ impl Handover {
     }
 
     /// Returns at `stop`, or when this generation has drained.
-    pub(crate) async fn run(
+    pub async fn run(
         mut self,
         readiness: Arc<Readiness>,
         stream: StreamStatus,
@@ -204,7 +203,7 @@ impl Handover {
         }
         self.broker.drain_envoy().context("could not make Envoy drain")?;
         let open = connections::count(admin).await;
-        let time = go_duration::format(limit);
+        let time = GoDuration::from(limit);
         let description = match open {
             Some(0) => "The previous process has no open connections, and exits.".to_owned(),
             _ => format!(

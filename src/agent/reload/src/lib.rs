@@ -1,12 +1,12 @@
-//! Replaces the agent and Envoy while the proxy serves.
+//! Replaces the agent and Envoy while the proxy serves, and handles the signals that stop it.
 //!
 //! 1. `command` asks the `supervisor`, which is the process of `kuma-dp run`, over its `control` socket.
-//! 2. That starts a `successor` process from the files on disk. It gets the listening sockets from the `broker` of the serving
-//!    generation, and its configuration on a standby stream.
+//! 2. The supervisor starts a `successor` process from the files on disk. The successor gets the listening sockets from the
+//!    `broker` of the serving generation, and its configuration on a standby stream.
 //! 3. When the successor is ready, the two swap their roles (`handover`). Until then, the serving one has given up nothing.
 
 mod broker;
-pub(crate) mod command;
+mod command;
 mod control;
 mod handover;
 mod shared_memory;
@@ -14,5 +14,6 @@ mod start;
 mod successor;
 mod supervisor;
 
-pub(crate) use handover::Handover;
-pub(crate) use start::{open_work_dir, supervise};
+pub use command::request_reload;
+pub use handover::Handover;
+pub use start::{open_work_dir, run_successor, supervise};

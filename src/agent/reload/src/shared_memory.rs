@@ -7,23 +7,22 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-
-use crate::machine::private_files::PRIVATE;
+use machine::files::PRIVATE;
 
 /// Envoy multiplies the base id by this, and adds the epoch to get the number in the name of a socket.
-pub(super) const ID_SCALE: u32 = 10;
+pub(crate) const ID_SCALE: u32 = 10;
 const BASE_ID_MAX: u32 = i32::MAX.unsigned_abs() / ID_SCALE;
 
 /// Deletes the file when it is dropped. Envoy opens it only at its start.
-pub(super) struct SharedMemory {
-    pub(super) base_id: u32,
+pub(crate) struct SharedMemory {
+    pub(crate) base_id: u32,
     path: PathBuf,
     file: File,
 }
 
 impl SharedMemory {
     /// Reserves a random base id.
-    pub(super) fn create() -> Result<Self> {
+    pub(crate) fn create() -> Result<Self> {
         let base_id = uuid::Uuid::new_v4().as_fields().0 % BASE_ID_MAX;
         let path = PathBuf::from(format!("/dev/shm/envoy_shared_memory_{}", base_id * ID_SCALE));
         let file = File::options().write(true).create_new(true).mode(PRIVATE).open(&path);
@@ -35,7 +34,7 @@ impl SharedMemory {
 
     /// Writes what the first Envoy would have: the size and version of `SharedMemory` in `source/server/hot_restart_impl.h`.
     /// Zeros are unlocked mutexes and cleared flags.
-    pub(super) async fn initialize(&self, envoy: &Path) -> Result<()> {
+    pub(crate) async fn initialize(&self, envoy: &Path) -> Result<()> {
         let output =
             tokio::process::Command::new(envoy).arg("--hot-restart-version").kill_on_drop(true).output().await?;
         let text = String::from_utf8_lossy(&output.stderr);

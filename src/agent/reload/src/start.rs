@@ -6,17 +6,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, Result};
 use futures::FutureExt;
-use tokio::signal::unix::{SignalKind, signal};
+use generation::{Generation, Inheritance, Order};
+use machine::WorkDir;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::control;
-use super::successor::{self, Event};
-use super::supervisor::Supervisor;
-use crate::credentials::command_line::take_token;
-use crate::generation::{Generation, Inheritance, Order};
-use crate::machine::{self, WorkDir};
-use crate::settings::flags::RunFlags;
+use crate::control;
+use crate::successor::{self, Event};
+use crate::supervisor::Supervisor;
 
 fn work_dir() -> MutexGuard<'static, Option<WorkDir>> {
     static OPEN: Mutex<Option<WorkDir>> = Mutex::new(None);
@@ -24,35 +22,41 @@ fn work_dir() -> MutexGuard<'static, Option<WorkDir>> {
 }
 
 /// Opens the work directory that all generations share. A temporary one is deleted when [`supervise`] returns.
-pub(crate) fn open_work_dir(configured: &str, mesh: &str, name: &str) -> Result<PathBuf> {
+pub fn open_work_dir(configured: &str, mesh: &str, name: &str) -> Result<PathBuf> {
     if let Some(inherited) = &Generation::current().inheritance.work_dir {
         return Ok(inherited.clone());
     }
     Ok(work_dir().insert(WorkDir::for_proxy(configured, mesh, name).context("--work-dir")?).path().to_owned())
 }
 
-/// Runs `proxy`, and its successors, which get `arguments`. Returns when the proxy has stopped, and not because of a reload.
+/// Listens to SIGTERM, SIGINT and SIGUSR2.
+fn listen_to_signals() -> Result<[Signal; 3]> {
+    let listen = |kind| signal(kind).context("could not listen to signals");
+    Ok([listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?, listen(SignalKind::user_defined2())?])
+}
+
+/// Runs `proxy` in a process that a reload has started. When `proxy` begins, the [`Generation`] has its inheritance.
 ///
 /// # Errors
-/// That of the serving generation.
-pub(crate) async fn supervise(
-    mut flags: RunFlags,
+/// The error of `proxy`, or that the supervisor is gone.
+pub async fn run_successor(proxy: impl Future<Output = Result<()>>) -> Result<()> {
+    // A signal to all processes must count once.
+    let _ignored = listen_to_signals()?;
+    successor::run(proxy).await
+}
+
+/// Runs `proxy` as the first generation, and then its successors, which get `arguments` and inherit `token`. Returns when the proxy
+/// has stopped, and not because of a reload.
+///
+/// # Errors
+/// The error of the serving generation.
+pub async fn supervise(
+    proxy: impl Future<Output = Result<()>>,
     arguments: Vec<OsString>,
-    proxy: impl AsyncFnOnce(RunFlags) -> Result<()>,
+    token: Option<String>,
 ) -> Result<()> {
-    // A successor ignores them, so a signal to all processes counts once.
-    let listen = |kind| signal(kind).context("could not listen to signals");
-    let mut terminate = listen(SignalKind::terminate())?;
-    let mut interrupt = listen(SignalKind::interrupt())?;
-    let mut drain = listen(SignalKind::user_defined2())?;
-    if flags.successor {
-        return successor::run(flags, proxy).await;
-    }
-    if let Some(descriptor) = flags.dataplane_token_fd.take() {
-        flags.dataplane_token = Some(take_token(descriptor)?);
-    }
+    let [mut terminate, mut interrupt, mut drain] = listen_to_signals()?;
     let [agent_id, standby_key] = [(); 2].map(|()| uuid::Uuid::new_v4().to_string());
-    let token = flags.dataplane_token.clone();
     let mut reports = Generation::install(Inheritance { agent_id, standby_key, token, ..Inheritance::default() });
     let (event_sender, mut events) = mpsc::unbounded_channel();
     let (request_sender, mut requests) = mpsc::channel(1);
@@ -61,7 +65,7 @@ pub(crate) async fn supervise(
     }
     let (order_sender, mut orders) = mpsc::unbounded_channel();
     let mut supervisor = Supervisor::new(arguments, order_sender, event_sender);
-    let mut first = Box::pin(proxy(flags).fuse());
+    let mut first = Box::pin(proxy.fuse());
     let ended = loop {
         let deadline = supervisor.deadline();
         tokio::select! {

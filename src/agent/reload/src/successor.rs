@@ -5,18 +5,17 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream as StdUnixStream;
 
 use anyhow::{Context, Result, anyhow};
+use generation::{Generation, GenerationReport, Inheritance, Order};
+use machine::own_path;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::process::Command;
 use tokio::sync::mpsc;
 
-use super::control::write_line;
-use crate::generation::{Generation, GenerationReport, Inheritance, Order};
-use crate::machine::own_path;
-use crate::settings::flags::RunFlags;
+use crate::control::write_line;
 
-/// What the supervisor learns about a generation.
-pub(super) enum Event {
+/// A report of a generation to the supervisor, or its end.
+pub(crate) enum Event {
     Report(GenerationReport),
     Ended(Result<()>),
 }
@@ -24,7 +23,7 @@ pub(super) enum Event {
 /// Starts the `kuma-dp` that is on disk now. It is killed when the result is dropped.
 ///
 /// Only the main thread may call this, because it has the capabilities.
-pub(super) fn spawn(
+pub(crate) fn spawn(
     arguments: &[OsString],
     inheritance: Inheritance,
     events: mpsc::UnboundedSender<(u32, Event)>,
@@ -72,14 +71,13 @@ pub(super) fn spawn(
 }
 
 /// Runs `proxy` in a process that [`spawn`] has started, at most as long as the supervisor lives.
-pub(super) async fn run(mut flags: RunFlags, proxy: impl AsyncFnOnce(RunFlags) -> Result<()>) -> Result<()> {
+pub(crate) async fn run(proxy: impl Future<Output = Result<()>>) -> Result<()> {
     const GONE: &str = "the main process of kuma-dp is gone";
     let (reader, mut writer) = register(std::io::stdin().as_fd().try_clone_to_owned()?.into())?.into_split();
     let mut lines = BufReader::new(reader).lines();
     let inheritance: Inheritance = serde_json::from_str(&lines.next_line().await?.context(GONE)?)?;
-    (flags.dataplane_token, flags.dataplane_token_fd) = (inheritance.token.clone(), None);
     let mut reports = Generation::install(inheritance);
-    let mut proxy = Box::pin(proxy(flags));
+    let mut proxy = Box::pin(proxy);
     loop {
         tokio::select! {
             ended = &mut proxy => {

@@ -6,28 +6,28 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use generation::{Generation, GenerationReport, Inheritance, Order};
 use logging::SystemdState;
+use model::kinds::duration::GoDuration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::control::{Outcome, ReloadRequest};
-use super::successor::{self, Event};
-use crate::generation::{self, Generation, GenerationReport, Inheritance, Order};
-use crate::go_duration;
+use crate::control::{Outcome, ReloadRequest};
+use crate::successor::{self, Event};
 
 /// Each needs memory, and a stream to the control plane.
 const GENERATIONS_MAX: usize = 4;
 /// How long a generation may take to follow an order.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(15);
 
-pub(super) struct Supervisor {
-    pub(super) work_dir: Option<PathBuf>,
+pub(crate) struct Supervisor {
+    pub(crate) work_dir: Option<PathBuf>,
     arguments: Vec<OsString>,
     events: mpsc::UnboundedSender<(u32, Event)>,
     running: BTreeMap<u32, mpsc::UnboundedSender<Order>>,
     serving: u32,
     newest: u32,
-    /// That of the serving generation, or why it cannot be replaced.
+    /// The broker of the serving generation, or why it cannot be replaced.
     broker: Result<PathBuf, NotReloadable>,
     reload: Option<Reload>,
     is_stopping: bool,
@@ -55,14 +55,14 @@ struct Reload {
 enum Step {
     /// The newest generation starts.
     Starting { timeout: Duration, status: String },
-    /// It takes over. Each side describes the result.
+    /// The newest generation takes over. Each side describes the result.
     Switching { serving: Option<String>, draining: Option<String> },
-    /// It has failed for this reason, and must stop accepting.
+    /// The newest generation has failed for this reason, and must stop accepting.
     Aborting(String),
 }
 
 impl Supervisor {
-    pub(super) fn new(
+    pub(crate) fn new(
         arguments: Vec<OsString>,
         first: mpsc::UnboundedSender<Order>,
         events: mpsc::UnboundedSender<(u32, Event)>,
@@ -83,23 +83,23 @@ impl Supervisor {
     }
 
     /// When [`Self::time_out`] is due.
-    pub(super) fn deadline(&self) -> Option<Instant> {
+    pub(crate) fn deadline(&self) -> Option<Instant> {
         self.reload.as_ref().map(|reload| reload.deadline)
     }
 
     /// The result of the process, once it should exit. After a crash it does not wait for others, because nothing accepts connections.
-    pub(super) fn take_result(&mut self) -> Option<Result<()>> {
+    pub(crate) fn take_result(&mut self) -> Option<Result<()>> {
         self.result.take_if(|_| !self.is_stopping || self.running.is_empty())
     }
 
-    pub(super) fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         self.is_stopping = true;
         SystemdState::Stopping.report("Draining");
         self.abort("the proxy was told to stop".to_owned());
         self.order_all(Order::Stop);
     }
 
-    pub(super) fn order_all(&self, order: Order) {
+    pub(crate) fn order_all(&self, order: Order) {
         self.running.keys().for_each(|number| self.order(*number, order));
     }
 
@@ -109,13 +109,13 @@ impl Supervisor {
         }
     }
 
-    pub(super) fn reload(&mut self, &ReloadRequest { timeout }: &ReloadRequest, reply: oneshot::Sender<Outcome>) {
+    pub(crate) fn reload(&mut self, &ReloadRequest { timeout }: &ReloadRequest, reply: oneshot::Sender<Outcome>) {
         match self.start_successor() {
             Ok(()) => {
                 let step = Step::Starting { timeout, status: String::new() };
                 self.reload = Some(Reload { reply, deadline: Instant::now() + timeout, step });
             }
-            Err(error) => drop(reply.send(Err(format!("{error:#}. Nothing was changed")))),
+            Err(error) => drop(reply.send(Outcome::Failed(format!("{error:#}. Nothing was changed")))),
         }
     }
 
@@ -137,7 +137,7 @@ impl Supervisor {
         Ok(())
     }
 
-    pub(super) fn handle(&mut self, number: u32, event: Event) {
+    pub(crate) fn handle(&mut self, number: u32, event: Event) {
         match event {
             Event::Ended(ended) => self.handle_end(number, ended),
             Event::Report(report) if number == self.serving => self.handle_serving(report),
@@ -208,13 +208,13 @@ impl Supervisor {
         }
     }
 
-    pub(super) fn time_out(&mut self) {
+    pub(crate) fn time_out(&mut self) {
         match self.step() {
             Some(Step::Starting { timeout, status }) => {
-                let why = format!("the new process was not ready within {}{status}", go_duration::format(*timeout));
+                let why = format!("the new process was not ready within {}{status}", GoDuration::from(*timeout));
                 self.abort(why);
             }
-            // That kills the process.
+            // Dropping the channel for its orders kills the process.
             Some(Step::Aborting(_)) => self.handle_end(self.newest, Ok(())),
             Some(Step::Switching { .. }) | None => self.finish(),
         }
@@ -241,16 +241,18 @@ impl Supervisor {
     fn finish(&mut self) {
         let Some(Reload { reply, step, .. }) = self.reload.take() else { return };
         let outcome = match step {
-            Step::Switching { serving: Some(serving), draining: Some(draining) } => Ok(vec![serving, draining]),
+            Step::Switching { serving: Some(serving), draining: Some(draining) } => {
+                Outcome::Reloaded(vec![serving, draining])
+            }
             Step::Aborting(why) => {
                 self.order(self.serving, Order::Serve);
-                Err(format!("the reload has failed, and the previous version keeps serving: {why}"))
+                Outcome::Failed(format!("the reload has failed, and the previous version keeps serving: {why}"))
             }
-            _ => Err("the handover was not confirmed: see the log of the proxy, and restart it".to_owned()),
+            _ => Outcome::Failed("the handover was not confirmed: see the log of the proxy, and restart it".to_owned()),
         };
         match &outcome {
-            Ok(lines) => tracing::info!("reloaded: {}", lines.join(" ")),
-            Err(why) => tracing::error!("{why}"),
+            Outcome::Reloaded(lines) => tracing::info!("reloaded: {}", lines.join(" ")),
+            Outcome::Failed(why) => tracing::error!("{why}"),
         }
         // The command may have been interrupted.
         reply.send(outcome).ok();

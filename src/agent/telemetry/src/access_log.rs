@@ -26,7 +26,7 @@ struct Line {
 ///
 /// # Errors
 /// When the pipe does not exist, or cannot be read.
-pub(crate) async fn run(path: PathBuf, stop: CancellationToken) -> Result<()> {
+pub async fn run(path: PathBuf, stop: CancellationToken) -> Result<()> {
     let reader = pipe::OpenOptions::new()
         .read_write(true)
         .open_receiver(&path)
@@ -82,7 +82,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::machine::private_files::make_pipe;
+    use machine::files::make_pipe;
 
     #[test]
     fn both_forms_of_lines_are_understood() {

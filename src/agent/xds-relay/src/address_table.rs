@@ -8,19 +8,19 @@ use crate::cache::ConfigRecorder;
 
 /// Publishes the table whenever it changes.
 #[derive(Default)]
-pub(crate) struct AddressTableReader {
+pub struct AddressTableReader {
     shards: Option<Vec<Bytes>>,
     known: watch::Sender<Option<KnownInstances>>,
 }
 
 impl AddressTableReader {
     /// The table is `None` until Envoy has a complete configuration.
-    pub(crate) fn subscribe(&self) -> watch::Receiver<Option<KnownInstances>> {
+    pub fn subscribe(&self) -> watch::Receiver<Option<KnownInstances>> {
         self.known.subscribe()
     }
 
     /// Does nothing without a subscriber.
-    pub(super) fn update(&mut self, recorder: &ConfigRecorder) {
+    pub(crate) fn update(&mut self, recorder: &ConfigRecorder) {
         // An unchanged shard keeps its place in memory, because `shards` refers to it.
         let is_same = |shards: &Vec<Bytes>| {
             shards.iter().map(|shard| shard.as_ptr()).eq(recorder.list_address_shards().map(|shard| shard.as_ptr()))

@@ -5,24 +5,25 @@ use std::time::Duration;
 
 use background::Backoff;
 use bytes::Bytes;
+use control_plane_client::{StreamStatus, is_refusal};
+use envoy_process::confinement::LogFiles;
 use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, unbounded};
+use generation::Generation;
+use health::readiness::Readiness;
 use prost::Message;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
-use super::address_table::AddressTableReader;
-use super::call_reports::CallReporter;
-use super::reloads::ListenerEdits;
-use super::socket::AdsCall;
-use super::spire::SpireRelay;
-use super::upstream::{XdsConnection, XdsDialer};
-use crate::cache::{CacheUpdates, CacheUse, ConfigRecorder, DiscoveryRequest, DiscoveryResponse};
-use crate::confinement::LogFiles;
-use crate::envoy::stream_status::{StreamStatus, is_refusal};
-use crate::generation::Generation;
-use crate::health::readiness::Readiness;
+use crate::address_table::AddressTableReader;
+use crate::cache::{CacheUpdates, CacheUse, ConfigRecorder};
+use crate::calls::CallReporter;
+use crate::messages::{DiscoveryRequest, DiscoveryResponse};
+use crate::reloads::ListenerEdits;
+use crate::socket::AdsCall;
+use crate::spire::SpireRelay;
+use crate::upstream::{XdsConnection, XdsDialer};
 
 /// The pauses between connections. They grow while no response arrives.
 const RECONNECT_BACKOFF: Backoff =
@@ -39,21 +40,21 @@ const REPLAY_IDLE: Duration = Duration::from_millis(200);
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Serves one stream at a time.
-pub(super) struct AdsRelay {
-    pub(super) calls: UnboundedReceiver<AdsCall>,
-    pub(super) dialer: XdsDialer,
-    pub(super) connection: watch::Sender<Option<XdsConnection>>,
-    pub(super) status: StreamStatus,
-    pub(super) readiness: Arc<Readiness>,
-    pub(super) recorder: ConfigRecorder,
-    pub(super) addresses: AddressTableReader,
-    pub(super) edits: ListenerEdits,
-    pub(super) logs: LogFiles,
-    pub(super) spire: SpireRelay,
-    pub(super) reporter: CallReporter,
-    pub(super) cache: CacheUpdates,
+pub(crate) struct AdsRelay {
+    pub(crate) calls: UnboundedReceiver<AdsCall>,
+    pub(crate) dialer: XdsDialer,
+    pub(crate) connection: watch::Sender<Option<XdsConnection>>,
+    pub(crate) status: StreamStatus,
+    pub(crate) readiness: Arc<Readiness>,
+    pub(crate) recorder: ConfigRecorder,
+    pub(crate) addresses: AddressTableReader,
+    pub(crate) edits: ListenerEdits,
+    pub(crate) logs: LogFiles,
+    pub(crate) spire: SpireRelay,
+    pub(crate) reporter: CallReporter,
+    pub(crate) cache: CacheUpdates,
     /// `None` once Envoy has a configuration, or was refused.
-    pub(super) fallback: Option<CacheUse>,
+    pub(crate) fallback: Option<CacheUse>,
 }
 
 /// How an attempt to connect Envoy to the control plane has ended.
@@ -64,7 +65,7 @@ struct Attempt {
 
 impl AdsRelay {
     /// Runs as long as the socket.
-    pub(super) async fn run(mut self) -> Option<()> {
+    pub(crate) async fn run(mut self) -> Option<()> {
         if let Some(why) = self.fallback.as_mut().and_then(|fallback| fallback.outage.take()) {
             self.status.report_closed(Code::Unavailable, &why);
             self.replay(&why).await?;

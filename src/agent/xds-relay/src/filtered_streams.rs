@@ -7,8 +7,8 @@ use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
-use super::socket::AdsCall;
 use crate::on_demand::{FilterAction, ServiceFilter, ServiceLoader};
+use crate::socket::AdsCall;
 
 /// How long a load may delay other changes, and the end of a stream. Envoy waits as long for the endpoints of a cluster.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(15);
@@ -18,7 +18,7 @@ const REJECTION_PAUSE: Duration = Duration::from_secs(10);
 const REPLACEMENT_PAUSE: Duration = Duration::from_secs(1);
 
 /// Opens a stream to the relay for each stream of Envoy. Runs as long as the socket.
-pub(super) async fn filter_streams(
+pub(crate) async fn filter_streams(
     mut streams: UnboundedReceiver<AdsCall>,
     relay: UnboundedSender<AdsCall>,
     loader: ServiceLoader,

@@ -1,24 +1,44 @@
-//! Envoy's streams to the control plane pass through kuma-dp, on a Unix socket.
+//! Envoy's streams to the control plane pass through `kuma-dp`, on a Unix socket. So Envoy needs no token, CA or addresses of the
+//! control plane, can start without one, and gets a service only at its first use.
 //!
-//! So Envoy needs no token, CA or addresses of the control plane, and kuma-dp can cache its configuration. Messages are
-//! forwarded unchanged (except in `reloads.rs`, `spire.rs` and `filtered_streams.rs`), and each stream of Envoy is one stream
-//! to the control plane. Reports about calls travel on it too.
+//! ```text
+//! Envoy <-> socket <-> filtered_streams <-> ads <-> upstream <-> control plane
+//!                         on_demand        cache
+//! ```
+//!
+//! Messages are forwarded unchanged (except in `reloads.rs`, `spire.rs` and `filtered_streams.rs`), and each stream of Envoy is one
+//! stream to the control plane. A zone ingress can get its configuration from a [`LocalReplica`] instead. Start with `setup.rs`.
+//!
+//! | directory | what it contains |
+//! |---|---|
+//! | `cache` | the last configuration on disk, for a start without a control plane |
+//! | `calls` | reports about the calls of the application, which travel on the same stream |
+//! | `on_demand` | gives Envoy a service only when the workload first uses it |
 
 mod address_table;
 mod ads;
-mod call_recorder;
-mod call_reports;
+mod cache;
+mod calls;
 mod codec;
 mod filtered_streams;
+mod messages;
+mod monitor;
+mod on_demand;
 mod reloads;
+mod replica;
 mod service_check;
 mod setup;
 mod socket;
 mod spire;
+mod stored;
 mod upstream;
 
-pub(crate) use address_table::AddressTableReader;
-pub(crate) use call_recorder::CallRecorder;
-pub(crate) use call_reports::CallReporter;
-pub(crate) use service_check::{LASTING_CAUSE_HEADER, ServiceCheck};
-pub(crate) use setup::XdsSource;
+pub use address_table::AddressTableReader;
+pub use cache::{CacheSettings, ConfigCache};
+pub use calls::{CallRecorder, CallReporter};
+pub use monitor::ConnectionMonitor;
+pub use on_demand::ServiceLoader;
+pub use replica::LocalReplica;
+pub use service_check::ServiceCheck;
+pub use setup::XdsSource;
+pub use stored::{delete_configuration, list_config_directories};

@@ -7,13 +7,16 @@ use identity::x509::{first_certificate, validity_period};
 use model::Timestamp;
 use prost::Message;
 
+/// The cluster by which Envoy reaches kuma-dp.
+pub(crate) const RELAY_CLUSTER: &str = "system_ads";
+
 pub(crate) const LISTENERS: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
 pub(crate) const CLUSTERS: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
 pub(crate) const ENDPOINTS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment";
 pub(crate) const FILTERS: &str = "type.googleapis.com/envoy.config.core.v3.TypedExtensionConfig";
 pub(crate) const ROUTES: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
 pub(crate) const RUNTIME: &str = "type.googleapis.com/envoy.service.runtime.v3.Runtime";
-pub(super) const SECRETS: &str = "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret";
+pub(crate) const SECRETS: &str = "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret";
 
 /// A `DeltaDiscoveryRequest`.
 #[derive(Message)]
@@ -86,17 +89,17 @@ impl ResourceId {
 
 /// Any message whose first fields are strings, bytes or messages.
 #[derive(Message)]
-pub(super) struct Fields {
+pub(crate) struct Fields {
     #[prost(bytes = "vec", tag = "1")]
-    pub(super) first: Vec<u8>,
+    pub(crate) first: Vec<u8>,
     #[prost(bytes = "vec", tag = "2")]
-    pub(super) second: Vec<u8>,
+    pub(crate) second: Vec<u8>,
     #[prost(bytes = "vec", tag = "3")]
-    pub(super) third: Vec<u8>,
+    pub(crate) third: Vec<u8>,
 }
 
 /// When the certificate in a `Resource` with a secret expires; `None` unless it has a SPIFFE ID.
-pub(super) fn identity_expiry(resource: &[u8]) -> Option<Timestamp> {
+pub(crate) fn identity_expiry(resource: &[u8]) -> Option<Timestamp> {
     const SCHEME: &[u8] = b"spiffe://";
     let read = |message: &[u8]| Fields::decode(message).ok();
     let any = read(&read(resource)?.second)?;

@@ -4,18 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use control_plane_client::{ProxyClient, StreamClosed};
 use credential_files::RELOAD_INTERVAL;
+use envoy_process::AdminClient;
+use health::readiness::Readiness;
 use http::StatusCode;
+use machine::RepeatFilter;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::client::ProxyClient;
-use crate::envoy::admin::AdminClient;
-use crate::envoy::replica::LocalReplica;
-use crate::envoy::stream_status::StreamClosed;
-use crate::health::readiness::Readiness;
-use crate::log::RepeatFilter;
+use crate::replica::LocalReplica;
 
 const TOKEN_CHECK: &str = "/token-check";
 
@@ -29,17 +28,17 @@ const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(30);
 const REPORT_PAUSE_MAX_S: u64 = 300;
 
 /// Watches the ADS stream and the token file.
-pub(crate) struct ConnectionMonitor {
-    pub(crate) client: ProxyClient,
-    pub(crate) admin: Option<AdminClient>,
-    pub(crate) readiness: Arc<Readiness>,
-    pub(crate) is_open: watch::Receiver<bool>,
-    pub(crate) replica: Option<LocalReplica>,
+pub struct ConnectionMonitor {
+    pub client: ProxyClient,
+    pub admin: Option<AdminClient>,
+    pub readiness: Arc<Readiness>,
+    pub is_open: watch::Receiver<bool>,
+    pub replica: Option<LocalReplica>,
 }
 
 impl ConnectionMonitor {
     /// Runs until `stop`. It sends nothing while the stream is open and the token stays the same.
-    pub(crate) async fn run(self, closed: watch::Receiver<StreamClosed>, stop: CancellationToken) -> Result<()> {
+    pub async fn run(self, closed: watch::Receiver<StreamClosed>, stop: CancellationToken) -> Result<()> {
         let status = self.readiness.report_to_systemd(self.admin.as_ref());
         let all = futures::future::join3(self.explain_outages(closed), self.report_tokens(), status);
         stop.run_until_cancelled(Box::pin(all)).await;

@@ -1,13 +1,12 @@
-//! What a reload needs from the ADS stream.
+//! Edits the ADS stream so that a reload fails no call.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use generation::{Generation, GenerationReport, Phase};
 use prost::Message;
 
-use crate::cache::{DiscoveryRequest, DiscoveryResponse, LISTENERS, ResourceId};
-use crate::envoy::process::RELAY_CLUSTER;
-use crate::generation::{Generation, GenerationReport, Phase};
+use crate::messages::{DiscoveryRequest, DiscoveryResponse, LISTENERS, RELAY_CLUSTER, ResourceId};
 
 /// The listeners that accept redirected connections, and pass them to the others.
 const PASSTHROUGH: &str = "self_transparentproxy_passthrough_";
@@ -17,7 +16,7 @@ const INBOUND: &str = "self_inbound_";
 /// as it has rejected the last resource.
 const GATE: &str = "system_reload_gate";
 /// Where that listener asks for its filter.
-pub(super) const GATE_SERVICE: &str = "/envoy.service.extension.v3.ExtensionConfigDiscoveryService/";
+pub(crate) const GATE_SERVICE: &str = "/envoy.service.extension.v3.ExtensionConfigDiscoveryService/";
 
 /// The `Resource` of [`GATE`], with the field numbers of Envoy's API.
 fn encode_gate() -> Bytes {
@@ -47,7 +46,7 @@ fn encode_gate() -> Bytes {
 
 /// Works around how Envoy treats listeners when it takes over, and when it drains.
 #[derive(Default)]
-pub(super) struct ListenerEdits {
+pub(crate) struct ListenerEdits {
     /// By name; `None` before the first response.
     inbound_versions: Option<BTreeMap<String, String>>,
     has_gate: bool,
@@ -56,7 +55,7 @@ pub(super) struct ListenerEdits {
 
 impl ListenerEdits {
     /// Fails the reload if a new Envoy rejects a resource.
-    pub(super) fn check_request(&mut self, request: &DiscoveryRequest) {
+    pub(crate) fn check_request(&mut self, request: &DiscoveryRequest) {
         let generation = Generation::current();
         if generation.phase() == Phase::Starting
             && let Some(why) = request.rejection()
@@ -68,7 +67,7 @@ impl ListenerEdits {
     }
 
     /// The response that lets a new Envoy accept connections, once it has answered its whole configuration.
-    pub(super) fn remove_gate(&mut self, phase: Phase) -> Option<Bytes> {
+    pub(crate) fn remove_gate(&mut self, phase: Phase) -> Option<Bytes> {
         (phase == Phase::Starting && !self.has_rejected && std::mem::take(&mut self.has_gate)).then(|| {
             let type_url = LISTENERS.into();
             let nonce = GATE.into();
@@ -78,7 +77,7 @@ impl ListenerEdits {
     }
 
     /// The response to send in place of `encoded`.
-    pub(super) fn apply(&mut self, encoded: Bytes, phase: Phase) -> Bytes {
+    pub(crate) fn apply(&mut self, encoded: Bytes, phase: Phase) -> Bytes {
         let decoded = DiscoveryResponse::decode(encoded.clone()).ok().filter(|response| response.type_url == LISTENERS);
         let Some(mut response) = decoded else { return encoded };
         let is_first = self.inbound_versions.is_none();

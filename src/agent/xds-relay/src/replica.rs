@@ -6,6 +6,9 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use control_plane_client::{ControlPlaneAccess, CredentialSources, StreamStatus};
+use envoy_process::binary;
+use generation::Generation;
 use model::kinds::dataplane_insight::FEATURE_REPLICA;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -13,12 +16,6 @@ use tokio::process::{ChildStdin, Command};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-
-use super::binary;
-use super::stream_status::StreamStatus;
-use crate::credentials::CredentialSources;
-use crate::generation::Generation;
-use crate::settings::Settings;
 
 /// The pause before a replica that has crashed is started again. Envoy keeps its configuration meanwhile.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
@@ -31,7 +28,7 @@ pub(crate) const DIRECTORY: &str = "replica";
 
 /// A replica that is ready to be started.
 #[derive(Clone)]
-pub(crate) struct LocalReplica {
+pub struct LocalReplica {
     program: PathBuf,
     arguments: Vec<OsString>,
     learned_url: Option<watch::Receiver<String>>,
@@ -43,23 +40,16 @@ fn socket_name() -> String {
     format!("ads-{}.sock", Generation::current().inheritance.number)
 }
 
-/// The path of `kuma-cp`.
-pub(crate) fn find_program() -> Result<PathBuf> {
-    binary::find_sibling("kuma-cp")
-        .context("an ingress replica needs the program kuma-cp: install it in the directory of kuma-dp or in PATH")
-}
-
 impl LocalReplica {
     /// # Errors
     /// `kuma-cp` is not installed, or the work directory cannot be written.
-    pub(crate) fn prepare(
-        settings: &Settings,
+    pub fn prepare(
+        control_plane: &ControlPlaneAccess,
         credentials: &CredentialSources,
         work_dir: &Path,
         log_level: &str,
     ) -> Result<Self> {
-        let program = find_program()?;
-        let control_plane = &settings.control_plane;
+        let program = binary::find_replica()?;
         let directory = work_dir.join(DIRECTORY);
         let unwritable = || format!("--work-dir: could not write to {}", directory.display());
         private_files::create_dir(&directory).with_context(unwritable)?;
@@ -111,7 +101,7 @@ impl LocalReplica {
     /// Runs the replica until `stop`, and restarts it after a crash, and for its new role after a reload.
     ///
     /// # Errors
-    /// It has reported that it cannot run.
+    /// If the replica has reported that it cannot run.
     pub(crate) async fn run(self, stream: StreamStatus, stop: CancellationToken) -> Result<()> {
         let generation = Generation::current();
         loop {
@@ -138,7 +128,7 @@ impl LocalReplica {
                 .process_group(0)
                 .kill_on_drop(true);
             let mut child = command.spawn().with_context(|| format!("could not start {}", self.program.display()))?;
-            // It exits when this pipe closes, so also when kuma-dp is killed.
+            // The replica exits when this pipe closes, so also when kuma-dp is killed.
             let input = child.stdin.take().context("could not open the standard input of the local replica")?;
             let _input = AbortOnDropHandle::new(tokio::spawn(background::named(
                 "replica-addresses",

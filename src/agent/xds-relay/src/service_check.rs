@@ -11,18 +11,18 @@ use anyhow::{Context, Result};
 use axum::Router;
 use axum::response::IntoResponse;
 use axum::routing::get;
+use control_plane_client::ProxyClient;
+use envoy_process::AdminClient;
+use health::ServiceProbes;
+use health::readiness::{LASTING_CAUSE_HEADER, NOT_IN_SERVICE, Readiness, ServiceWait};
 use http::StatusCode;
+use redirection::RulesMonitor;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::setup::XdsSource;
-use super::upstream::XdsConnection;
-use crate::control_plane::ProxyClient;
-use crate::envoy::admin::AdminClient;
-use crate::health::readiness::{NOT_IN_SERVICE, Readiness, ServiceWait};
-use crate::health::service_probes::ServiceProbes;
-use crate::redirection::RulesMonitor;
+use crate::setup::XdsSource;
+use crate::upstream::XdsConnection;
 
 const PATH: &str = "/service-check";
 
@@ -36,9 +36,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 const WAIT_MAX: Duration = Duration::from_secs(20);
 /// The pause between two requests after that time.
 const OVERDUE_PAUSE: Duration = Duration::from_secs(5);
-
-/// Marks a response of `/in-service` whose cause the proxy cannot remove by waiting: a failed probe, or maintenance.
-pub(crate) const LASTING_CAUSE_HEADER: &str = "x-kuma-lasting-cause";
 
 /// Why the instance is not known to be in service.
 #[derive(Debug, thiserror::Error)]
@@ -59,7 +56,7 @@ enum Unconfirmed {
 }
 
 /// The question of one `kuma-dp` process.
-pub(crate) struct ServiceCheck {
+pub struct ServiceCheck {
     client: ProxyClient,
     connection: watch::Receiver<Option<XdsConnection>>,
     agent_id: String,
@@ -69,7 +66,7 @@ pub(crate) struct ServiceCheck {
 
 impl ServiceCheck {
     /// `agent_id` is empty when the operator has stored the Dataplane.
-    pub(crate) fn new(
+    pub fn new(
         client: ProxyClient,
         xds: &XdsSource,
         agent_id: String,
@@ -80,7 +77,7 @@ impl ServiceCheck {
     }
 
     /// Holds readiness back from now on. The result releases it when the instance is in service, and then runs until `stop`.
-    pub(crate) fn gate(
+    pub fn gate(
         self: Arc<Self>,
         readiness: Arc<Readiness>,
         envoy: AdminClient,
@@ -95,7 +92,7 @@ impl ServiceCheck {
         }
     }
 
-    /// It waits neither for an unreachable control plane nor for the application, which may itself wait for the proxy.
+    /// Waits neither for an unreachable control plane nor for the application, which may itself wait for the proxy.
     async fn wait(&self, envoy: &AdminClient, readiness: &Readiness) {
         while !envoy.get("/ready").await.is_ok_and(|answer| answer.status().is_success()) {
             sleep(PAUSE).await;
@@ -122,7 +119,7 @@ impl ServiceCheck {
     }
 
     /// `GET /in-service`: 200, or else 503 with the cause; 501 if the control plane does not know the question.
-    pub(crate) fn routes(self: Arc<Self>) -> Router {
+    pub fn routes(self: Arc<Self>) -> Router {
         let answer = move || async move {
             match self.confirm(false).await {
                 Ok(()) => "IN_SERVICE\n".into_response(),

@@ -4,36 +4,34 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Result;
+use control_plane_client::bootstrap::Bootstrap;
+use control_plane_client::{ControlPlaneAccess, CredentialSources, StreamStatus};
+use envoy_process::confinement::LogFiles;
 use futures::channel::mpsc::unbounded;
+use generation::Components;
+use health::readiness::Readiness;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::address_table::AddressTableReader;
-use super::ads::AdsRelay;
-use super::call_reports::CallReporter;
-use super::filtered_streams::filter_streams;
-use super::reloads::ListenerEdits;
-use super::socket::RelaySocket;
-use super::spire::SpireRelay;
-use super::upstream::{XdsConnection, XdsDialer};
-use crate::bootstrap::Bootstrap;
+use crate::address_table::AddressTableReader;
+use crate::ads::AdsRelay;
 use crate::cache::{ConfigCache, ConfigRecorder};
-use crate::confinement::LogFiles;
-use crate::credentials::CredentialSources;
-use crate::envoy::process::RELAY_CLUSTER;
-use crate::envoy::replica::LocalReplica;
-use crate::envoy::stream_status::StreamStatus;
-use crate::health::readiness::Readiness;
-use crate::lifecycle::Components;
+use crate::calls::CallReporter;
+use crate::filtered_streams::filter_streams;
+use crate::messages::RELAY_CLUSTER;
 use crate::on_demand::{ServiceLoader, add_reentry_listener};
-use crate::settings::Settings;
+use crate::reloads::ListenerEdits;
+use crate::replica::LocalReplica;
+use crate::socket::RelaySocket;
+use crate::spire::SpireRelay;
+use crate::upstream::{XdsConnection, XdsDialer};
 
 /// Where Envoy gets its configuration.
-pub(crate) struct XdsSource {
+pub struct XdsSource {
     cache: ConfigCache,
     server: LocalServer,
     /// The current connection of the relay. It stays `None` with an ingress replica.
-    pub(super) connection: watch::Sender<Option<XdsConnection>>,
+    pub(crate) connection: watch::Sender<Option<XdsConnection>>,
     /// With the work directory; `None` if Envoy gets all services.
     on_demand: Option<(ServiceLoader, PathBuf)>,
 }
@@ -48,12 +46,13 @@ impl XdsSource {
     ///
     /// # Errors
     /// If no socket can be created in the work directory.
-    pub(crate) fn install(
+    pub fn install(
         bootstrap: &mut Bootstrap,
         cache: ConfigCache,
         replica: Option<LocalReplica>,
-        settings: &Settings,
+        control_plane: &ControlPlaneAccess,
         credentials: &CredentialSources,
+        spire_agent_user: &str,
         work_dir: &Path,
     ) -> Result<Self> {
         let connection = watch::Sender::new(None);
@@ -64,13 +63,13 @@ impl XdsSource {
         }
         let socket = RelaySocket::bind(work_dir)?;
         use_socket(&mut bootstrap.value, &socket.path, Some(&socket.password));
-        let dialer = XdsDialer::new(settings.control_plane.clone(), credentials.clone(), bootstrap.server.clone());
-        let spire = SpireRelay::new(work_dir, &settings.dataplane_runtime.spire_agent_user);
+        let dialer = XdsDialer::new(control_plane.clone(), credentials.clone(), bootstrap.server.clone());
+        let spire = SpireRelay::new(work_dir, spire_agent_user);
         Ok(Self { cache, server: LocalServer::Relay(socket, Box::new(dialer), spire), connection, on_demand: None })
     }
 
     /// Lets Envoy load services at their first use, if the bootstrap has the runtime layer by which a control plane allows that.
-    pub(crate) fn load_on_demand(&mut self, bootstrap: &mut Value, loader: ServiceLoader, work_dir: &Path) {
+    pub fn load_on_demand(&mut self, bootstrap: &mut Value, loader: ServiceLoader, work_dir: &Path) {
         let mut layers = bootstrap["layeredRuntime"]["layers"].as_array().into_iter().flatten();
         if let LocalServer::Relay(socket, ..) = &self.server
             && layers.any(|layer| layer.get("rtdsLayer").is_some())
@@ -82,7 +81,7 @@ impl XdsSource {
     }
 
     /// Starts serving Envoy and writing the cache.
-    pub(crate) fn start(
+    pub fn start(
         self,
         components: &mut Components,
         status: StreamStatus,

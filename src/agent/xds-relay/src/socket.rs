@@ -12,9 +12,11 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedSender, unbounded};
 use futures::stream::BoxStream;
+use generation::Generation;
 use http::uri::PathAndQuery;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use machine::files;
 use tempfile::TempPath;
 use tokio::net::UnixListener;
 use tokio::sync::watch;
@@ -22,12 +24,10 @@ use tonic::body::Body;
 use tonic::codec::EncodeBody;
 use tonic::{Status, Streaming};
 
-use super::codec::BytesCodec;
-use super::reloads::GATE_SERVICE;
-use super::upstream::XdsConnection;
-use crate::generation::Generation;
-use crate::machine::private_files;
+use crate::codec::BytesCodec;
 use crate::on_demand::{DELAY_SERVICE, HOLD_SERVICE, ServiceLoader};
+use crate::reloads::GATE_SERVICE;
+use crate::upstream::XdsConnection;
 
 const PREFIX: &str = "kuma-xds-";
 const SUFFIX: &str = ".sock";
@@ -39,28 +39,28 @@ const PING_INTERVAL: Duration = Duration::from_mins(5);
 const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 
 /// An ADS stream that Envoy has opened.
-pub(super) struct AdsCall {
-    pub(super) method: PathAndQuery,
-    pub(super) requests: BoxStream<'static, Result<Bytes, Status>>,
+pub(crate) struct AdsCall {
+    pub(crate) method: PathAndQuery,
+    pub(crate) requests: BoxStream<'static, Result<Bytes, Status>>,
     /// Unbounded, because a control plane limits its unanswered responses.
-    pub(super) responses: UnboundedSender<Result<Bytes, Status>>,
+    pub(crate) responses: UnboundedSender<Result<Bytes, Status>>,
 }
 
 impl AdsCall {
     /// Sends a response, or ends the stream. If Envoy is gone, its requests end too.
-    pub(super) fn send(&self, response: Result<Bytes, Status>) {
+    pub(crate) fn send(&self, response: Result<Bytes, Status>) {
         drop(self.responses.unbounded_send(response));
     }
 }
 
 /// The socket of this process. During a hot restart, two processes share the work directory.
-pub(super) struct RelaySocket {
+pub(crate) struct RelaySocket {
     listener: UnixListener,
-    pub(super) path: TempPath,
+    pub(crate) path: TempPath,
     /// Required in the header `authorization`, because policies can make Envoy forward requests of others to any socket.
-    pub(super) password: String,
+    pub(crate) password: String,
     /// Where Envoy accepts held connections again, if it loads services on demand.
-    pub(super) reentry_path: TempPath,
+    pub(crate) reentry_path: TempPath,
 }
 
 struct Routes {
@@ -72,13 +72,13 @@ struct Routes {
 }
 
 /// A new path for a socket. If this process crashes, the next one deletes it.
-pub(super) fn choose_path(work_dir: &Path) -> PathBuf {
+pub(crate) fn choose_path(work_dir: &Path) -> PathBuf {
     work_dir.join(format!("{PREFIX}{:08x}{SUFFIX}", uuid::Uuid::new_v4().as_fields().0))
 }
 
 impl RelaySocket {
     /// Listens on a new socket, and deletes those of processes that have crashed.
-    pub(super) fn bind(work_dir: &Path) -> Result<Self> {
+    pub(crate) fn bind(work_dir: &Path) -> Result<Self> {
         let is_ours = |name: &str| name.starts_with(PREFIX) && name.ends_with(SUFFIX);
         for entry in work_dir.read_dir()?.flatten().filter(|entry| entry.file_name().to_str().is_some_and(is_ours)) {
             let connected = std::os::unix::net::UnixStream::connect(entry.path());
@@ -88,13 +88,13 @@ impl RelaySocket {
         }
         let path = choose_path(work_dir);
         let reentry_path = TempPath::try_from_path(choose_path(work_dir))?;
-        let listener = private_files::listen(&path)?;
+        let listener = files::listen(&path)?;
         let password = uuid::Uuid::new_v4().to_string();
         Ok(Self { listener, path: TempPath::try_from_path(path)?, password, reentry_path })
     }
 
     /// Sends ADS streams to `ads`. HDS streams wait for the connection of ADS, and use it too.
-    pub(super) async fn serve(
+    pub(crate) async fn serve(
         self,
         ads: UnboundedSender<AdsCall>,
         connection: watch::Receiver<Option<XdsConnection>>,

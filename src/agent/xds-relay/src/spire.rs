@@ -11,21 +11,20 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use envoy_process::confinement::ResolvedPath;
 use envoy_types::pb::envoy::config::cluster::v3::Cluster;
 use envoy_types::pb::envoy::config::core::v3::address::Address;
 use envoy_types::pb::envoy::config::endpoint::v3::lb_endpoint::HostIdentifier;
 use envoy_types::pb::envoy::service::discovery::v3::Resource;
+use machine::{RepeatFilter, files, is_pod};
 use nix::unistd::{User, geteuid};
 use prost::Message;
 use tempfile::TempPath;
 use tokio::net::{UnixListener, UnixStream};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::socket::choose_path;
-use crate::cache::{CLUSTERS, DiscoveryResponse, ResourceId};
-use crate::confinement::ResolvedPath;
-use crate::log::RepeatFilter;
-use crate::machine::{is_pod, private_files};
+use crate::messages::{CLUSTERS, DiscoveryResponse, ResourceId};
+use crate::socket::choose_path;
 
 /// The name of the agent's cluster, also with Kuma's control plane.
 const CLUSTER: &str = "system_identity_sds-spire-agent";
@@ -34,7 +33,7 @@ const OTHERS_WRITE: u32 = 0o002;
 const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 
 /// Points the cluster of the SPIRE agent to a socket that verifies the agent.
-pub(super) struct SpireRelay {
+pub(crate) struct SpireRelay {
     work_dir: PathBuf,
     /// The name or number of the user that may run the agent, besides root and our own.
     agent_user: String,
@@ -43,12 +42,12 @@ pub(super) struct SpireRelay {
 }
 
 impl SpireRelay {
-    pub(super) fn new(work_dir: &Path, agent_user: &str) -> Self {
+    pub(crate) fn new(work_dir: &Path, agent_user: &str) -> Self {
         Self { work_dir: work_dir.to_owned(), agent_user: agent_user.to_owned(), sockets: BTreeMap::new() }
     }
 
     /// The delta xDS response to send to Envoy in place of `encoded`.
-    pub(super) fn edit_response(&mut self, encoded: Bytes) -> Bytes {
+    pub(crate) fn edit_response(&mut self, encoded: Bytes) -> Bytes {
         let mut edit = || {
             let mut response = DiscoveryResponse::decode(encoded.clone()).ok().filter(|it| it.type_url == CLUSTERS)?;
             let resource = response.resources.iter_mut().find(|it| ResourceId::read(it).name == CLUSTER)?;
@@ -83,7 +82,7 @@ impl SpireRelay {
         }
         let path = choose_path(&self.work_dir);
         let mut start = || -> Result<()> {
-            let serve = serve(private_files::listen(&path)?, agent.to_owned(), self.agent_user.clone());
+            let serve = serve(files::listen(&path)?, agent.to_owned(), self.agent_user.clone());
             let task = AbortOnDropHandle::new(tokio::spawn(background::named("spire-relay", serve)));
             self.sockets.insert(agent.to_owned(), (TempPath::try_from_path(&path)?, task));
             Ok(())

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use control_plane_client::{ADDRESS_ORDER, ControlPlaneAccess, CredentialSources, XdsServer, addresses, explain};
 use failover::{SendError, StreamDialer};
 use futures::stream::{BoxStream, once};
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
+use generation::Generation;
 use http::header::AUTHORIZATION;
 use http::uri::PathAndQuery;
 use http::{StatusCode, Uri};
@@ -20,18 +22,14 @@ use tonic::codec::CompressionEncoding;
 use tonic::metadata::MetadataValue;
 use tonic::{Status, Streaming};
 
-use super::codec::BytesCodec;
-use crate::control_plane::{ADDRESS_ORDER, XdsServer, addresses, explain};
-use crate::credentials::CredentialSources;
-use crate::generation::Generation;
-use crate::settings::ControlPlane;
+use crate::codec::BytesCodec;
 
 /// The interval of HTTP/2 pings, and their timeout. After both, the next replica is tried.
 const PING: Duration = Duration::from_secs(8);
 
 /// Connects with the current addresses and CAs.
-pub(super) struct XdsDialer {
-    control_plane: ControlPlane,
+pub(crate) struct XdsDialer {
+    control_plane: ControlPlaneAccess,
     credentials: CredentialSources,
     server: XdsServer,
     streams: StreamDialer,
@@ -39,17 +37,17 @@ pub(super) struct XdsDialer {
 }
 
 impl XdsDialer {
-    pub(super) fn new(control_plane: ControlPlane, credentials: CredentialSources, server: XdsServer) -> Self {
+    pub(crate) fn new(control_plane: ControlPlaneAccess, credentials: CredentialSources, server: XdsServer) -> Self {
         Self { control_plane, credentials, server, streams: StreamDialer::default(), attempt: 0 }
     }
 
     /// Makes the next connection go to the replica that the end of a stream names. Returns whether it names one.
-    pub(super) fn follow_move(&mut self, end: &Status) -> bool {
+    pub(crate) fn follow_move(&mut self, end: &Status) -> bool {
         let target = end.metadata().get(failover::MOVE_TARGET_TRAILER).and_then(|value| value.to_str().ok());
         target.inspect(|target| self.streams.prefer(target)).is_some()
     }
 
-    pub(super) async fn connect(&mut self) -> Result<XdsConnection> {
+    pub(crate) async fn connect(&mut self) -> Result<XdsConnection> {
         let addresses = match &self.server.url {
             Some(url) => url.parse()?,
             None => addresses(&self.control_plane)?,
@@ -75,8 +73,8 @@ impl XdsDialer {
 
 /// Closes when all clones and streams are dropped.
 #[derive(Clone)]
-pub(super) struct XdsConnection {
-    pub(super) standby_key: Option<&'static str>,
+pub(crate) struct XdsConnection {
+    pub(crate) standby_key: Option<&'static str>,
     sender: SendRequest<Body>,
     origin: Uri,
     credentials: CredentialSources,
@@ -84,7 +82,7 @@ pub(super) struct XdsConnection {
 
 impl XdsConnection {
     /// Sends a request with the current token and no body. Returns the status and text of the response.
-    pub(super) async fn post(mut self, path: &str) -> Result<(StatusCode, String)> {
+    pub(crate) async fn post(mut self, path: &str) -> Result<(StatusCode, String)> {
         let mut uri = self.origin.into_parts();
         uri.path_and_query = Some(path.parse()?);
         let token = self.credentials.token().await?.unwrap_or_default();
@@ -94,7 +92,7 @@ impl XdsConnection {
     }
 
     /// Opens a stream with the current token. Any error that the control plane has not sent is `Unavailable`.
-    pub(super) fn call(
+    pub(crate) fn call(
         self,
         method: PathAndQuery,
         requests: impl Stream<Item = Bytes> + Send + 'static,

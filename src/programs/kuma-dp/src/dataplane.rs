@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, bail};
+use generation::Generation;
+use health::ProbeCommands;
 use model::kinds::dataplane::Dataplane;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::generation::Generation;
-use crate::health::commands::ProbeCommands;
 use crate::settings::Settings;
 
 /// Go's zero time, which kuma-dp sends where a resource has none yet.
@@ -29,7 +29,7 @@ pub(crate) struct DataplaneResource {
 /// Reads, renders and parses the Dataplane of the settings; `None` when none is given.
 ///
 /// # Errors
-/// What cannot be read, rendered or parsed, or is no Dataplane; a name or mesh given beside it.
+/// If the template cannot be read, rendered or parsed, or is no Dataplane, or a name or mesh is given beside it.
 pub(crate) fn load(settings: &Settings) -> Result<Option<DataplaneResource>> {
     let runtime = &settings.dataplane_runtime;
     let template = if runtime.resource_path == "-" {
@@ -133,6 +133,16 @@ mod tests {
         assert_eq!(json["creationTime"], ZERO_TIME);
         assert_eq!(json["labels"]["a"], "b");
         assert_eq!(json["networking"]["address"], "10.0.0.1");
+    }
+
+    #[test]
+    fn the_command_of_a_probe_does_not_reach_the_control_plane() {
+        // As `kuma-dp join` writes it, with escaped braces.
+        let probe = r#"{"exec": {"command": ["docker", "inspect", "--format=\u007b\u007b{.State}}}"]}}"#;
+        let networking = format!(r#"{{"inbound": [{{"port": 1, "serviceProbe": {probe}}}]}}"#);
+        let text = format!(r#"{{"type": "Dataplane", "mesh": "default", "name": "db", "networking": {networking}}}"#);
+        let resource = parse_with(&text, &[]).unwrap();
+        assert!(!resource.json.contains("docker") && !resource.commands.is_empty(), "{}", resource.json);
     }
 
     #[test]

@@ -1,10 +1,9 @@
 //! The settings of `kuma-dp run`: its flags and environment, completed with facts about the machine.
 
 use anyhow::{Context, Result};
+use envoy_process::{connection_limit, source_address, workers};
 use model::kinds::references::without_private_keys;
 
-use crate::envoy::{connection_limit, source_address, workers};
-use crate::machine;
 use crate::settings::flags::RunFlags;
 use crate::settings::{Settings, TransparentProxy, env};
 
@@ -27,7 +26,9 @@ pub(crate) fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) 
     if transparent == Some(true) || !files.is_empty() {
         let mut proxy = TransparentProxy::load(&files)?;
         proxy.preserve_source_address |= preserves_source_address;
-        source_address::prepare(&proxy)?;
+        if proxy.preserve_source_address {
+            source_address::prepare(proxy.has_ipv6())?;
+        }
         proxy.redirect.dns.enabled = settings.dns.enabled;
         proxy.redirect.dns.port = settings.dns.proxy_port;
         settings.dataplane_runtime.transparent_proxy = Some(proxy);

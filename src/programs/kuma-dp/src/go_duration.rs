@@ -18,10 +18,6 @@ pub(crate) fn parse(text: &str) -> Result<Duration, InvalidDuration> {
     parsed.map(GoDuration::to_std).ok_or_else(|| InvalidDuration(text.to_owned()))
 }
 
-pub(crate) fn format(duration: Duration) -> String {
-    GoDuration::from(duration).to_string()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,10 +9,9 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use anyhow::{Context, Result};
+use joining::JOIN_TOKEN_VARIABLE;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 
-/// The variable that may hold a join token.
-pub(crate) const JOIN_TOKEN_VARIABLE: &str = "KUMA_JOIN_TOKEN";
 /// The flag that holds a token.
 const TOKEN: &str = "--dataplane-token";
 /// The flag that names an open file with the token instead.

@@ -1,54 +1,45 @@
-//! `kuma-dp run`: from settings to a running proxy.
+//! Runs a generation: creates the parts of the agent from its settings, and connects them.
 
-use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use identity::token::{STANDBY_KEY_HASH, short_hash};
+use call_stats::LookupResult;
+use control_plane_client::bootstrap::Bootstrap;
+use control_plane_client::{
+    AnnouncementHandler, CaRotation, CredentialSources, ProxyClient, StopNotice, StreamStatus, prepare_token,
+};
+use dns_server::{DnsHandler, DnsServer, SharedRecords, Upstreams};
+use dynamic_config::{DocumentFetcher, DocumentHandler};
+use envoy_process::confinement::{Confinement, ProtectedFiles};
+use envoy_process::{AdminAddress, AdminClient, CallLog, Invocation, binary, connection_limit, heap, source_address};
+use futures::FutureExt;
+use generation::{Components, Generation, Phase};
+use health::readiness::{self, Readiness};
+use health::{ProbeCommands, ServiceProbes, probes};
+use joining::JoinLink;
+use machine::{RESOLV_CONF, files, socket_path};
 use model::instances::KnownInstances;
-use model::kinds::dataplane_insight::CONFINEMENT_GAP;
-use model::version::{RELEASE, VERSION};
-use serde_json::{Map, json};
-use tokio::sync::{Notify, mpsc, watch};
+use redirection::{RedirectRequester, RulesMonitor};
+use reload::Handover;
+use telemetry::{OwnMetrics, TelemetrySources, access_log};
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-
-use crate::access_log;
-use crate::bootstrap::{self, Bootstrap, Request};
-use crate::cache::{self, ConfigCache};
-use crate::confinement::{Confinement, ProtectedFiles};
-use crate::control_plane::{
-    AnnouncementHandler, CaRotation, ConnectionMonitor, ProxyClient, StopNotice, VirtualRangesFile,
+use xds_relay::{
+    AddressTableReader, CacheSettings, CallRecorder, CallReporter, ConfigCache, ConnectionMonitor, LocalReplica,
+    ServiceCheck, ServiceLoader, XdsSource,
 };
-use crate::credentials::CredentialSources;
+
+use crate::bootstrap_call;
 use crate::dataplane::{self, DataplaneResource};
-use crate::dns::{DnsHandler, DnsServer, SharedRecords, Upstreams, listen_addresses};
-use crate::dynamic_config::{Fetcher, Handler};
+use crate::drain::{Drain, ShutdownDelay, until_drained};
 use crate::effective_settings::settle;
-use crate::envoy::admin::{AdminAddress, AdminClient};
-use crate::envoy::heap;
-use crate::envoy::process::Invocation;
-use crate::envoy::replica::{self, LocalReplica};
-use crate::envoy::stream_status::StreamStatus;
-use crate::envoy::{binary, connection_limit, source_address, workers};
-use crate::generation::{Generation, Phase};
-use crate::health::commands::ProbeCommands;
-use crate::health::probes;
-use crate::health::readiness::{self, Readiness};
-use crate::health::service_probes::ServiceProbes;
-use crate::lifecycle::{Components, Drain, ShutdownDelay};
-use crate::machine::{self, RESOLV_CONF, private_files, socket_path};
-use crate::metrics::{self, MetricsHandler, OwnMetrics, Scraper, SharedConfig};
-use crate::on_demand::ServiceLoader;
-use crate::otel::{self, OtelHandler, SharedPlan};
-use crate::redirection::{DeclaredPort, RedirectRequester, RulesMonitor};
-use crate::relay::{AddressTableReader, CallRecorder, CallReporter, ServiceCheck, XdsSource};
-use crate::reload::{self, Handover};
 use crate::settings::Settings;
 use crate::settings::flags::RunFlags;
+use crate::settings::transparent_proxy::list_dns_addresses;
 
 /// Envoy's bootstrap in the work directory.
 const BOOTSTRAP_FILE: &str = "bootstrap.yaml";
@@ -58,29 +49,6 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How many failed calls can wait for [`RedirectRequester`]. Further ones are dropped, because a client that retries fails again.
 const FAILED_CALLS_MAX: usize = 64;
-
-/// Connects a joined proxy to the join of its membership, and to the watcher of its iptables rules. The default is for other
-/// proxies.
-#[derive(Default)]
-pub(crate) struct JoinLink {
-    /// The addresses of the membership, as for `--cp-address`.
-    pub(crate) url: Option<watch::Receiver<String>>,
-    /// The name in the certificate of the control plane, unless that has its addresses.
-    pub(crate) server_name: Option<String>,
-    /// Notified when the control plane announces other replicas.
-    pub(crate) replicas_changed: Arc<Notify>,
-    /// Receives the virtual IP ranges, if only they are redirected.
-    pub(crate) virtual_ranges: Option<VirtualRangesFile>,
-    pub(crate) rules: Option<Arc<RulesMonitor>>,
-    /// The file for the [`crate::redirection::RedirectRequest`], and the ports to ask for.
-    pub(crate) redirect_request: Option<(PathBuf, BTreeSet<DeclaredPort>)>,
-    /// Whether containers send their DNS queries to the proxy.
-    pub(crate) serves_containers: bool,
-    /// Receives the state of the stream to the control plane.
-    pub(crate) stream: StreamStatus,
-    /// The files of the join that Envoy must not use.
-    pub(crate) protected: ProtectedFiles,
-}
 
 /// Runs the proxy until it is told to stop.
 ///
@@ -142,26 +110,31 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
     }
     let mesh = &settings.dataplane.mesh;
     let name = &settings.dataplane.name;
-    let work_dir = reload::open_work_dir(&settings.dataplane_runtime.work_dir, mesh, name)?;
-    let envoy = binary::find(&settings.dataplane_runtime.binary_path)?;
-    let credentials = CredentialSources::open(&settings, &work_dir).await?;
+    let control_plane = &settings.control_plane;
+    let runtime = &settings.dataplane_runtime;
+    let work_dir = reload::open_work_dir(&runtime.work_dir, mesh, name)?;
+    let envoy = binary::find(&runtime.binary_path)?;
+    let token_file = prepare_token(&runtime.dataplane_token, &runtime.dataplane_token_path, &work_dir, name).await?;
+    let credentials = CredentialSources::new(control_plane, token_file);
     let own_metrics = OwnMetrics::install()?;
     let calls = CallRecorder::default();
     let loader = ServiceLoader::default();
     // The queries of the machine may be redirected here already, so DNS must not wait for a control plane.
     let dns = settings.dns.enabled.then(|| start_dns(&settings, &join, calls.clone(), loader.clone())).transpose()?;
     // Nor must probes: the kubelet would kill the application of a sidecar that restarts.
-    let mut probes = probes::start(&settings, std::env::var("INSTANCE_IP").ok().as_deref())?;
+    let mut probes = start_probes(&settings, std::env::var("INSTANCE_IP").ok().as_deref())?;
     let replica =
-        has_replica.then(|| LocalReplica::prepare(&settings, &credentials, &work_dir, log_level)).transpose()?;
+        has_replica.then(|| LocalReplica::prepare(control_plane, &credentials, &work_dir, log_level)).transpose()?;
     let protected = list_protected(join.protected.clone(), &settings, &credentials, &work_dir, &envoy);
-    let confinement =
-        Confinement::prepare(settings.dataplane_runtime.confine_envoy, protected, &work_dir, &envoy).await;
+    let confinement = Confinement::prepare(runtime.confine_envoy, protected, &work_dir, &envoy).await;
     let gap = confinement.gap.as_deref();
-    let request = async || request(&settings, resource.as_ref(), &credentials, &work_dir, &envoy, gap).await;
-    let (mut bootstrap, cache) = Box::pin(ConfigCache::open(&settings, &credentials, has_replica, request)).await?;
+    let request =
+        async || bootstrap_call::build(&settings, resource.as_ref(), &credentials, &work_dir, &envoy, gap).await;
+    let cache_settings = collect_cache_settings(&settings, has_replica);
+    let (mut bootstrap, cache) =
+        Box::pin(ConfigCache::open(&cache_settings, control_plane, &credentials, request)).await?;
     if probes.is_none() {
-        probes = probes::start(&settings, Some(&bootstrap.dataplane_address))?;
+        probes = start_probes(&settings, Some(&bootstrap.dataplane_address))?;
     }
     if let Some(limit) = settings.connection_limit() {
         connection_limit::apply(&mut bootstrap.value, limit, settings.memory_bytes());
@@ -170,21 +143,22 @@ async fn prepare(flags: RunFlags, log_level: &str, join: JoinLink) -> Result<Pro
         source_address::check_bootstrap(&bootstrap.value)?;
     }
     let redirects = |resource: &DataplaneResource| resource.json.contains("\"transparentProxying\"");
-    let is_redirected =
-        settings.dataplane_runtime.transparent_proxy.is_some() || resource.as_ref().is_some_and(redirects);
+    let is_redirected = runtime.transparent_proxy.is_some() || resource.as_ref().is_some_and(redirects);
     // A Dataplane that only the control plane has may want redirection.
     let has_transparent_proxy = is_redirected || resource.is_none();
-    let mut xds = XdsSource::install(&mut bootstrap, cache, replica.clone(), &settings, &credentials, &work_dir)?;
-    if has_transparent_proxy && settings.dataplane_runtime.load_on_demand {
+    let spire_user = &runtime.spire_agent_user;
+    let mut xds =
+        XdsSource::install(&mut bootstrap, cache, replica.clone(), control_plane, &credentials, spire_user, &work_dir)?;
+    if has_transparent_proxy && runtime.load_on_demand {
         xds.load_on_demand(&mut bootstrap.value, loader, &work_dir);
     }
     confinement.logs.edit_bootstrap(&mut bootstrap.value);
     // JSON is YAML as well.
     let text = serde_json::to_string_pretty(&bootstrap.value)?;
-    private_files::write_generated(&work_dir.join(BOOTSTRAP_FILE), text.as_bytes())?;
+    files::write_generated(&work_dir.join(BOOTSTRAP_FILE), text.as_bytes())?;
     let handover =
         Handover::prepare(&work_dir, &envoy, AdminAddress::from_bootstrap(&bootstrap.value).as_ref()).await?;
-    let client = ProxyClient::new(&settings, credentials);
+    let client = ProxyClient::new(control_plane.clone(), mesh, name, credentials);
     let (stop_notice, commands) =
         resource.map(|resource| (StopNotice::new(client.clone(), resource.agent_id), resource.commands)).unzip();
     Ok(Proxy {
@@ -221,17 +195,34 @@ fn list_protected(
     envoy: &Path,
 ) -> ProtectedFiles {
     files.secret.extend(credentials.token_file.iter().map(|file| file.path().to_owned()));
-    files.secret.extend([cache::DIRECTORY, replica::DIRECTORY].map(|name| work_dir.join(name)));
+    files.secret.extend(xds_relay::list_config_directories(work_dir));
     files.trusted.extend(credentials.ca_file.iter().map(|file| file.path().to_owned()));
     files.trusted.extend([work_dir.join(BOOTSTRAP_FILE), envoy.to_owned()]);
     files.trusted.extend(machine::own_path().ok().map(PathBuf::from));
-    files.trusted.extend(replica::find_program().ok());
+    files.trusted.extend(binary::find_replica().ok());
     files
         .trusted
         .extend(Some(&settings.dataplane_runtime.resource_path).filter(|it| !it.is_empty()).map(PathBuf::from));
     files
 }
 
+fn collect_cache_settings(settings: &Settings, has_replica: bool) -> CacheSettings {
+    let runtime = &settings.dataplane_runtime;
+    CacheSettings {
+        has_replica,
+        binds_outbounds: runtime.bind_outbounds,
+        supports_spire: runtime.spire_supported,
+        spire_socket_path: runtime.spire_socket_path.clone(),
+        has_connection_limit: settings.connection_limit().is_some(),
+    }
+}
+
+fn start_probes(settings: &Settings, address: Option<&str>) -> Result<Option<AbortOnDropHandle<Result<()>>>> {
+    let port = u16::try_from(settings.application_probe_proxy_port).context("KUMA_APPLICATION_PROBE_PROXY_PORT")?;
+    probes::start(port, &settings.application_probes, address)
+}
+
+/// Starts the DNS server. Its lookups go into the call reports, and load the services that they name.
 fn start_dns(
     settings: &Settings,
     join: &JoinLink,
@@ -239,13 +230,18 @@ fn start_dns(
     loader: ServiceLoader,
 ) -> Result<(DnsTask, SharedRecords)> {
     let port = u16::try_from(settings.dns.proxy_port).context("--dns-proxy-port")?;
-    let mut addresses = listen_addresses(settings.dataplane_runtime.transparent_proxy.as_ref(), port);
+    let mut addresses = list_dns_addresses(settings.dataplane_runtime.transparent_proxy.as_ref(), port);
     if join.serves_containers {
         addresses.push((Ipv4Addr::UNSPECIFIED, iptables::CONTAINER_DNS_PORT).into());
     }
     let records = SharedRecords::default();
     let upstreams = Upstreams::from_resolv_conf(RESOLV_CONF);
-    let server = DnsServer::bind(&addresses, records.clone(), upstreams, &settings.dns)?.observe(calls, loader);
+    let server =
+        DnsServer::bind(&addresses, records.clone(), upstreams, &settings.dns)?.observe(move |name, result| {
+            calls.add_lookup(name, result);
+            let LookupResult::Found(addresses) = result else { return None };
+            Some(loader.load_resolved(addresses)?.boxed())
+        });
     let serve = Generation::current().while_serving(CancellationToken::new(), |stop| server.run(stop));
     Ok((AbortOnDropHandle::new(tokio::spawn(background::named("dns-server", serve))), records))
 }
@@ -259,62 +255,6 @@ async fn serve_dns(mut server: DnsTask, stop: CancellationToken, rules: Option<A
         rules.wait_for_direct_dns().await;
     }
     Ok(())
-}
-
-async fn request(
-    settings: &Settings,
-    resource: Option<&DataplaneResource>,
-    credentials: &CredentialSources,
-    work_dir: &Path,
-    envoy: &Path,
-    confinement_gap: Option<&str>,
-) -> Result<Request> {
-    let envoy_version = binary::version(envoy).await?;
-    if !envoy_version.kuma_dp_compatible {
-        tracing::info!(version = envoy_version.version, "kuma-dp was made for another version of Envoy");
-    }
-    let runtime = &settings.dataplane_runtime;
-    let (resources, metrics_resources, spire_resources) = bootstrap::resources(settings);
-    let mut dynamic_metadata = Map::new();
-    if let Some(bytes) = settings.memory_bytes() {
-        dynamic_metadata.insert(model::kinds::dataplane_insight::MEMORY_BYTES.to_owned(), bytes.to_string().into());
-        let workers = if runtime.concurrency > 0 { runtime.concurrency } else { workers::cores() };
-        dynamic_metadata.insert(model::kinds::dataplane_insight::WORKERS.to_owned(), workers.to_string().into());
-    }
-    if let Some(resource) = resource {
-        dynamic_metadata.insert(model::kinds::dataplane_insight::AGENT_ID.to_owned(), resource.agent_id.clone().into());
-    }
-    if !machine::is_pod() {
-        let key = &Generation::current().inheritance.standby_key;
-        dynamic_metadata.insert(STANDBY_KEY_HASH.to_owned(), short_hash(key).into());
-    }
-    dynamic_metadata.extend(confinement_gap.map(|gap| (CONFINEMENT_GAP.to_owned(), gap.into())));
-    if let Ok(host_ip) = std::env::var("HOST_IP") {
-        dynamic_metadata.insert("HOST_IP".to_owned(), host_ip.into());
-    }
-    Ok(Request {
-        mesh: settings.dataplane.mesh.clone(),
-        name: settings.dataplane.name.clone(),
-        proxy_type: settings.dataplane.proxy_type.clone(),
-        dataplane_token: credentials.token().await?.unwrap_or_default(),
-        dataplane_resource: resource.map(|r| r.json.clone()).unwrap_or_default(),
-        version: json!({"kumaDp": {"version": VERSION, "gitTag": format!("v{RELEASE}")}, "envoy": envoy_version}),
-        ca_cert: credentials.ca_cert().await?,
-        dynamic_metadata,
-        otel_env: Some(json!({"pipeEnabled": true})),
-        dns_port: settings.dns.proxy_port,
-        readiness_port: settings.dataplane.readiness_port,
-        app_probe_proxy_disabled: settings.application_probe_proxy_port > 0,
-        operating_system: std::env::consts::OS.to_owned(),
-        features: bootstrap::features(settings, CallReporter::is_supported()),
-        resources,
-        workdir: work_dir.display().to_string(),
-        metrics_resources,
-        system_ca_path: runtime.system_ca_path.clone(),
-        dataplane_config: runtime.transparent_proxy.clone(),
-        ipv6_enabled: runtime.ipv6_enabled,
-        spire_resources,
-    })
 }
 
 impl Proxy {
@@ -359,7 +299,8 @@ impl Proxy {
             components.add("dns-server", serve_dns(server, components.stop_token(), join.rules));
         }
         tracing::info!(mesh, dataplane = name, "starting the data plane proxy");
-        components.run(Drain { readiness, stop_notice, admin, time, delay }).await
+        let drain = Drain { readiness, stop_notice, admin, time, delay };
+        components.run(until_drained(&drain)).await
     }
 
     fn start(
@@ -367,7 +308,7 @@ impl Proxy {
         components: &mut Components,
         admin: Option<&AdminAddress>,
         readiness: &Arc<Readiness>,
-        call_log: crate::envoy::process::CallLog,
+        call_log: CallLog,
         shutdown_delay: ShutdownDelay,
     ) -> Result<()> {
         let settings = &self.settings;
@@ -375,7 +316,7 @@ impl Proxy {
         let stop = components.stop_token();
         // Before Envoy starts, which would create a regular file there.
         let pipe = PathBuf::from(socket_path(&work_dir, &format!("kuma-al-{}-{}", self.name, self.mesh)));
-        private_files::make_pipe(&pipe)?;
+        files::make_pipe(&pipe)?;
         self.confinement.flags.allow_write.push(pipe.clone());
         let envoy = Invocation {
             binary: self.envoy.clone(),
@@ -412,21 +353,18 @@ impl Proxy {
             ended
         });
 
-        let mut handlers: Vec<Box<dyn Handler>> =
+        let mut handlers: Vec<Box<dyn DocumentHandler>> =
             vec![Box::new(self.add_ca_rotation(components)), Box::new(shutdown_delay)];
         if let Some((_, records)) = &self.dns {
-            handlers.push(Box::new(DnsHandler::new(records.clone(), Arc::clone(readiness))));
+            let readiness = Arc::clone(readiness);
+            handlers.push(Box::new(DnsHandler::new(records.clone(), move || readiness.dns_configured())));
         }
         if let Some(file) = &self.join.virtual_ranges {
             handlers.push(Box::new(file.clone()));
         }
-        let metrics_config = SharedConfig::default();
-        handlers.push(Box::new(MetricsHandler(Arc::clone(&metrics_config))));
-        let telemetry = SharedPlan::default();
-        handlers.push(Box::new(OtelHandler(Arc::clone(&telemetry))));
-        self.add_metrics(components, admin, metrics_config, telemetry)?;
+        handlers.extend(self.add_telemetry(components, admin)?);
         let interval = settings.dataplane_runtime.dynamic_configuration_refresh_interval;
-        let fetcher = Fetcher::new(&socket_path(&work_dir, "kuma-mesh-metric-config"), interval, handlers)?;
+        let fetcher = DocumentFetcher::new(&socket_path(&work_dir, "kuma-mesh-metric-config"), interval, handlers)?;
         components.add("config-fetcher", fetcher.run(stop.clone()));
 
         let base = settings.dataplane.resilient_component_base_backoff;
@@ -479,24 +417,18 @@ impl Proxy {
         }
     }
 
-    fn add_metrics(
+    fn add_telemetry(
         &self,
         components: &mut Components,
         admin: Option<&AdminAddress>,
-        config: SharedConfig,
-        telemetry: SharedPlan,
-    ) -> Result<()> {
-        let envoy = admin.map(|address| AdminClient::new(address, ADMIN_TIMEOUT)).transpose()?;
-        let address = &self.bootstrap.dataplane_address;
-        let scraper = Scraper::new(envoy, address, self.is_redirected, config, VERSION)?;
-        let scraper = Arc::new(scraper.with_own(self.own_metrics.clone()));
+    ) -> Result<Vec<Box<dyn DocumentHandler>>> {
+        let sources = TelemetrySources {
+            envoy: admin.map(|address| AdminClient::new(address, ADMIN_TIMEOUT)).transpose()?,
+            address: &self.bootstrap.dataplane_address,
+            is_redirected: self.is_redirected,
+            own: self.own_metrics.clone(),
+        };
         let stem = format!("kuma-mh-{}-{}", self.name, self.mesh);
-        let socket = PathBuf::from(socket_path(&self.work_dir.display().to_string(), &stem));
-        let exported = Arc::clone(&scraper);
-        components.add_serving("otel-pipe", |stop| otel::run(telemetry, exported, stop));
-        components.add_serving("metrics-hijacker", |stop| async move {
-            metrics::hijacker::serve(scraper, &socket, stop).await
-        });
-        Ok(())
+        sources.start(components, socket_path(&self.work_dir.display().to_string(), &stem).into())
     }
 }

@@ -1,60 +1,36 @@
-//! What `kuma-dp run` is configured with: defaults, then flags, then environment (Kuma's order:
+//! The settings of `kuma-dp run`: defaults, then flags, then environment (Kuma's order:
 //! a variable that is set wins over a flag).
 
-pub(crate) mod confinement_flags;
-mod dns;
 pub(crate) mod env;
 pub(crate) mod flags;
 pub(crate) mod join_flags;
 pub(crate) mod removed;
-pub(crate) mod service_flags;
 pub(crate) mod transparent_proxy;
 mod validate;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use control_plane_client::ControlPlaneAccess;
+use dns_server::DnsSettings;
 use serde::{Serialize, Serializer};
 
-pub(crate) use dns::Dns;
 pub(crate) use transparent_proxy::TransparentProxy;
 
 /// Everything that `kuma-dp run` can be told. Serialised for the log, with secrets masked.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Settings {
-    pub(crate) control_plane: ControlPlane,
+    pub(crate) control_plane: ControlPlaneAccess,
     pub(crate) dataplane: Dataplane,
     pub(crate) dataplane_runtime: Runtime,
-    pub(crate) dns: Dns,
+    pub(crate) dns: DnsSettings,
     /// Port of the application probe proxy; 0 is off.
     pub(crate) application_probe_proxy_port: u32,
     /// Which probes of the workload are answered on that port: a path on each line, or `*`.
-    /// It is not logged, because headers can have credentials.
+    /// The list is not logged, because headers can have credentials.
     #[serde(skip)]
     pub(crate) application_probes: String,
-}
-
-/// How to reach the control plane.
-#[derive(Clone, Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct ControlPlane {
-    pub(crate) url: String,
-    /// For a joined proxy, the current value of `url`.
-    #[serde(skip)]
-    pub(crate) learned_url: Option<tokio::sync::watch::Receiver<String>>,
-    /// For a machine that has joined a cluster, the name in the certificate of the control plane.
-    #[serde(skip)]
-    pub(crate) server_name: Option<String>,
-    /// PEM text; wins over the file.
-    pub(crate) ca_cert: String,
-    pub(crate) ca_cert_file: String,
-    pub(crate) tls_skip_verify: bool,
-    #[serde(serialize_with = "span")]
-    pub(crate) retry_backoff: Duration,
-    /// How long the control plane is waited for at the start; zero is without end.
-    #[serde(serialize_with = "span")]
-    pub(crate) retry_max_duration: Duration,
 }
 
 /// Which proxy this is.
@@ -119,16 +95,7 @@ pub(crate) struct Runtime {
 impl Default for Settings {
     fn default() -> Self {
         Self {
-            control_plane: ControlPlane {
-                url: "https://localhost:5678".to_owned(),
-                learned_url: None,
-                server_name: None,
-                ca_cert: String::new(),
-                ca_cert_file: String::new(),
-                tls_skip_verify: false,
-                retry_backoff: Duration::from_secs(3),
-                retry_max_duration: Duration::ZERO,
-            },
+            control_plane: ControlPlaneAccess::default(),
             dataplane: Dataplane {
                 mesh: String::new(),
                 name: String::new(),
@@ -166,7 +133,7 @@ impl Default for Settings {
                 spire_socket_path: String::new(),
                 spire_agent_user: "spire".to_owned(),
             },
-            dns: Dns::default(),
+            dns: DnsSettings::default(),
             application_probe_proxy_port: 0,
             application_probes: "*".to_owned(),
         }

@@ -46,8 +46,14 @@ const ABSENT: &[(&str, &[&str])] = &[
     ("kumactl", &["store", "xds", "actors", "openraft"]),
     ("kuma-injector", &["store", "xds", "actors", "openraft", "envoy-types"]),
     ("kuma-cni", &["store", "xds", "actors", "openraft", "envoy-types"]),
-    ("kuma-dp", &["store", "xds", "actors", "openraft"]),
+    ("kuma-dp", CONTROL_PLANE),
+    ("dns-server", &["envoy-process", "envoy-types", "health"]),
+    ("joining", &["envoy-types", "xds-relay", "reload"]),
+    ("telemetry", &["control-plane-client", "envoy-types"]),
 ];
+
+/// The crates of the running control plane, which `kuma-dp` and its libraries must not use.
+const CONTROL_PLANE: &[&str] = &["store", "xds", "actors", "openraft"];
 
 /// The dependencies that a crate's manifest names, those for tests aside.
 fn dependencies(directory: &str) -> BTreeSet<String> {
@@ -79,13 +85,14 @@ fn crates_use_lower_levels_only() {
 }
 
 /// The groups of crates, lowest first. A crate uses only its own group and those before it.
-const GROUPS: [&[&str]; 7] = [
+const GROUPS: [&[&str]; 8] = [
     &["src/mesh/", "src/network/", "src/process/"],
     &["src/security/"],
     &["actors", "raft", "zones"],
     &["src/kubernetes/"],
     &["src/operations/"],
     &["src/api"],
+    &["src/agent/"],
     &["src/programs/"],
 ];
 
@@ -108,8 +115,10 @@ fn no_dependency_between_groups_runs_upwards() {
 fn what_a_crate_must_not_know_is_absent() {
     let crates = read_crates();
     let mut wrong = Vec::new();
-    for (name, absent) in ABSENT {
-        for dependency in dependencies(&crates[*name].directory) {
+    let of_agent = crates.iter().filter(|(_, row)| row.directory.starts_with("src/agent/"));
+    let of_agent = of_agent.map(|(name, _)| (name.as_str(), CONTROL_PLANE));
+    for (name, absent) in ABSENT.iter().copied().chain(of_agent) {
+        for dependency in dependencies(&crates[name].directory) {
             if absent.contains(&dependency.as_str()) {
                 wrong.push(format!("{name} knows {dependency}"));
             }
@@ -150,7 +159,7 @@ fn is_for_tests(file: &Path) -> bool {
 #[test]
 fn only_one_module_speaks_bincode_and_yaml() {
     let allowed = [("bincode::", "raft/src/format/codec"), ("serde_saphyr::", "src/mesh/model/src/yaml")];
-    let exceptions = ["src/programs/kuma-dp/src", "src/programs/kuma-cp/src", "tests/"];
+    let exceptions = ["src/agent/", "src/programs/kuma-dp/src", "src/programs/kuma-cp/src", "tests/"];
     let mut found = Vec::new();
     for file in rust_files() {
         let path = shown(&file);

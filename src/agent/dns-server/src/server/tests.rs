@@ -1,16 +1,17 @@
 //! The DNS server with real sockets.
 
+use std::net::Ipv4Addr;
+
+use dynamic_config::DocumentHandler;
 use hickory_proto::op::Query;
 use hickory_proto::rr::{Name, RData, RecordType};
+use metric_catalog::{MetricRegistry, MetricSource};
 use tokio::net::TcpStream;
 
 use super::*;
-use crate::dns::DnsHandler;
-use crate::dns::answer::response_code;
-use crate::dns::resolv_conf::ResolvConf;
-use crate::dynamic_config::Handler;
-use crate::health::readiness::Readiness;
-use crate::metrics::OwnMetrics;
+use crate::DnsHandler;
+use crate::answer::response_code;
+use crate::resolv_conf::ResolvConf;
 
 async fn ask(upstream: SocketAddr, name: &str, ty: RecordType) -> Message {
     let mut query = Message::query();
@@ -24,18 +25,13 @@ async fn ask(upstream: SocketAddr, name: &str, ty: RecordType) -> Message {
     answer
 }
 
-fn settings() -> Dns {
-    crate::settings::Settings::default().dns
-}
-
 async fn start(upstreams: Upstreams) -> SocketAddr {
-    start_with(upstreams, settings()).await
+    start_with(upstreams, DnsSettings::default()).await
 }
 
-async fn start_with(upstreams: Upstreams, settings: Dns) -> SocketAddr {
+async fn start_with(upstreams: Upstreams, settings: DnsSettings) -> SocketAddr {
     let records = SharedRecords::default();
-    let readiness = Arc::new(Readiness::new(true, None).unwrap());
-    let handler = DnsHandler::new(records.clone(), readiness);
+    let handler = DnsHandler::new(records.clone(), || ());
     handler.changed(Some(br#"{"records":[{"name":"web.mesh","ips":["241.0.0.1"]}],"ttl":30}"#)).unwrap();
     let server = DnsServer::bind(&["127.0.0.1:0".parse().unwrap()], records, upstreams, &settings).unwrap();
     let address = server.udp[0].local_addr().unwrap();
@@ -76,16 +72,17 @@ async fn the_address_of_the_proxy_is_not_looked_up_at_the_name_server() {
 async fn a_taken_port_is_named() {
     let taken = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = taken.local_addr().unwrap();
-    let bound = DnsServer::bind(&[address], SharedRecords::default(), nobody(), &settings());
+    let bound = DnsServer::bind(&[address], SharedRecords::default(), nobody(), &DnsSettings::default());
     let error = bound.err().unwrap().to_string();
     assert!(error.contains(&address.to_string()) && error.contains("--dns-proxy-port"), "{error}");
 }
 
 #[tokio::test]
 async fn idle_connections_and_slow_resolvers_silence_nobody() {
-    let (metrics, _guard) = OwnMetrics::for_this_thread();
+    let registry = MetricRegistry::new(MetricSource::Agent);
+    let _guard = metrics::set_default_local_recorder(&registry);
     let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-    let settings = Dns { max_tcp_connections: 2, max_forwarded_queries: 1, ..settings() };
+    let settings = DnsSettings { max_tcp_connections: 2, max_forwarded_queries: 1, ..DnsSettings::default() };
     let server = start_with(through(silent.local_addr().unwrap()), settings).await;
     let mut idle = Vec::new();
     for _ in 0..4 {
@@ -109,15 +106,15 @@ async fn idle_connections_and_slow_resolvers_silence_nobody() {
     assert_eq!(response_code(&evicted), Some(ResponseCode::ServFail), "the older query makes room");
     assert_eq!(ask(server, "web.mesh.", RecordType::A).await.answers.len(), 1);
 
-    let told = metrics.text();
+    let told = registry.scrape().render(&[]);
     for line in [
-        "kuma_dp_connections_closed_total{server=\"dns\",reason=\"evicted\",mesh=\"default\"} 2\n",
-        "kuma_dp_dns_queries_refused_total{mesh=\"default\"} 1\n",
-        "kuma_dp_dns_queries_total{qtype=\"A\",source=\"local\",mesh=\"default\"} 2\n",
-        "kuma_dp_dns_response_codes_total{rcode=\"noerror\",mesh=\"default\"} 2\n",
-        "kuma_dp_dns_request_duration_seconds_count{mesh=\"default\"} 2\n",
-        "kuma_dp_dns_entries_total{mesh=\"default\"} 1\n",
-        "kuma_dp_dns_config_ready_wait_seconds_bucket{le=\"30\",mesh=\"default\"} 1\n",
+        "connections_closed_total{server=\"dns\",reason=\"evicted\"} 2\n",
+        "dns_queries_refused_total 1\n",
+        "dns_queries_total{qtype=\"A\",source=\"local\"} 2\n",
+        "dns_response_codes_total{rcode=\"noerror\"} 2\n",
+        "dns_request_duration_seconds_count 2\n",
+        "dns_entries_total 1\n",
+        "dns_config_ready_wait_seconds_bucket{le=\"30\"} 1\n",
     ] {
         assert!(told.contains(line), "{line}{told}");
     }
@@ -127,7 +124,7 @@ async fn idle_connections_and_slow_resolvers_silence_nobody() {
 async fn both_families_are_served_on_one_port() {
     let port = sandbox::free_port().unwrap();
     let any = [SocketAddr::from(([0u8; 4], port)), SocketAddr::from(([0u16; 8], port))];
-    let server = DnsServer::bind(&any, SharedRecords::default(), nobody(), &settings()).unwrap();
+    let server = DnsServer::bind(&any, SharedRecords::default(), nobody(), &DnsSettings::default()).unwrap();
     assert_eq!((server.udp.len(), server.tcp.len()), (2, 2));
 }
 
@@ -137,22 +134,6 @@ fn nobody() -> Upstreams {
 
 fn through(server: SocketAddr) -> Upstreams {
     Upstreams::new(move || ResolvConf { servers: vec![server], ..ResolvConf::parse("") })
-}
-
-#[test]
-fn addresses_follow_the_transparent_proxy() {
-    let text = |proxy: Option<&TransparentProxy>| {
-        listen_addresses(proxy, 53).iter().map(ToString::to_string).collect::<Vec<_>>()
-    };
-    assert_eq!(text(None), ["127.0.0.1:53"]);
-    let mut proxy = TransparentProxy::default();
-    assert_eq!(text(Some(&proxy)), ["127.0.0.1:53", "[::1]:53"]);
-    proxy.ip_family_mode = "ipv4".to_owned();
-    assert_eq!(text(Some(&proxy)), ["127.0.0.1:53"]);
-    proxy.redirect.vnet.networks.push("docker0:172.17.0.0/16".to_owned());
-    assert_eq!(text(Some(&proxy)), ["0.0.0.0:53"]);
-    proxy.ip_family_mode = "dualstack".to_owned();
-    assert_eq!(text(Some(&proxy)), ["0.0.0.0:53", "[::1]:53"]);
 }
 
 #[test]
@@ -168,13 +149,18 @@ fn only_the_first_question_of_a_query_is_read() {
 
 #[tokio::test]
 async fn a_displaced_connection_stops_waiting_for_other_resolvers() {
-    let (metrics, _guard) = OwnMetrics::for_this_thread();
+    let registry = MetricRegistry::new(MetricSource::Agent);
+    let _guard = metrics::set_default_local_recorder(&registry);
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let any = [SocketAddr::from(([127, 0, 0, 1], 0))];
     let upstreams = through(silent.local_addr().unwrap());
-    let server =
-        DnsServer::bind(&any, SharedRecords::default(), upstreams, &Dns { max_tcp_connections: 1, ..settings() })
-            .unwrap();
+    let server = DnsServer::bind(
+        &any,
+        SharedRecords::default(),
+        upstreams,
+        &DnsSettings { max_tcp_connections: 1, ..DnsSettings::default() },
+    )
+    .unwrap();
     let address = server.tcp[0].local_addr().unwrap();
     tokio::spawn(server.run(CancellationToken::new()));
     let mut query = Message::query();
@@ -186,5 +172,5 @@ async fn a_displaced_connection_stops_waiting_for_other_resolvers() {
 
     let _second = TcpStream::connect(address).await.unwrap();
     assert!(!matches!(read_framed(&mut forwarded).await, Ok(Some(_))));
-    assert!(!metrics.text().contains("source=\"upstream\""), "it has waited for the timeout");
+    assert!(!registry.scrape().render(&[]).contains("source=\"upstream\""), "it has waited for the timeout");
 }

@@ -28,14 +28,14 @@ impl FileId {
 
 /// Where an absolute path leads. The file need not exist.
 #[derive(Debug)]
-pub(crate) struct ResolvedPath {
-    pub(crate) target: PathBuf,
+pub struct ResolvedPath {
+    pub target: PathBuf,
     /// The symbolic links on the way. Whoever replaces one of them chooses the target.
-    pub(crate) links: Vec<PathBuf>,
+    pub links: Vec<PathBuf>,
 }
 
 impl ResolvedPath {
-    pub(crate) fn new(path: &Path) -> Self {
+    pub fn new(path: &Path) -> Self {
         let mut resolved = Self { target: PathBuf::new(), links: Vec::new() };
         resolved.follow(path);
         resolved

@@ -7,7 +7,7 @@ use clap::Args;
 
 /// A directory stands for everything below it. Without a work directory, Envoy is not confined.
 #[derive(Clone, Debug, Default, Args)]
-pub(crate) struct ConfinementFlags {
+pub struct ConfinementFlags {
     /// Where Envoy replaces its sockets
     #[arg(long)]
     pub(crate) work_dir: Option<PathBuf>,
@@ -19,7 +19,7 @@ pub(crate) struct ConfinementFlags {
     pub(crate) deny_write: Vec<PathBuf>,
     /// An exception to --deny-write
     #[arg(long)]
-    pub(crate) allow_write: Vec<PathBuf>,
+    pub allow_write: Vec<PathBuf>,
 }
 
 impl ConfinementFlags {

@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bytes::Bytes;
+use generation::Generation;
+use machine::RepeatFilter;
+use machine::files::make_pipe;
 use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
 use serde_json::Value;
 use tokio::sync::oneshot;
 
 use super::allow_list::{FileId, ResolvedPath, is_virtual, list_allowed, list_locations};
 use super::log_paths::replace_paths;
-use crate::generation::Generation;
-use crate::log::RepeatFilter;
-use crate::machine::private_files::make_pipe;
 
 /// The mode with which Envoy creates a log.
 const LOG_MODE: Mode = Mode::from_raw_mode(0o640);
@@ -28,7 +28,7 @@ const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The logs of one Envoy. Clones share them. The default replaces no path.
 #[derive(Clone, Default)]
-pub(crate) struct LogFiles(Arc<Mutex<Option<LogPipes>>>);
+pub struct LogFiles(Arc<Mutex<Option<LogPipes>>>);
 
 struct LogPipes {
     /// Has the pipes, and is deleted with them.
@@ -67,13 +67,13 @@ impl LogFiles {
     }
 
     /// The xDS response to send to Envoy in place of `encoded`.
-    pub(crate) fn edit_response(&self, encoded: Bytes) -> Bytes {
+    pub fn edit_response(&self, encoded: Bytes) -> Bytes {
         let edited = self.lock().as_mut().and_then(|pipes| replace_paths(&encoded, &mut |path| pipes.replace(path)));
         edited.map_or(encoded, Bytes::from)
     }
 
     /// Replaces the path of the access log of Envoy's admin interface.
-    pub(crate) fn edit_bootstrap(&self, bootstrap: &mut Value) {
+    pub fn edit_bootstrap(&self, bootstrap: &mut Value) {
         if let Some(Value::String(path)) = bootstrap.pointer_mut("/admin/accessLog/0/typedConfig/path")
             && let Some(pipe) = self.lock().as_mut().and_then(|pipes| pipes.replace(path))
         {
@@ -82,7 +82,7 @@ impl LogFiles {
     }
 
     /// Waits for the last lines of an Envoy that has exited.
-    pub(crate) async fn finish(&self) {
+    pub async fn finish(&self) {
         let Some(mut pipes) = self.lock().take() else { return };
         let copies =
             std::mem::take(&mut pipes.known).into_values().flatten().map(|LogPipe { writer, copied, .. }| {

@@ -11,11 +11,14 @@
 //! kuma-dp writes the logs that policies put there.
 
 mod allow_list;
+mod flags;
 mod log_files;
 mod log_paths;
 pub(crate) mod ruleset;
 mod setup;
 
-pub(crate) use allow_list::ResolvedPath;
-pub(crate) use log_files::LogFiles;
-pub(crate) use setup::{Confinement, ProtectedFiles};
+pub use allow_list::ResolvedPath;
+pub use flags::ConfinementFlags;
+pub use log_files::LogFiles;
+pub use ruleset::probe_landlock;
+pub use setup::{Confinement, ProtectedFiles};

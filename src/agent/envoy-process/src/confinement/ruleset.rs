@@ -14,7 +14,7 @@ use landlock::{
 use nix::libc::O_PATH;
 
 use super::allow_list::{FileId, ResolvedPath, is_virtual, list_allowed, list_locations};
-use crate::settings::confinement_flags::ConfinementFlags;
+use super::flags::ConfinementFlags;
 
 /// The kinds of changes that Landlock checks. Kernels before Linux 6.2 know only some. A new socket changes no file.
 fn list_changes() -> BitFlags<AccessFs> {
@@ -35,7 +35,7 @@ fn enforce(ruleset: RulesetCreated) -> Result<()> {
 ///
 /// # Errors
 /// If Landlock is not available.
-pub(crate) fn probe() -> Result<()> {
+pub fn probe_landlock() -> Result<()> {
     enforce(create()?.add_rule(PathBeneath::new(open(Path::new("/"))?, AccessFs::ReadFile))?)
 }
 

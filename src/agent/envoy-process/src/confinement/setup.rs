@@ -4,38 +4,38 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
+use machine::own_path;
 use nix::sys::prctl;
 use nix::unistd::geteuid;
 
 use super::allow_list::ResolvedPath;
+use super::flags::ConfinementFlags;
 use super::log_files::LogFiles;
-use crate::machine::own_path;
-use crate::settings::confinement_flags::ConfinementFlags;
 
 /// Directories in which Envoy must read files that appear after its start: a new `resolv.conf`, and its shared memory.
 const ALWAYS_READABLE: [&str; 2] = ["/etc", "/dev/shm"];
 
 /// The files and directories to protect.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ProtectedFiles {
+pub struct ProtectedFiles {
     /// Envoy can neither read nor change these.
-    pub(crate) secret: Vec<PathBuf>,
+    pub secret: Vec<PathBuf>,
     /// Envoy cannot change these, because they decide whom kuma-dp trusts, or what it runs.
-    pub(crate) trusted: Vec<PathBuf>,
+    pub trusted: Vec<PathBuf>,
 }
 
 /// The restrictions of the Envoy of this process.
 #[derive(Default)]
-pub(crate) struct Confinement {
-    pub(crate) flags: ConfinementFlags,
-    pub(crate) logs: LogFiles,
+pub struct Confinement {
+    pub flags: ConfinementFlags,
+    pub logs: LogFiles,
     /// Says which protection is missing, and why.
-    pub(crate) gap: Option<String>,
+    pub gap: Option<String>,
 }
 
 impl Confinement {
     /// Confines Envoy as far as this machine allows, and logs a gap.
-    pub(crate) async fn prepare(is_enabled: bool, files: ProtectedFiles, work_dir: &Path, envoy: &Path) -> Self {
+    pub async fn prepare(is_enabled: bool, files: ProtectedFiles, work_dir: &Path, envoy: &Path) -> Self {
         let confinement = match check_available(is_enabled, envoy).await {
             Ok(()) => Self::plan(files, work_dir),
             Err(error) => {

@@ -2,23 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use http::StatusCode;
+use model::kinds::duration::GoDuration;
 use nix::unistd::{User, geteuid};
 use server::socket_table::list_connections;
 use tokio::time::{Instant, sleep};
 
-use super::account::act_as;
-use super::proxy::JoinedProxy;
-use super::report::join_all;
 use super::requests;
-use super::rules::watcher::list_direct_clients;
-use super::service::LocalDataplane;
-use super::state::{INCOMPLETE, StateDir};
-use crate::go_duration;
-use crate::settings::join_flags::{DrainFlags, UndrainFlags};
+use crate::account::act_as;
+use crate::output::join_all;
+use crate::proxy::JoinedProxy;
+use crate::rules::watcher::list_direct_clients;
+use crate::service::LocalDataplane;
+use crate::state::{INCOMPLETE, StateDir};
 
 /// The pause between two counts. The first one also gives callers time to learn of the change.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,14 +29,14 @@ const INBOUND_REDIRECT_PORT: u16 = 15006;
 ///
 /// # Errors
 /// If the control plane refuses, or connections remain after the timeout.
-pub(crate) async fn drain(flags: &DrainFlags) -> Result<()> {
-    let state = StateDir::open(flags.state.state_dir.as_deref())?;
+pub async fn drain(state_dir: Option<&Path>, reason: &str, is_forced: bool, timeout: Duration) -> Result<()> {
+    let state = StateDir::open(state_dir)?;
     let proxy = state.proxy()?.context(INCOMPLETE)?;
     act_as(state.user()?.as_ref(), async {
-        send(&state, &proxy, "/drain", &[("reason", &flags.reason), ("force", &flags.force.to_string())]).await?;
+        send(&state, &proxy, "/drain", &[("reason", reason), ("force", &is_forced.to_string())]).await?;
         println!("{} is drained, and gets no new calls to its services.", proxy.name);
         let dataplane = LocalDataplane::build(&proxy, state.accepted_dataplane(&proxy).as_ref())?;
-        wait_for_connections(&proxy, &dataplane, flags.timeout).await
+        wait_for_connections(&proxy, &dataplane, timeout).await
     })
     .await
 }
@@ -45,10 +45,10 @@ pub(crate) async fn drain(flags: &DrainFlags) -> Result<()> {
 ///
 /// # Errors
 /// If the control plane refuses, or the instance is not ready within the timeout.
-pub(crate) async fn undrain(flags: &UndrainFlags) -> Result<()> {
-    let state = StateDir::open(flags.state.state_dir.as_deref())?;
+pub async fn undrain(state_dir: Option<&Path>, timeout: Duration) -> Result<()> {
+    let state = StateDir::open(state_dir)?;
     let proxy = state.proxy()?.context(INCOMPLETE)?;
-    let deadline = Instant::now() + flags.timeout;
+    let deadline = Instant::now() + timeout;
     act_as(state.user()?.as_ref(), async {
         send(&state, &proxy, "/undrain", &[]).await?;
         println!("{} is no longer drained. Waiting until its proxy runs and its probe passes.", proxy.name);
@@ -58,7 +58,7 @@ pub(crate) async fn undrain(flags: &UndrainFlags) -> Result<()> {
                 "{} still gets no calls after {}. Check that its proxy runs, and then run: \
                  curl localhost:{}/in-service",
                 proxy.name,
-                go_duration::format(flags.timeout),
+                GoDuration::from(timeout),
                 proxy.readiness_port
             );
             sleep(POLL_INTERVAL).await;
@@ -91,7 +91,7 @@ async fn wait_for_connections(proxy: &JoinedProxy, dataplane: &LocalDataplane, t
             bail!(
                 "the instance is drained, but connections are still open after {}: {open}. Their clients keep them, or call the \
                  address of this machine",
-                go_duration::format(timeout)
+                GoDuration::from(timeout)
             );
         }
         if open != printed {

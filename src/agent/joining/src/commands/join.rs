@@ -7,20 +7,20 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use join_client::messages::PlatformToken;
 use join_client::{JoinError, JoinToken, Membership};
+use machine::WorkDir;
 use nix::unistd::{User, geteuid};
 
-use super::account::{self, act_as};
 use super::preflight::{self, JoinPlan, PreviousJoin};
-use super::proxy::JoinedProxy;
-use super::rules::inputs::{ProxyWishes, RuleInputs};
-use super::rules::watcher;
-use super::state::{StateDir, path_or_default};
-use super::systemd::{self, SystemdUnit, WatcherUnit};
-use super::{agent, kept_flags, report};
-use crate::credentials::command_line::take_token;
-use crate::machine::WorkDir;
-use crate::settings::flags::RunFlags;
-use crate::settings::join_flags::JoinFlags;
+use super::{kept_flags, report};
+use crate::account::{self, act_as};
+use crate::flags::JoinFlags;
+use crate::output::{join_all, line};
+use crate::process;
+use crate::proxy::JoinedProxy;
+use crate::rules::inputs::{ProxyWishes, RuleInputs};
+use crate::rules::watcher;
+use crate::state::{StateDir, path_or_default};
+use crate::systemd::{self, SystemdUnit, WatcherUnit};
 
 /// Ends the error of a first join with transparent proxying.
 const UNDONE: &str =
@@ -28,22 +28,26 @@ const UNDONE: &str =
 /// How long a repeated join asks whether its membership is still valid. Then it continues with the stored one.
 const RENEW_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Joins, starts the proxy and reports on it. In the foreground it returns when the proxy has stopped.
+/// Joins, starts the proxy, and reports on it when it is ready, at most after `timeout`. In the foreground, it calls `run_proxy` with
+/// the state directory, and returns when the proxy has stopped.
 ///
 /// # Errors
 /// A failed precondition, a refused token, or a proxy that does not become ready.
-pub(crate) async fn run(mut flags: JoinFlags, log_level: &str) -> Result<()> {
-    let token = read_token(&flags)?;
-    let as_unit = !flags.foreground && !flags.background && systemd::is_available();
+pub async fn join(
+    token: &str,
+    mut flags: JoinFlags,
+    timeout: Duration,
+    log_level: &str,
+    run_proxy: impl AsyncFnOnce(&Path) -> Result<()>,
+) -> Result<()> {
+    let token = parse_token(token, &flags)?;
+    let as_unit = runs_as_unit(&flags);
     let existing = StateDir::find(flags.state.state_dir.as_deref())?;
-    let early_lock = existing.as_ref().filter(|_| !flags.dry_run).map(StateDir::lock_setup).transpose()?;
+    let early_lock = existing.as_ref().map(StateDir::lock_setup).transpose()?;
     if let Some(state) = &existing {
         keep_previous_flags(&mut flags, &token, state)?;
     }
     let user = preflight::find_user(&flags, existing.as_ref())?;
-    if flags.dry_run {
-        return print_plan(&flags, &token, existing.as_ref(), user.as_ref(), as_unit).await;
-    }
     let state = StateDir::create(flags.state.state_dir.as_deref())?;
     let setup_lock = early_lock.map_or_else(|| state.lock_setup(), Ok)?;
     let (plan, user, keeps_running) = match set_up(&flags, &token, &state, user, as_unit).await {
@@ -60,27 +64,31 @@ pub(crate) async fn run(mut flags: JoinFlags, log_level: &str) -> Result<()> {
     drop(setup_lock);
     let started = if as_unit || keeps_running {
         let unit = SystemdUnit::new(&state);
-        report::line("Runs as", if as_unit { &unit.name } else { "another process, which was already running" });
-        match act_as(user.as_ref(), report::when_ready(&state, &plan, flags.timeout)).await {
-            Ok(()) if as_unit => unit.until_active(flags.timeout).await,
+        line("Runs as", if as_unit { &unit.name } else { "another process, which was already running" });
+        match act_as(user.as_ref(), report::when_ready(&state, &plan, timeout)).await {
+            Ok(()) if as_unit => unit.until_active(timeout).await,
             waited => waited,
         }
     } else if flags.background {
-        let mut child = agent::spawn(&state, log_level)?;
+        let mut child = process::spawn(&state, log_level)?;
         let log = state.log_file();
-        report::line("Runs as", &format!("a background process that logs to {}", log.display()));
+        line("Runs as", &format!("a background process that logs to {}", log.display()));
         let ready_or_exit = async {
             tokio::select! {
-                ready = report::when_ready(&state, &plan, flags.timeout) => ready,
+                ready = report::when_ready(&state, &plan, timeout) => ready,
                 status = child.wait() => bail!("the proxy has stopped ({}); see {}", status?, log.display()),
             }
         };
         act_as(user.as_ref(), ready_or_exit).await
     } else {
-        return run_in_foreground(&state, &plan, flags.timeout, log_level).await;
+        return run_in_foreground(&state, &plan, timeout, run_proxy).await;
     };
     let Err(error) = started else { return Ok(()) };
     bail!("{error:#}\n{}", undo_or_advise(&state, &plan.proxy).await?)
+}
+
+fn runs_as_unit(flags: &JoinFlags) -> bool {
+    !flags.foreground && !flags.background && systemd::is_available()
 }
 
 fn keep_previous_flags(flags: &mut JoinFlags, token: &JoinToken, state: &StateDir) -> Result<()> {
@@ -89,7 +97,7 @@ fn keep_previous_flags(flags: &mut JoinFlags, token: &JoinToken, state: &StateDi
     let Some(previous) = state.proxy()?.filter(has_same_kind) else { return Ok(()) };
     let kept = kept_flags::restore(flags, &previous)?;
     if !kept.is_empty() {
-        println!("Keeping {} from the previous join; --unset removes a flag.", report::join_all(kept));
+        println!("Keeping {} from the previous join; --unset removes a flag.", join_all(kept));
     }
     Ok(())
 }
@@ -131,7 +139,7 @@ async fn set_up(
     let keeps_running = is_running && !is_new && previous.as_ref().is_some_and(is_same) && unit.installed() == drop_in;
     if !keeps_running {
         let was_transparent = previous.is_some_and(|previous| previous.proxy.flags.transparent_proxy);
-        agent::stop(state).await?;
+        process::stop(state).await?;
         if was_transparent && !proxy.flags.transparent_proxy {
             watcher::remove(state).await?;
         }
@@ -169,8 +177,13 @@ fn may_have_joined(state: &StateDir, error: &anyhow::Error) -> bool {
 }
 
 /// Returns when the proxy has stopped. The watcher removes the rules of an unfinished join when this process ends.
-async fn run_in_foreground(state: &StateDir, plan: &JoinPlan, timeout: Duration, log_level: &str) -> Result<()> {
-    report::line("Runs as", "this process, until you stop it; the same command starts it again");
+async fn run_in_foreground(
+    state: &StateDir,
+    plan: &JoinPlan,
+    timeout: Duration,
+    run_proxy: impl AsyncFnOnce(&Path) -> Result<()>,
+) -> Result<()> {
+    line("Runs as", "this process, until you stop it; the same command starts it again");
     let progress = async {
         while let Err(error) = report::when_ready(state, plan, timeout).await {
             if state.is_join_unfinished() {
@@ -183,7 +196,7 @@ async fn run_in_foreground(state: &StateDir, plan: &JoinPlan, timeout: Duration,
     let ended = tokio::select! {
         // The proxy gives up the rights of root before the report reads its files.
         biased;
-        ended = Box::pin(agent::run(state.path(), RunFlags::default(), log_level)) => ended,
+        ended = Box::pin(run_proxy(state.path())) => ended,
         failed = progress => failed,
     };
     match ended {
@@ -206,7 +219,7 @@ async fn undo_or_advise(state: &StateDir, proxy: &JoinedProxy) -> Result<String>
     let log = if unit.installed().is_some() { format!("`journalctl {units}`") } else { "its log".to_owned() };
     if state.is_join_unfinished() {
         watcher::remove(state).await?;
-        agent::stop(state).await?;
+        process::stop(state).await?;
         unit.remove()?;
         return Ok(format!("For details, see {log}. {UNDONE}"));
     }
@@ -216,28 +229,30 @@ async fn undo_or_advise(state: &StateDir, proxy: &JoinedProxy) -> Result<String>
     ))
 }
 
-/// `--dry-run`.
-async fn print_plan(
-    flags: &JoinFlags,
-    token: &JoinToken,
-    state: Option<&StateDir>,
-    user: Option<&User>,
-    as_unit: bool,
-) -> Result<()> {
-    let previous = if let Some(state) = state { PreviousJoin::read(state).await? } else { None };
+/// Checks the machine and prints what [`join`] would do, but changes nothing.
+///
+/// # Errors
+/// A failed precondition.
+pub async fn print_join_plan(token: &str, mut flags: JoinFlags) -> Result<()> {
+    let token = parse_token(token, &flags)?;
+    let as_unit = runs_as_unit(&flags);
+    let state = StateDir::find(flags.state.state_dir.as_deref())?;
+    if let Some(state) = &state {
+        keep_previous_flags(&mut flags, &token, state)?;
+    }
+    let user = preflight::find_user(&flags, state.as_ref())?;
+    let user = user.as_ref();
+    let previous = if let Some(state) = &state { PreviousJoin::read(state).await? } else { None };
     let JoinPlan { proxy, dataplane, survey, .. } =
-        preflight::plan(flags, token, previous.as_ref(), user, as_unit).await?;
+        preflight::plan(&flags, &token, previous.as_ref(), user, as_unit).await?;
     survey.iter().for_each(|survey| survey.print(&proxy, &dataplane, user));
     println!("Would join mesh {} as {}.", proxy.mesh(), proxy.name);
-    report::line("Directory", &path_or_default(flags.state.state_dir.as_deref())?.display().to_string());
+    line("Directory", &path_or_default(flags.state.state_dir.as_deref())?.display().to_string());
     let needs_user = as_unit || proxy.flags.transparent_proxy;
-    report::line(
-        "User",
-        user.map_or(if needs_user { "a new system user" } else { "the current one" }, |user| &user.name),
-    );
-    report::line("Runs as", if as_unit { "a systemd unit" } else { "a process without systemd" });
+    line("User", user.map_or(if needs_user { "a new system user" } else { "the current one" }, |user| &user.name));
+    line("Runs as", if as_unit { "a systemd unit" } else { "a process without systemd" });
     if previous.is_some_and(|previous| previous.is_running) {
-        report::line("Running proxy", "restarts if anything has changed");
+        line("Running proxy", "restarts if anything has changed");
     }
     println!("\nDataplane:\n{}", model::yaml::to_string(&serde_json::from_str(&dataplane.to_json(&proxy))?));
     if let Some(survey) = survey {
@@ -250,12 +265,7 @@ async fn print_plan(
     Ok(())
 }
 
-fn read_token(flags: &JoinFlags) -> Result<JoinToken> {
-    let text = match (flags.token_fd, flags.token.as_deref()) {
-        (Some(descriptor), _) => take_token(descriptor)?,
-        (None, None | Some("-")) => std::io::stdin().lines().next().context("standard input has no join token")??,
-        (None, Some(text)) => text.to_owned(),
-    };
+fn parse_token(text: &str, flags: &JoinFlags) -> Result<JoinToken> {
     let token: JoinToken = text.trim().parse()?;
     ensure!(token.grant.zone().is_none(), JoinError::WrongKind(token.grant));
     match (&token.platform_audience, &flags.platform_token_file) {

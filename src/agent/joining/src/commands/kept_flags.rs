@@ -1,11 +1,10 @@
 //! Completes the flags of a repeated join with those of the previous one.
 
 use anyhow::{Result, bail, ensure};
+use envoy_process::binary;
 
-use super::proxy::JoinedProxy;
-use crate::envoy::binary;
-use crate::settings::join_flags::{JoinFlags, ProxyFlags, StoredFlag};
-use crate::settings::service_flags::ServicePortFlag;
+use crate::flags::{JoinFlags, ProxyFlags, ServicePortFlag, StoredFlag};
+use crate::proxy::JoinedProxy;
 
 /// Adds the flags of `previous` that the command neither replaces nor unsets, and returns their names.
 ///
@@ -170,23 +169,14 @@ impl FlagMerge {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
     use super::*;
-    use crate::settings::flags::{Cli, Command};
 
     const WEB: &str = "--transparent-proxy --preserve-source-address --service-port 80/http --probe tcp --label a=1";
 
-    fn parse(flags: &str) -> JoinFlags {
-        let cli = Cli::try_parse_from(format!("kuma-dp join - {flags}").split_whitespace()).unwrap();
-        let Command::Join(flags) = cli.command else { panic!("not join") };
-        *flags
-    }
-
     fn repeat(previous: &str, given: &str) -> Result<ProxyFlags> {
-        let mut flags = parse(given);
+        let mut flags = JoinFlags::parse_line(given);
         let mut merge = FlagMerge { dropped: flags.unset, kept: Vec::new() };
-        merge.restore_description(&mut flags.proxy, parse(previous).proxy)?;
+        merge.restore_description(&mut flags.proxy, JoinFlags::parse_line(previous).proxy)?;
         Ok(flags.proxy)
     }
 
@@ -212,7 +202,11 @@ mod tests {
             ("--allow-direct-access", "--transparent-proxy", "--transparent-proxy"),
             ("--no-replica --port 1", "--replica", "--replica --port 1"),
         ] {
-            assert_eq!(repeat(previous, given).unwrap(), parse(expected).proxy, "{previous}, then {given}");
+            assert_eq!(
+                repeat(previous, given).unwrap(),
+                JoinFlags::parse_line(expected).proxy,
+                "{previous}, then {given}"
+            );
         }
     }
 

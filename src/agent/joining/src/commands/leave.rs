@@ -1,15 +1,15 @@
 //! `kuma-dp leave`. The state directory goes last, so the same command completes a leave that was interrupted.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
 
-use super::proxy::JoinedProxy;
-use super::rules::watcher;
-use super::state::{NewerSettings, StateDir};
-use super::systemd::{SystemdUnit, WatcherUnit};
-use super::{account, agent};
-use crate::settings::join_flags::LeaveFlags;
+use crate::proxy::JoinedProxy;
+use crate::rules::watcher;
+use crate::state::{NewerSettings, StateDir};
+use crate::systemd::{SystemdUnit, WatcherUnit};
+use crate::{account, process};
 
 /// How long callers usually need to learn that an address no longer accepts mTLS.
 const CALLER_UPDATE_TIME: Duration = Duration::from_secs(1);
@@ -18,11 +18,11 @@ const CALLER_UPDATE_TIME: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// If the control plane does not confirm, unless forced: then nothing has changed. If something cannot be removed.
-pub(crate) async fn run(flags: &LeaveFlags) -> Result<()> {
-    let state = StateDir::open(flags.state.state_dir.as_deref())?;
+pub async fn leave(state_dir: Option<&Path>, is_forced: bool) -> Result<()> {
+    let state = StateDir::open(state_dir)?;
     let _lock = state.lock_setup()?;
     let proxy = match state.proxy() {
-        Err(error) if flags.force && !error.is::<NewerSettings>() => {
+        Err(error) if is_forced && !error.is::<NewerSettings>() => {
             eprintln!(
                 "Warning: the settings are damaged; `kumactl uninstall transparent-proxy` removes iptables rules."
             );
@@ -36,7 +36,7 @@ pub(crate) async fn run(flags: &LeaveFlags) -> Result<()> {
     let outcome = match deregister(&state).await {
         Ok(true) => "Its token is revoked, and its Dataplane is deleted.".to_owned(),
         Ok(false) => format!("It had no token. If an interrupted join has taken its name, run `{revoke}`."),
-        Err(error) if flags.force => format!("Its token is NOT revoked ({error:#}). Run `{revoke}`."),
+        Err(error) if is_forced => format!("Its token is NOT revoked ({error:#}). Run `{revoke}`."),
         Err(error) => {
             bail!("{error:#}\nNothing was changed on this machine. Try again, or add --force and then run `{revoke}`.")
         }
@@ -46,7 +46,7 @@ pub(crate) async fn run(flags: &LeaveFlags) -> Result<()> {
         tokio::time::sleep(CALLER_UPDATE_TIME).await;
         watcher::remove(&state).await?;
     }
-    agent::stop(&state).await?;
+    process::stop(&state).await?;
     SystemdUnit::new(&state).remove()?;
     if proxy.is_some_and(|proxy| proxy.flags.transparent_proxy) {
         watcher::remove(&state).await?;

@@ -1,4 +1,4 @@
-//! What `join` finds out and checks on the machine before it uses the token.
+//! Examines and checks the machine before `join` uses the token.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
@@ -7,17 +7,18 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
+use envoy_process::binary;
 use join_client::JoinToken;
+use machine::{is_own_address, run_program};
 use nix::unistd::{User, geteuid};
 
-use super::proxy::{JoinedProxy, RedirectMode, local};
-use super::service::{DataplaneFile, LocalDataplane};
-use super::state::StateDir;
-use super::survey::{HostSurvey, check_user_is_unused, ssh};
-use super::{account, network};
-use crate::envoy::{binary, replica};
-use crate::machine::{is_own_address, run_program};
-use crate::settings::join_flags::JoinFlags;
+use crate::flags::JoinFlags;
+use crate::proxy::{JoinedProxy, RedirectMode, local};
+use crate::rules::ssh;
+use crate::service::{DataplaneFile, LocalDataplane};
+use crate::state::StateDir;
+use crate::survey::{HostSurvey, check_user_is_unused};
+use crate::{account, network};
 
 /// The proxy that a join sets up, after all checks have passed.
 pub(super) struct JoinPlan {
@@ -242,7 +243,7 @@ async fn check_programs(proxy: &JoinedProxy, user: Option<&User>) -> Result<()> 
     }
     let mut programs = vec![(std::env::current_exe()?, "version"), (proxy.envoy.clone(), "--version")];
     if proxy.has_replica() {
-        let program = replica::find_program().map_err(|error| anyhow::anyhow!("{error}, or join with --no-replica"))?;
+        let program = binary::find_replica().map_err(|error| anyhow::anyhow!("{error}, or join with --no-replica"))?;
         programs.push((program, "version"));
     }
     let Some(user) = user else { return Ok(()) };

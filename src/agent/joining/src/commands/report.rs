@@ -4,50 +4,40 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use envoy_process::{AdminAddress, AdminClient};
+use health::readiness::{LASTING_CAUSE_HEADER, bind_address};
 use http::StatusCode;
 use model::instances::INSTANCE_DOMAIN;
 use model::kinds::mesh_gateway::GATEWAY_LISTENER;
+use redirection::RulesStatus;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::network::{is_listening, list_exposed};
 use super::preflight::JoinPlan;
-use super::proxy::{JoinedProxy, RedirectMode, local};
 use super::requests;
-use super::service::LocalDataplane;
-use super::state::{StateDir, read_json};
-use super::survey::resolver;
-use crate::envoy::admin::{AdminAddress, AdminClient};
-use crate::health::readiness::bind_address;
-use crate::redirection::RulesStatus;
-use crate::relay::LASTING_CAUSE_HEADER;
+use crate::network::{is_listening, list_exposed};
+use crate::output::{join_all, line};
+use crate::proxy::{JoinedProxy, RedirectMode, local};
+use crate::service::LocalDataplane;
+use crate::state::{StateDir, read_json};
+use crate::survey::resolver;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Longer than the readiness reporter waits for Envoy. After it, the request is repeated.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What is known about a proxy that is ready.
+/// The facts about a proxy that is ready.
 struct EnvoyFacts {
     listeners: Vec<SocketAddr>,
     gateway_ports: Vec<String>,
     spiffe_id: Option<String>,
     /// Whether all inbounds refuse callers without mTLS.
     is_strict: bool,
-    /// What does not work, or could not be verified.
+    /// The features that do not work, or could not be verified.
     limits: Vec<String>,
     /// The sockets of the application on which nothing listens.
     closed: Vec<SocketAddr>,
-}
-
-/// Prints one line of the report.
-pub(super) fn line(topic: &str, text: &str) {
-    println!("  {:<15}{text}", format!("{topic}:"));
-}
-
-/// The items, separated by commas.
-pub(super) fn join_all(items: impl IntoIterator<Item = impl ToString>) -> String {
-    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }
 
 /// Prints the report as soon as the proxy is ready. Its last line starts with `Ready`.
@@ -206,7 +196,7 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy, dataplane: &LocalDatapla
     let bootstrap: Option<Value> = read_json(&state.work_dir().join("bootstrap.yaml"))?;
     let admin = bootstrap.as_ref().and_then(AdminAddress::from_bootstrap);
     let readiness = bind_address(admin.as_ref(), false, &proxy.address.to_string(), proxy.readiness_port);
-    let client = crate::http::local_client_builder().timeout(REQUEST_TIMEOUT).build()?;
+    let client = machine::http::local_client_builder().timeout(REQUEST_TIMEOUT).build()?;
     let answer = client.get(format!("http://{readiness}/ready")).send().await.ok();
     let answer = answer.context("kuma-dp has not started, or is waiting for the control plane")?;
     let status = answer.status();

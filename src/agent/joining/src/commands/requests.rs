@@ -1,12 +1,11 @@
 //! Requests of a command to the control plane, in the name of a joined proxy.
 
 use anyhow::{Context, Result};
+use control_plane_client::{ControlPlaneAccess, connector, post_as_proxy};
 use http::StatusCode;
 
-use super::proxy::JoinedProxy;
-use super::state::{INCOMPLETE, StateDir};
-use crate::control_plane::{connector, post_as_proxy};
-use crate::settings::{ControlPlane, Settings};
+use crate::proxy::JoinedProxy;
+use crate::state::{INCOMPLETE, StateDir};
 
 /// Returns the status and the text of the response. Root must call this as the user of the proxy.
 ///
@@ -19,10 +18,10 @@ pub(super) async fn post(
     query: &[(&str, &str)],
 ) -> Result<(StatusCode, String)> {
     let membership = state.membership()?.context(INCOMPLETE)?;
-    let control_plane = ControlPlane {
+    let control_plane = ControlPlaneAccess {
         url: membership.urls("https"),
         server_name: membership.server_name.clone(),
-        ..Settings::default().control_plane
+        ..ControlPlaneAccess::default()
     };
     let node = format!("{}.{}", proxy.mesh(), proxy.name);
     let connector = connector(&control_plane, &membership.ca_pem)?;

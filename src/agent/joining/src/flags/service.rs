@@ -8,6 +8,8 @@ use model::kinds::dataplane::{
 };
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::invalid::InvalidFlag;
+
 /// A value of `--service-port`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ServicePortFlag {
@@ -20,7 +22,7 @@ impl ServicePortFlag {
 }
 
 impl FromStr for ServicePortFlag {
-    type Err = &'static str;
+    type Err = InvalidFlag;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (port, protocol) = text.split_once('/').map_or((text, None), |(port, protocol)| (port, Some(protocol)));
@@ -28,7 +30,7 @@ impl FromStr for ServicePortFlag {
             Ok(port) if protocol.is_none_or(|protocol| Self::PROTOCOLS.contains(&protocol)) => {
                 Ok(Self { port, protocol: protocol.map(str::to_owned) })
             }
-            _ => Err("expected PORT or PORT/PROTOCOL, such as 8080/http; the protocols are tcp, http, http2 and grpc"),
+            _ => Err(InvalidFlag::ServicePort),
         }
     }
 }
@@ -48,20 +50,18 @@ pub(super) fn read_service_ports<'de, D: Deserializer<'de>>(deserializer: D) -> 
 }
 
 /// Parses a value of `--probe`.
-pub(super) fn parse_probe(text: &str) -> Result<ServiceProbe, &'static str> {
-    const EXPECTED: &str = "expected listening, tcp[:PORT], http:[PORT]/PATH, grpc[:PORT][/SERVICE] or exec:COMMAND, such as \
-                            http:/health or http:8008/health";
+pub(super) fn parse_probe(text: &str) -> Result<ServiceProbe, InvalidFlag> {
     let (method, rest) = text.split_at(text.find([':', '/']).unwrap_or(text.len()));
     let rest = rest.strip_prefix(':').unwrap_or(rest);
     let none = ServiceProbe::default();
     if method == "exec" {
         let command = shlex::split(rest).filter(|words| !words.is_empty());
-        let command = command.ok_or("expected exec:COMMAND, with balanced quotes")?;
+        let command = command.ok_or(InvalidFlag::Command)?;
         return Ok(ServiceProbe { exec: Some(ExecProbe { command }), ..none });
     }
     let (port, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let port = Some(port).filter(|port| !port.is_empty()).map(str::parse::<NonZeroU16>);
-    let port = port.transpose().map_err(|_| EXPECTED)?.map(u16::from);
+    let port = port.transpose().map_err(|_| InvalidFlag::Probe)?.map(u16::from);
     match method {
         "listening" if rest.is_empty() => Ok(ServiceProbe { listening: Some(ListeningProbe {}), ..none }),
         "tcp" if path.is_empty() => Ok(ServiceProbe { tcp: Some(TcpProbe { port }), ..none }),
@@ -73,19 +73,19 @@ pub(super) fn parse_probe(text: &str) -> Result<ServiceProbe, &'static str> {
             let service = path.trim_start_matches('/').to_owned();
             Ok(ServiceProbe { grpc: Some(GrpcProbe { port, service }), ..none })
         }
-        _ => Err(EXPECTED),
+        _ => Err(InvalidFlag::Probe),
     }
 }
 
 /// Parses a value of `--role`.
-pub(super) fn parse_role(text: &str) -> Result<InboundRole, &'static str> {
-    let (name, probe) = text.split_once('=').ok_or("expected NAME=PROBE, such as primary=http:8008/primary")?;
+pub(super) fn parse_role(text: &str) -> Result<InboundRole, InvalidFlag> {
+    let (name, probe) = text.split_once('=').ok_or(InvalidFlag::Role)?;
     Ok(InboundRole { name: name.to_owned(), probe: parse_probe(probe)?, active: false })
 }
 
 /// Parses a value of `--label`.
-pub(super) fn parse_label(text: &str) -> Result<(String, String), &'static str> {
-    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE, such as version=v2")?;
+pub(super) fn parse_label(text: &str) -> Result<(String, String), InvalidFlag> {
+    let (key, value) = text.split_once('=').ok_or(InvalidFlag::Label)?;
     Ok((key.to_owned(), value.to_owned()))
 }
 

@@ -1,29 +1,21 @@
-//! The command lines of `kuma-dp join`, `leave` and `drain`.
+//! The flags that set up a joined proxy.
 
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use model::kinds::dataplane::{InboundRole, ServiceProbe};
 use model::names::{check_name, split_host_port};
 use serde::{Deserialize, Serialize};
 
-use super::service_flags::{ServicePortFlag, parse_label, parse_probe, parse_role, read_service_ports};
-use crate::credentials::command_line::JOIN_TOKEN_VARIABLE;
-use crate::go_duration;
+use super::invalid::InvalidFlag;
+use super::service::{ServicePortFlag, parse_label, parse_probe, parse_role, read_service_ports};
 
-/// `kuma-dp join`.
+/// The flags of `kuma-dp join` that say how the proxy is set up.
 #[derive(Debug, Args)]
-pub(crate) struct JoinFlags {
-    /// The token from `kumactl generate join-token`; - for standard input
-    #[arg(env = JOIN_TOKEN_VARIABLE, hide_env_values = true, required_unless_present = "token_fd")]
-    pub(crate) token: Option<String>,
-    /// Open file with the token
-    #[arg(long, hide = true)]
-    pub(crate) token_fd: Option<i32>,
+pub struct JoinFlags {
     /// File with an OpenID Connect token of this machine's platform, if the join token was generated with --issuer
     #[arg(long, value_name = "FILE")]
     pub(crate) platform_token_file: Option<PathBuf>,
@@ -52,12 +44,15 @@ pub(crate) struct JoinFlags {
     /// Local port of /ready [default: 9902, or the next free one]
     #[arg(long, env = "KUMA_READINESS_PORT")]
     pub(crate) readiness_port: Option<NonZeroU16>,
-    /// How long to wait until the proxy is ready
-    #[arg(long, default_value = "60s", value_parser = go_duration::parse)]
-    pub(crate) timeout: Duration,
-    /// Check the machine and print what would be done, but change nothing and do not use up the token
-    #[arg(long)]
-    pub(crate) dry_run: bool,
+}
+
+#[cfg(test)]
+impl JoinFlags {
+    /// Parses flags that are separated by spaces.
+    pub(crate) fn parse_line(line: &str) -> Self {
+        let command = Self::augment_args(clap::Command::new("join").no_binary_name(true));
+        clap::FromArgMatches::from_arg_matches(&command.try_get_matches_from(line.split_whitespace()).unwrap()).unwrap()
+    }
 }
 
 /// The flags of `join` that describe the proxy. They are stored, so a flag that another one needs may come from an earlier join.
@@ -164,59 +159,10 @@ impl std::fmt::Display for StoredFlag {
 
 /// Which proxy of the machine is meant.
 #[derive(Debug, Args)]
-pub(crate) struct StateFlags {
+pub struct StateFlags {
     /// Directory with the settings and credentials of the proxy [default: /var/lib/kuma-dp for root, else ~/.kuma-dp]
     #[arg(long)]
-    pub(crate) state_dir: Option<PathBuf>,
-}
-
-/// `kuma-dp redirect`.
-#[derive(Debug, Args)]
-pub(crate) struct RedirectFlags {
-    #[command(flatten)]
-    pub(crate) state: StateFlags,
-    /// Keep running, and update or repair the installed rules
-    #[arg(long)]
-    pub(crate) follow: bool,
-    /// Stop when the parent process with this id has exited
-    #[arg(long, requires = "follow")]
-    pub(crate) parent: Option<i32>,
-}
-
-/// `kuma-dp leave`.
-#[derive(Debug, Args)]
-pub(crate) struct LeaveFlags {
-    #[command(flatten)]
-    pub(crate) state: StateFlags,
-    /// Clean up this machine even if the control plane cannot revoke its token
-    #[arg(long)]
-    pub(crate) force: bool,
-}
-
-/// `kuma-dp drain`.
-#[derive(Debug, Args)]
-pub(crate) struct DrainFlags {
-    #[command(flatten)]
-    pub(crate) state: StateFlags,
-    /// Why the instance is out of service; `kumactl check` shows this
-    #[arg(long)]
-    pub(crate) reason: String,
-    /// Drain the instance even if it is the last one of a service
-    #[arg(long)]
-    pub(crate) force: bool,
-    /// How long to wait for open connections
-    #[arg(long, default_value = "5m", value_parser = go_duration::parse)]
-    pub(crate) timeout: Duration,
-}
-
-/// `kuma-dp undrain`.
-#[derive(Debug, Args)]
-pub(crate) struct UndrainFlags {
-    #[command(flatten)]
-    pub(crate) state: StateFlags,
-    /// How long to wait until the instance is ready
-    #[arg(long, default_value = "5m", value_parser = go_duration::parse)]
-    pub(crate) timeout: Duration,
+    pub state_dir: Option<PathBuf>,
 }
 
 /// The value of `--advertised-address`.
@@ -238,16 +184,16 @@ pub(crate) struct OutboundFlag {
 }
 
 impl FromStr for AdvertisedAddress {
-    type Err = &'static str;
+    type Err = InvalidFlag;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (host, port) = split_host_port(text).ok_or("expected HOST or HOST:PORT, such as east.example:10001")?;
+        let (host, port) = split_host_port(text).ok_or(InvalidFlag::AdvertisedAddress)?;
         Ok(Self { host, port })
     }
 }
 
 impl FromStr for OutboundFlag {
-    type Err = &'static str;
+    type Err = InvalidFlag;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let parse = || {
@@ -261,7 +207,7 @@ impl FromStr for OutboundFlag {
                 port: port.parse().ok()?,
             })
         };
-        parse().ok_or("expected LOCAL_PORT=SERVICE:PORT, such as 20001=orders:8080 or 20001=orders@west:8080")
+        parse().ok_or(InvalidFlag::Outbound)
     }
 }
 

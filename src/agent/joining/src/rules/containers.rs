@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 /// The value of an option in a rule of `iptables-save`.
-pub(in crate::joining) fn find_option<'a>(rule: &'a str, name: &str) -> Option<&'a str> {
+pub(crate) fn find_option<'a>(rule: &'a str, name: &str) -> Option<&'a str> {
     rule.split(' ').skip_while(|word| *word != name).nth(1)
 }
 

@@ -7,11 +7,10 @@ use std::collections::BTreeSet;
 use std::os::fd::AsRawFd;
 
 use anyhow::{Context, Result};
+use machine::MachineProcess;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, getpid, pidfd_getfd, pidfd_open};
 use server::socket_table::SocketEntry;
 use socket2::Socket;
-
-use crate::machine::processes::Process;
 
 const NO_SUPPORT: &str =
     "this needs Linux 5.6 or later, and the capability CAP_SYS_PTRACE; --redirect-all works without them";
@@ -44,7 +43,7 @@ impl EnvoySockets {
         let inodes = self.select(listeners);
         self.prepared.retain(|inode| inodes.contains(inode));
         if self.prepared != inodes {
-            for process in Process::list().filter(|process| process.runs_as(self.uid)) {
+            for process in MachineProcess::list().filter(|process| process.runs_as(self.uid)) {
                 for (descriptor, inode) in process.list_sockets().filter(|(_, inode)| inodes.contains(inode)) {
                     let prepared = make_transparent(process, descriptor, inode);
                     prepared.with_context(|| {
@@ -58,7 +57,7 @@ impl EnvoySockets {
     }
 }
 
-fn make_transparent(process: Process, descriptor: i32, inode: u32) -> Result<()> {
+fn make_transparent(process: MachineProcess, descriptor: i32, inode: u32) -> Result<()> {
     let socket = borrow(Pid::from_raw(process.id).context("the process ID is invalid")?, descriptor)?;
     // The process may have put another socket at the descriptor since.
     anyhow::ensure!(nix::sys::stat::fstat(&socket)?.st_ino == u64::from(inode), "the socket was replaced");
@@ -74,7 +73,7 @@ fn borrow(process: Pid, descriptor: i32) -> Result<Socket> {
 ///
 /// # Errors
 /// With the remedy, if it cannot.
-pub(in crate::joining) fn check_kernel() -> Result<()> {
+pub(crate) fn check_kernel() -> Result<()> {
     let may_trace = caps::has_cap(None, caps::CapSet::Effective, caps::Capability::CAP_SYS_PTRACE)?;
     let own = std::os::unix::net::UnixDatagram::unbound()?;
     anyhow::ensure!(may_trace && borrow(getpid(), own.as_raw_fd()).is_ok(), "--transparent-proxy: {NO_SUPPORT}");

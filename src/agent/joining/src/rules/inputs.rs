@@ -8,25 +8,25 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use ipnet::IpNet;
 use iptables::{DeclaredTraffic, MachineRules, ProgramsOfFamilies, name_servers};
+use machine::{RESOLV_CONF, is_own_address};
 use nix::unistd::User;
+use redirection::{DeclaredPort, RedirectRequest, RulesStatus};
 use server::socket_table::SocketEntry;
 use transparent_proxy::{PortList, TproxySettings};
 
 use super::containers::find_containers;
-use crate::joining::account::act_as;
-use crate::joining::proxy::JoinedProxy;
-use crate::joining::service::{DataplaneFile, LocalDataplane};
-use crate::joining::state::{StateDir, read_json};
-use crate::joining::survey::ssh;
-use crate::machine::{RESOLV_CONF, is_own_address};
-use crate::redirection::{DeclaredPort, RedirectRequest, RulesStatus};
+use crate::account::act_as;
+use crate::proxy::JoinedProxy;
+use crate::rules::ssh;
+use crate::service::{DataplaneFile, LocalDataplane};
+use crate::state::{StateDir, read_json};
 
 /// Exists while the kernel has loaded `br_netfilter`.
 const BRIDGE_FILTER: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables";
 
-/// What the rules depend on and can change while the proxy runs.
+/// The inputs of the rules that can change while the proxy runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::joining) struct RuleInputs {
+pub(crate) struct RuleInputs {
     pub(super) name_servers: BTreeSet<IpAddr>,
     /// The redirected destinations; `None` for all.
     pub(super) ranges: Option<Vec<IpNet>>,
@@ -36,9 +36,9 @@ pub(in crate::joining) struct RuleInputs {
     has_docker_output: bool,
 }
 
-/// What the proxy has asked for in its work directory.
+/// The redirection that the proxy has asked for in its work directory.
 #[derive(Debug, Default)]
-pub(in crate::joining) struct ProxyWishes {
+pub(crate) struct ProxyWishes {
     /// The inode and the time of the last change of each file.
     versions: Option<[Option<(u64, i64, i64)>; 2]>,
     ranges: Vec<IpNet>,
@@ -47,7 +47,7 @@ pub(in crate::joining) struct ProxyWishes {
 
 impl ProxyWishes {
     /// The wishes of a proxy that has not run yet.
-    pub(in crate::joining) fn for_dataplane(dataplane: &LocalDataplane) -> Self {
+    pub(crate) fn for_dataplane(dataplane: &LocalDataplane) -> Self {
         let request = RedirectRequest { ports: DeclaredPort::list(&dataplane.spec), ..RedirectRequest::default() };
         Self { request, ..Self::default() }
     }
@@ -99,7 +99,7 @@ fn choose_ports(
 impl RuleInputs {
     /// The current values. `other_rules` are those of other programs. `listeners` is `None` while Envoy does not listen: its ports
     /// are then closed, and DNS works without it.
-    pub(in crate::joining) fn collect(
+    pub(crate) fn collect(
         proxy: &JoinedProxy,
         wishes: &ProxyWishes,
         other_rules: &str,
@@ -138,7 +138,7 @@ impl RuleInputs {
         }
     }
 
-    /// What must not bypass the proxy while the rules are deleted. With all ports redirected, that is those of the application.
+    /// The traffic that must not bypass the proxy while the rules are deleted. With all ports redirected, it is that to the application.
     pub(super) fn select_guarded(&self, wishes: &ProxyWishes) -> DeclaredTraffic {
         let Some(DeclaredTraffic { ports, ranges, instances, containers, .. }) = self.declared.clone() else {
             let ports = wishes.request.ports.iter().map(|declared| declared.port).collect();
@@ -153,7 +153,7 @@ impl RuleInputs {
     }
 
     /// The IPv4 rules for a reader, without the comments that mark them.
-    pub(in crate::joining) fn format_rules(&self, proxy: &JoinedProxy, uid: &str) -> Result<String> {
+    pub(crate) fn format_rules(&self, proxy: &JoinedProxy, uid: &str) -> Result<String> {
         let mut settings = default_settings()?;
         settings.comments.disabled = true;
         Ok(self.build_with(settings, proxy, uid)?.0.v4)
@@ -198,7 +198,7 @@ pub(super) fn default_settings() -> Result<TproxySettings> {
     Ok(TproxySettings::read(&transparent_proxy::defaults())?)
 }
 
-pub(in crate::joining) fn find_programs() -> Result<ProgramsOfFamilies> {
+pub(crate) fn find_programs() -> Result<ProgramsOfFamilies> {
     iptables::find(&serde_json::Value::Null).context("--transparent-proxy needs iptables")
 }
 

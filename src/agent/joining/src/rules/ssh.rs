@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::fs::{read_dir, read_to_string};
 
+use machine::MachineProcess;
 use server::socket_table::{list_connections, list_listeners};
 
-use crate::machine::processes::Process;
-
 /// Port 22, the port of this session, and those of the configured and the running servers.
-pub(in crate::joining) fn ports() -> BTreeSet<u16> {
+pub(crate) fn ports() -> BTreeSet<u16> {
     let mut ports = BTreeSet::from([22]);
     // `sudo` removes this variable, and at boot the server may not run yet. So no source is enough alone.
     let session = std::env::var("SSH_CONNECTION").unwrap_or_default();
@@ -18,13 +17,13 @@ pub(in crate::joining) fn ports() -> BTreeSet<u16> {
     for file in included.chain(["/etc/ssh/sshd_config".into()]) {
         ports.extend(configured(&read_to_string(file).unwrap_or_default()));
     }
-    let sockets = Process::list().filter(|process| is_server(*process)).flat_map(Process::list_sockets);
+    let sockets = MachineProcess::list().filter(|process| is_server(*process)).flat_map(MachineProcess::list_sockets);
     ports.extend(list_served_ports(&sockets.map(|(_, inode)| inode).collect()));
     ports
 }
 
 /// Only processes of root count, by their executable: any user can start `sudo` under the name `sshd`.
-fn is_server(process: Process) -> bool {
+fn is_server(process: MachineProcess) -> bool {
     let name = process.read_program();
     (name.starts_with("sshd") || name.starts_with("dropbear")) && process.runs_as(0)
 }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
@@ -10,21 +11,20 @@ use tokio::time::Instant;
 use anyhow::{Context, Result, ensure};
 use iptables::{DeclaredTraffic, KernelRules, ProgramsOfFamilies, RuleGuard, SOURCE_PORTS};
 use logging::SystemdState;
+use machine::files::write_public;
+use machine::is_own_address;
 use nix::unistd::{Pid, User, getppid};
+use redirection::RulesStatus;
 use server::socket_table::{list_connections, list_listeners};
 use tokio::process::Command;
 
 use super::envoy_sockets::EnvoySockets;
 use super::inputs::{ProxyWishes, RuleInputs, default_settings, find_programs, warn};
 use super::kernel_changes::KernelChanges;
-use crate::credentials::command_line::JOIN_TOKEN_VARIABLE;
-use crate::joining::proxy::JoinedProxy;
-use crate::joining::state::{INCOMPLETE, StateDir};
-use crate::joining::systemd::WatcherUnit;
-use crate::machine::is_own_address;
-use crate::machine::private_files::write_public;
-use crate::redirection::RulesStatus;
-use crate::settings::join_flags::RedirectFlags;
+use crate::process::JOIN_TOKEN_VARIABLE;
+use crate::proxy::JoinedProxy;
+use crate::state::{INCOMPLETE, StateDir};
+use crate::systemd::WatcherUnit;
 
 /// The inputs are read this often. Unlike inotify, that also notices a changed symlink or mount.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -35,24 +35,25 @@ const CONNECTION_SCAN_INTERVAL: Duration = Duration::from_secs(2);
 /// How long to wait after the kernel has refused the guard.
 const GUARD_RETRY_PAUSE: Duration = Duration::from_secs(10);
 
-/// `kuma-dp redirect`: installs the rules of a state directory if its proxy is transparent, or watches them.
+/// `kuma-dp redirect`: installs the rules of a state directory if its proxy is transparent. With `follows`, it watches them
+/// for as long as the process `parent` runs.
 ///
 /// # Errors
 /// If we are not root, or a single installation fails. The watcher reports its failures, and tries again.
-pub(crate) async fn run(flags: &RedirectFlags) -> Result<()> {
-    let state = StateDir::open(flags.state.state_dir.as_deref())?;
+pub async fn redirect(state_dir: Option<&Path>, follows: bool, parent: Option<i32>) -> Result<()> {
+    let state = StateDir::open(state_dir)?;
     let proxy = state.proxy()?.context(INCOMPLETE)?;
     if !proxy.flags.transparent_proxy {
         return Ok(());
     }
     let user = state.user()?.context("only root can install iptables rules")?;
-    if !flags.follow {
+    if !follows {
         return install(&state, &proxy, &user).await;
     }
     let _lock = state.lock_watcher()?;
     let mut watcher = Watcher::new(&state, &proxy, &user)?;
     watcher.status.watcher = Some(std::process::id().cast_signed());
-    while flags.parent.is_none_or(|parent| getppid() == Pid::from_raw(parent)) {
+    while parent.is_none_or(|parent| getppid() == Pid::from_raw(parent)) {
         watcher.check().await;
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -65,12 +66,7 @@ pub(crate) async fn run(flags: &RedirectFlags) -> Result<()> {
 }
 
 /// Installs the rules for a proxy that is about to start, and starts a watcher that ends with this process.
-pub(in crate::joining) async fn start(
-    state: &StateDir,
-    proxy: &JoinedProxy,
-    user: &User,
-    log_level: &str,
-) -> Result<()> {
+pub(crate) async fn start(state: &StateDir, proxy: &JoinedProxy, user: &User, log_level: &str) -> Result<()> {
     stop(state).await?;
     install(state, proxy, user).await?;
     // The path of the program may have another file by now.
@@ -86,13 +82,13 @@ pub(in crate::joining) async fn start(
 }
 
 /// Stops the watcher, however it was started.
-pub(in crate::joining) async fn stop(state: &StateDir) -> Result<()> {
+pub(crate) async fn stop(state: &StateDir) -> Result<()> {
     WatcherUnit::stop(state);
     StateDir::terminate("the watcher of the iptables rules", || state.running_watcher()).await
 }
 
 /// Stops the watcher, and removes the rules.
-pub(in crate::joining) async fn remove(state: &StateDir) -> Result<()> {
+pub(crate) async fn remove(state: &StateDir) -> Result<()> {
     stop(state).await?;
     WatcherUnit::remove(state)?;
     remove_rules(state)
@@ -130,7 +126,7 @@ struct Watcher<'a> {
     /// The inputs of the last installation, and our rules as the kernel had them afterwards.
     installed: Option<(RuleInputs, Vec<String>)>,
     guard: RuleGuard,
-    /// What the guard was last told, and when.
+    /// The traffic that the guard was last given, and when.
     guarded: Option<(DeclaredTraffic, Instant)>,
     failing_since: Option<Instant>,
     next_connection_scan: Option<Instant>,
@@ -312,11 +308,7 @@ impl<'a> Watcher<'a> {
 
 /// The client of each connection from another machine to these ports that ends at the application instead of Envoy, which runs as
 /// `user`.
-pub(in crate::joining) fn list_direct_clients(
-    ports: &BTreeSet<u16>,
-    user: Option<&User>,
-    preserves_source: bool,
-) -> Vec<IpAddr> {
+pub(crate) fn list_direct_clients(ports: &BTreeSet<u16>, user: Option<&User>, preserves_source: bool) -> Vec<IpAddr> {
     let connections = ports.iter().flat_map(|port| list_connections(*port).unwrap_or_default());
     // A connection has no inode and no owner until it is accepted.
     let of_application = connections.filter(|it| it.inode != 0 && user.is_none_or(|user| it.uid != user.uid.as_raw()));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
 use anyhow::{Result, anyhow};
+use health::ProbeCommands;
 use model::kinds::dataplane::{
     Dataplane, EnvoyAdminPort, Inbound, Listener, ListenerType, ListeningProbe, Networking, Outbound, OutboundRef,
     RedirectState, ServiceProbe,
@@ -12,22 +13,21 @@ use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::{DISPLAY_NAME, GATEWAY, NAMESPACE, ORIGIN, ORIGIN_ZONE, WORKLOAD, ZONE};
 use model::registry::DATAPLANE;
 use model::{Document, Labels, Spec, Violations};
+use redirection::DeclaredPort;
 use serde_json::json;
 
 use super::file::DataplaneFile;
-use crate::health::commands::ProbeCommands;
-use crate::joining::proxy::{JoinedProxy, local};
-use crate::redirection::DeclaredPort;
-use crate::settings::join_flags::{OutboundFlag, ProxyFlags};
+use crate::flags::{OutboundFlag, ProxyFlags};
+use crate::proxy::{JoinedProxy, local};
 
 /// The ports of Envoy and of the DNS server for redirected traffic.
 const REDIRECT_PORTS: [u16; 3] = [15001, 15006, 15053];
 
 /// A valid Dataplane as the machine has it, with the commands of its probes.
 #[derive(Clone, Debug, Default)]
-pub(in crate::joining) struct LocalDataplane {
-    pub(in crate::joining) labels: Labels,
-    pub(in crate::joining) spec: Dataplane,
+pub(crate) struct LocalDataplane {
+    pub(crate) labels: Labels,
+    pub(crate) spec: Dataplane,
 }
 
 impl LocalDataplane {
@@ -35,7 +35,7 @@ impl LocalDataplane {
     ///
     /// # Errors
     /// If the control plane would refuse the result, or the proxy could not run with it. The error names the line of the file.
-    pub(in crate::joining) fn build(proxy: &JoinedProxy, file: Option<&DataplaneFile>) -> Result<Self> {
+    pub(crate) fn build(proxy: &JoinedProxy, file: Option<&DataplaneFile>) -> Result<Self> {
         let (mut labels, mut networking) = match file {
             Some(file) => (file.labels.clone(), file.networking.clone()),
             None => (proxy.flags.label.iter().cloned().collect(), read_flags(&proxy.flags)),
@@ -56,7 +56,7 @@ impl LocalDataplane {
     }
 
     /// The REST form, as a template without placeholders: a command may contain `{{`.
-    pub(in crate::joining) fn to_json(&self, proxy: &JoinedProxy) -> String {
+    pub(crate) fn to_json(&self, proxy: &JoinedProxy) -> String {
         let document = json!({
             "type": "Dataplane", "mesh": proxy.mesh(), "name": proxy.name,
             "labels": self.labels, "networking": self.spec.networking,
@@ -65,7 +65,7 @@ impl LocalDataplane {
     }
 
     /// Each inbound, with the socket of its application.
-    pub(in crate::joining) fn list_inbounds(&self) -> impl Iterator<Item = (&Inbound, SocketAddr)> {
+    pub(crate) fn list_inbounds(&self) -> impl Iterator<Item = (&Inbound, SocketAddr)> {
         self.spec
             .inbounds()
             .iter()
@@ -73,12 +73,12 @@ impl LocalDataplane {
     }
 
     /// The ports that transparent proxying protects.
-    pub(in crate::joining) fn list_declared_ports(&self) -> BTreeSet<u16> {
+    pub(crate) fn list_declared_ports(&self) -> BTreeSet<u16> {
         DeclaredPort::list(&self.spec).iter().map(|declared| declared.port).collect()
     }
 
     /// The sockets that the proxy listens on, each with the flag that decides it.
-    pub(in crate::joining) fn list_sockets(&self, proxy: &JoinedProxy) -> Vec<(SocketAddr, &'static str)> {
+    pub(crate) fn list_sockets(&self, proxy: &JoinedProxy) -> Vec<(SocketAddr, &'static str)> {
         if proxy.flags.transparent_proxy {
             let for_containers = proxy.has_docker.then_some(iptables::CONTAINER_DNS_PORT);
             return REDIRECT_PORTS

@@ -9,16 +9,16 @@ use model::{Labels, Violations};
 use serde::Deserialize;
 
 use super::lines::find_line;
-use crate::joining::proxy::JoinedProxy;
+use crate::proxy::JoinedProxy;
 
 /// A file whose fields are known and have the right types.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub(in crate::joining) struct DataplaneFile {
+pub(crate) struct DataplaneFile {
     #[serde(skip)]
     path: PathBuf,
     #[serde(skip)]
-    pub(in crate::joining) text: String,
+    pub(crate) text: String,
     #[serde(rename = "type")]
     kind: Option<String>,
     mesh: Option<String>,
@@ -32,7 +32,7 @@ impl DataplaneFile {
     ///
     /// # Errors
     /// If the file cannot be read, or [`Self::parse`] refuses it.
-    pub(in crate::joining) fn read(proxy: &JoinedProxy) -> Result<Option<Self>> {
+    pub(crate) fn read(proxy: &JoinedProxy) -> Result<Option<Self>> {
         let Some(path) = &proxy.flags.dataplane_file else { return Ok(None) };
         let text = std::fs::read_to_string(path);
         let text =
@@ -42,7 +42,7 @@ impl DataplaneFile {
 
     /// # Errors
     /// The line of each unknown field, or of the first syntax error or wrong type.
-    pub(in crate::joining) fn parse(path: &Path, text: String) -> Result<Self> {
+    pub(crate) fn parse(path: &Path, text: String) -> Result<Self> {
         let locate = |error: serde_saphyr::Error| anyhow!("{}: {}", path.display(), error.without_snippet());
         let document: serde_json::Value = serde_saphyr::from_str(&text).map_err(locate)?;
         let parsed = serde_saphyr::from_str(&text).map_err(locate)?;

@@ -6,5 +6,5 @@ mod lines;
 #[cfg(test)]
 mod tests;
 
-pub(super) use description::LocalDataplane;
-pub(super) use file::DataplaneFile;
+pub(crate) use description::LocalDataplane;
+pub(crate) use file::DataplaneFile;

@@ -5,17 +5,16 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use clap::Parser;
+
 use join_client::JoinGrant;
 use serde_json::json;
 
 use super::{DataplaneFile, LocalDataplane};
-use crate::joining::proxy::{JoinedProxy, RedirectMode};
-use crate::settings::flags::{Cli, Command};
+use crate::flags::JoinFlags;
+use crate::proxy::{JoinedProxy, RedirectMode};
 
 fn proxy(role: &str, flags: &str) -> JoinedProxy {
-    let cli = Cli::try_parse_from(format!("kuma-dp join - {flags}").split_whitespace()).unwrap();
-    let Command::Join(flags) = cli.command else { panic!("not join") };
+    let flags = JoinFlags::parse_line(flags);
     let mesh = "default".to_owned();
     let labels = [("team".to_owned(), Some("shop".to_owned())), ("version".to_owned(), None)].into();
     JoinedProxy {
@@ -129,15 +128,12 @@ fn an_error_in_a_file_names_its_line() {
 }
 
 #[test]
-fn a_command_with_braces_reaches_the_proxy_unchanged_and_the_control_plane_not_at_all() {
+fn a_command_with_braces_reaches_the_proxy_unchanged() {
     let probe = "{exec: {command: [docker, inspect, '--format={{{.State}}}']}}";
     let built = build_from_file(&format!("networking: {{inbound: [{{port: 1, serviceProbe: {probe}}}]}}")).unwrap();
     let text = built.to_json(&proxy("db", ""));
     let rendered = model::mustache::render(&text, &BTreeMap::new()).unwrap();
     assert_eq!(serde_json::from_str::<model::kinds::dataplane::Dataplane>(&rendered).unwrap(), built.spec);
-    let mut settings = crate::settings::Settings::default();
-    settings.dataplane_runtime.resource = text;
-    assert!(!crate::dataplane::load(&settings).unwrap().unwrap().json.contains("docker"));
 }
 
 #[test]

@@ -7,18 +7,17 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
 use iptables::{KernelRules, RuleGuard};
+use machine::{MachineProcess, run_program};
 use nix::unistd::User;
 use server::interfaces::host_addresses;
 use server::socket_table::{SocketEntry, list_listeners};
 
-use crate::joining::proxy::JoinedProxy;
-use crate::joining::report::{join_all, line};
-use crate::joining::rules::containers::find_option;
-use crate::joining::rules::inputs::find_programs;
-use crate::joining::rules::{check_kernel, watcher};
-use crate::joining::service::LocalDataplane;
-use crate::machine::processes::Process;
-use crate::machine::run_program;
+use crate::output::{join_all, line};
+use crate::proxy::JoinedProxy;
+use crate::rules::containers::find_option;
+use crate::rules::inputs::find_programs;
+use crate::rules::{check_kernel, watcher};
+use crate::service::LocalDataplane;
 
 /// Other meshes, by the start of the names of their chains.
 const OTHER_MESHES: [(&str, &str); 3] = [(":ISTIO_", "Istio"), (":CONSUL_", "Consul"), (":PROXY_INIT_", "Linkerd")];
@@ -32,27 +31,27 @@ const ROUTERS: [(&str, &str); 5] = [
 ];
 
 /// The state of a machine before `join` changes it.
-pub(in crate::joining) struct HostSurvey {
-    pub(in crate::joining) rules: KernelRules,
-    pub(in crate::joining) listeners: Vec<SocketEntry>,
+pub(crate) struct HostSurvey {
+    pub(crate) rules: KernelRules,
+    pub(crate) listeners: Vec<SocketEntry>,
 }
 
 impl HostSurvey {
     /// # Errors
     /// If iptables does not work, or the kernel does not list its sockets.
-    pub(in crate::joining) fn read() -> Result<Self> {
+    pub(crate) fn read() -> Result<Self> {
         Ok(Self {
             rules: KernelRules::read(&find_programs()?)?,
             listeners: list_listeners().context("--transparent-proxy needs the kernel module tcp_diag")?,
         })
     }
 
-    pub(in crate::joining) fn has_docker(&self) -> bool {
+    pub(crate) fn has_docker(&self) -> bool {
         self.find_routers().contains(&"Docker")
     }
 
     /// Refuses a join that would break something on the machine. `previous` is the proxy that it replaces.
-    pub(in crate::joining) fn check(
+    pub(crate) fn check(
         &self,
         proxy: &JoinedProxy,
         dataplane: &LocalDataplane,
@@ -107,7 +106,7 @@ impl HostSurvey {
     }
 
     /// Prints what the join means for the machine.
-    pub(in crate::joining) fn print(&self, proxy: &JoinedProxy, dataplane: &LocalDataplane, user: Option<&User>) {
+    pub(crate) fn print(&self, proxy: &JoinedProxy, dataplane: &LocalDataplane, user: Option<&User>) {
         println!("Checked this machine.");
         let declared = dataplane.list_declared_ports();
         let servers = self.list_other_servers(proxy, &declared, user);
@@ -202,7 +201,7 @@ impl HostSurvey {
         let ports: BTreeMap<_, _> =
             self.listeners.iter().filter(is_other).map(|it| (it.inode, it.local.port())).collect();
         let mut servers: BTreeMap<_, _> = ports.values().map(|port| (*port, port.to_string())).collect();
-        for process in Process::list().filter(|_| !ports.is_empty()) {
+        for process in MachineProcess::list().filter(|_| !ports.is_empty()) {
             for port in process.list_sockets().filter_map(|(_, inode)| ports.get(&inode)) {
                 servers.insert(*port, format!("{port} ({})", process.read_program()));
             }
@@ -220,9 +219,9 @@ fn read_setting(name: &str) -> String {
 ///
 /// # Errors
 /// If a process in this network namespace runs as `user`.
-pub(in crate::joining) fn check_user_is_unused(user: &User) -> Result<()> {
-    let is_neighbor = |process: &Process| process.runs_as(user.uid.as_raw()) && process.shares_network();
-    let Some(process) = Process::list().find(is_neighbor) else { return Ok(()) };
+pub(crate) fn check_user_is_unused(user: &User) -> Result<()> {
+    let is_neighbor = |process: &MachineProcess| process.runs_as(user.uid.as_raw()) && process.shares_network();
+    let Some(process) = MachineProcess::list().find(is_neighbor) else { return Ok(()) };
     bail!(
         "--user: {} (process {}) runs as {} too, so its calls would bypass the proxy; leave the flag out, or name another user",
         process.read_program(),

@@ -1,7 +1,6 @@
-//! What `join` finds on a machine before it redirects any traffic.
+//! Examines a machine before `join` redirects any traffic.
 
 mod host;
-pub(super) mod resolver;
-pub(super) mod ssh;
+pub(crate) mod resolver;
 
-pub(super) use host::{HostSurvey, check_user_is_unused};
+pub(crate) use host::{HostSurvey, check_user_is_unused};

@@ -7,7 +7,7 @@ const SWITCH_FILE: &str = "/etc/nsswitch.conf";
 const RESOLVED_SOCKET: &str = "/run/systemd/resolve/io.systemd.Resolve";
 
 /// Why applications cannot resolve the names of the mesh, if so.
-pub(in crate::joining) fn find_problem() -> Option<String> {
+pub(crate) fn find_problem() -> Option<String> {
     let switch = std::fs::read_to_string(SWITCH_FILE).ok()?;
     (prefers_resolved(&switch) && Path::new(RESOLVED_SOCKET).exists())
         .then(|| format!("names of the mesh do not resolve until you put `dns` before `resolve` in {SWITCH_FILE}"))

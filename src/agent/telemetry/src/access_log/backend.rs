@@ -16,7 +16,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 const UNUSED_TIME: Duration = Duration::from_secs(600);
 /// How much may wait for a backend.
 const QUEUE_BYTES: usize = 8 << 20;
-/// What a line needs in the queue besides its text.
+/// The memory that a line needs in the queue besides its text.
 const LINE_BYTES: usize = 64;
 
 /// A line, and its room in the queue.

@@ -1,16 +1,16 @@
-//! What is scraped, as the control plane says it under `/meshmetric`.
+//! The targets to scrape, which the control plane sends under `/meshmetric`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use dynamic_config::DocumentHandler;
 use model::kinds::duration::GoDuration;
 use serde::Deserialize;
 use tokio::sync::watch;
 
 use super::profile::{Selection, Sidecar};
-use crate::dynamic_config::Handler;
 
 /// The configuration in force.
 #[derive(Clone, Debug)]
@@ -108,7 +108,7 @@ pub(crate) type SharedConfig = Arc<watch::Sender<Arc<Config>>>;
 /// Takes the configuration when it changes.
 pub(crate) struct MetricsHandler(pub(crate) SharedConfig);
 
-impl Handler for MetricsHandler {
+impl DocumentHandler for MetricsHandler {
     fn path(&self) -> &'static str {
         "/meshmetric"
     }

@@ -1,11 +1,11 @@
 //! Prometheus' text format, read and written.
 //!
-//! It is our own because the metrics of an application must pass unchanged, also what a parser would not know.
+//! The parser is our own because the metrics of an application must pass unchanged, also what a parser would not know.
 
 use std::collections::HashMap;
 use std::fmt::Write;
 
-/// What a family of metrics measures.
+/// The type of a family of metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FamilyKind {
     Counter,
@@ -50,7 +50,7 @@ impl FamilyKind {
 /// Names and values, as written.
 pub(crate) type Labels = Vec<(String, String)>;
 
-/// One line: a sample of a series.
+/// A sample of a series, which is one line.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Sample {
     /// Name with the suffix that histograms and summaries have.

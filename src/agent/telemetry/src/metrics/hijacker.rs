@@ -8,11 +8,11 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Uri, header};
+use machine::files;
 use tokio_util::sync::CancellationToken;
 
 use super::Scraper;
 use super::shared_scrapes::SharedScrapes;
-use crate::machine::private_files;
 
 /// Prometheus' text format.
 const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
@@ -24,7 +24,7 @@ const MESH_METRIC: &str = "/meshmetric";
 /// # Errors
 /// When the socket cannot be made.
 pub(crate) async fn serve(scraper: Arc<Scraper>, socket: &Path, stop: CancellationToken) -> Result<()> {
-    let listener = private_files::listen(socket)?;
+    let listener = files::listen(socket)?;
     let app = Router::new().fallback(answer).with_state((scraper, SharedScrapes::default()));
     axum::serve(listener, app).with_graceful_shutdown(stop.cancelled_owned()).await.context("the metrics server failed")
 }

@@ -21,5 +21,5 @@ pub(crate) use config::{MetricsHandler, SharedConfig};
 #[cfg(test)]
 pub(crate) use exposition::parse;
 pub(crate) use exposition::{Family, FamilyKind, Labels, Sample};
-pub(crate) use own::OwnMetrics;
+pub use own::OwnMetrics;
 pub(crate) use scrape::Scraper;

@@ -89,8 +89,8 @@ fn series_end(line: &str) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::exposition::{parse, write};
     use super::*;
+    use crate::metrics::exposition::{parse, write};
 
     #[test]
     fn what_a_workload_tells_in_openmetrics_is_told_in_the_older_format() {

@@ -13,18 +13,18 @@ const PREFIX: &str = "kuma_dp_";
 
 /// Holds what the parts of this process count.
 #[derive(Clone, Debug)]
-pub(crate) struct OwnMetrics(MetricRegistry);
+pub struct OwnMetrics(MetricRegistry);
 
 impl OwnMetrics {
     /// Begins to count. What is made before is not counted.
     ///
     /// # Errors
     /// When it was begun already.
-    pub(crate) fn install() -> Result<Self> {
+    pub fn install() -> Result<Self> {
         Ok(Self(MetricRegistry::install(MetricSource::Agent)?))
     }
 
-    /// What was counted, with the labels of the proxy.
+    /// The current values, with the labels of the proxy.
     pub(super) fn families(&self, extra_labels: &BTreeMap<String, String>) -> Vec<Family> {
         let mut families = exposition::parse(&self.0.scrape().render(&[])).unwrap_or_default();
         for family in &mut families {
@@ -44,10 +44,5 @@ impl OwnMetrics {
     pub(crate) fn for_this_thread() -> (Self, impl Drop) {
         let recorder: &'static _ = Box::leak(Box::new(MetricRegistry::new(MetricSource::Agent)));
         (Self(recorder.clone()), metrics::set_default_local_recorder(recorder))
-    }
-
-    /// Renders the metrics in the format of Prometheus.
-    pub(crate) fn text(&self) -> String {
-        exposition::write(&self.families(&BTreeMap::from([("mesh".to_owned(), "default".to_owned())])))
     }
 }

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use envoy_process::AdminClient;
 use http::header::{self, CONTENT_TYPE};
+use machine::is_ipv6;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -14,8 +16,6 @@ use super::conversion::convert;
 use super::exposition::{self, Family};
 use super::openmetrics;
 use super::own::OwnMetrics;
-use crate::envoy::admin::AdminClient;
-use crate::machine::is_ipv6;
 
 /// How long a target may take; what does not answer by then is left out of the scrape.
 const TARGET_TIMEOUT: Duration = Duration::from_secs(10);
@@ -51,9 +51,9 @@ impl Scraper {
         config: SharedConfig,
         version: &str,
     ) -> Result<Self> {
-        let mut builder = crate::http::client_builder()
+        let mut builder = machine::http::client_builder()
             .no_proxy()
-            .redirect(crate::http::redirects_within_server())
+            .redirect(machine::http::redirects_within_server())
             .timeout(TARGET_TIMEOUT);
         if is_redirected {
             builder = builder.local_address(transparent_proxy::proxy_source(is_ipv6(address)));
@@ -189,7 +189,7 @@ async fn families(mut answer: reqwest::Response, limits: Limits) -> Result<Vec<F
     Ok(exposition::parse(&text)?)
 }
 
-/// What a target told; nothing, with a word in the log, when it failed.
+/// The metrics of a target. If its scrape has failed, that is logged, and there are none.
 fn told(target: &str, outcome: Result<Vec<Family>>) -> Vec<Family> {
     outcome.unwrap_or_else(|error| {
         tracing::info!(

@@ -1,4 +1,4 @@
-//! One scrape at a time, and few answers in memory. Everybody can ask for metrics, and need not read the answer.
+//! Runs one scrape at a time, and keeps few answers in memory. Everybody can ask for metrics, and need not read the answer.
 
 use std::collections::VecDeque;
 use std::io;

@@ -1,4 +1,4 @@
-//! What is told of what was scraped.
+//! Which of the scraped metrics are served, and in which form.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,6 +7,7 @@ use axum::Router;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::get;
+use envoy_process::{AdminAddress, AdminClient};
 use serde_json::json;
 use tokio::net::{TcpListener, UnixListener};
 use tokio_util::sync::CancellationToken;
@@ -17,7 +18,6 @@ use super::exposition::{number, parse, write};
 use super::profile::{Selection, Sidecar};
 use super::scrape::WORKLOAD_MAX;
 use super::{OwnMetrics, Scraper, clusters, hijacker};
-use crate::envoy::admin::{AdminAddress, AdminClient};
 
 const ENVOY: &str = "\
 # TYPE envoy_cluster_upstream_rq counter
@@ -182,7 +182,7 @@ async fn envoy_and_workloads_are_told_together() {
         let stop = stop.clone();
         async move { hijacker::serve(scraper, &socket, stop).await }
     });
-    let http = crate::http::client_builder().unix_socket(socket.as_path()).build().unwrap();
+    let http = machine::http::client_builder().unix_socket(socket.as_path()).build().unwrap();
     let scrape = async || Ok(http.get("http://localhost/meshmetric").send().await?);
     let answer = test_support::until("the socket answers", scrape, |_| true).await.unwrap();
     assert!(answer.headers()["content-type"].to_str().unwrap().starts_with("text/plain; version=0.0.4"));

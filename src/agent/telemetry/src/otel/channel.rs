@@ -10,6 +10,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper::rt::Executor;
 use hyper_util::rt::TokioIo;
+use machine::grpc::unframe;
 use tokio::net::{TcpStream, UnixStream};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -49,9 +50,9 @@ impl Channel {
         if !backend.use_http {
             return Ok(Self::new(Way::Grpc(Connection::new(Target::Tcp(backend.address())))));
         }
-        let client = crate::http::client_builder()
+        let client = machine::http::client_builder()
             .no_proxy()
-            .redirect(crate::http::redirects_within_server())
+            .redirect(machine::http::redirects_within_server())
             .timeout(TIMEOUT)
             .build()?;
         Ok(Self::new(Way::Http(client, Box::new(backend.clone()))))
@@ -73,7 +74,7 @@ impl Channel {
                     .map_err(|_| Failure::unavailable("the collector did not answer in time"))?
             }
             Way::Http(client, backend) => {
-                let message = grpc::unframe(&framed)?;
+                let message = unframe(&framed)?;
                 let request = client.post(backend.url(signal)).body(message);
                 let request = request.header(header::CONTENT_TYPE, "application/x-protobuf");
                 let mut answer = request.send().await.map_err(Failure::unavailable)?;
@@ -102,7 +103,7 @@ async fn beginning(answer: &mut reqwest::Response) -> String {
     String::from_utf8_lossy(&read).into_owned()
 }
 
-/// What a connection leads to.
+/// The destination of a connection.
 #[derive(Debug)]
 enum Target {
     Tcp(String),

@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use dynamic_config::DocumentHandler;
 use model::kinds::duration::GoDuration;
 use serde::Deserialize;
 use tokio::sync::watch;
-
-use crate::dynamic_config::Handler;
 
 /// How often metrics are sent when nothing is said.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
@@ -47,7 +46,7 @@ impl Signal {
     }
 }
 
-/// One collector.
+/// A collector.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct Backend {
@@ -66,7 +65,7 @@ pub(super) struct Backend {
     metrics: Option<SignalPlan>,
 }
 
-/// What becomes of one signal.
+/// How one signal is handled.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct SignalPlan {
@@ -135,7 +134,7 @@ pub(crate) type SharedPlan = Arc<watch::Sender<Arc<Plan>>>;
 /// Takes the plan when it changes.
 pub(crate) struct OtelHandler(pub(crate) SharedPlan);
 
-impl Handler for OtelHandler {
+impl DocumentHandler for OtelHandler {
     fn path(&self) -> &'static str {
         "/otel"
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use machine::grpc::frame;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value};
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
@@ -17,7 +18,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::channel::Channel;
 use super::config::Signal;
-use super::grpc;
 use crate::metrics::{Family, FamilyKind, Labels, Sample, Scraper};
 
 /// Values count from the start of the process.
@@ -42,7 +42,7 @@ pub(super) async fn export(scraper: &Scraper, channel: &Channel, interval: Durat
 
 async fn send(scraper: &Scraper, channel: &Channel) {
     let request = request(scraper.families().await, now());
-    let outcome = channel.send(Signal::Metrics, grpc::frame(&request.encode_to_vec())).await;
+    let outcome = channel.send(Signal::Metrics, frame(&request.encode_to_vec())).await;
     if let Err(failure) = outcome {
         tracing::warn!(%failure, "could not send metrics to the OpenTelemetry collector");
     }

@@ -1,13 +1,11 @@
-//! The little of gRPC that a pipe needs: frames, and answers that carry a status.
+//! The little of gRPC that a pipe needs: answers that carry a status.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use http_body_util::combinators::BoxBody;
 use http_body_util::{BodyExt, Full};
+use machine::grpc::{FrameError, frame};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-
-/// Bytes of the head of a frame: compression, length.
-const HEAD_LEN: usize = 5;
 
 /// Codes of gRPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,30 +34,17 @@ impl Failure {
     }
 }
 
+impl From<FrameError> for Failure {
+    fn from(error: FrameError) -> Self {
+        let code = match error {
+            FrameError::Malformed => Code::InvalidArgument,
+            FrameError::Compressed => Code::Unimplemented,
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
 pub(super) type Body = BoxBody<Bytes, std::convert::Infallible>;
-
-/// A message as a frame.
-pub(crate) fn frame(message: &[u8]) -> Bytes {
-    let mut framed = BytesMut::with_capacity(HEAD_LEN + message.len());
-    framed.put_u8(0);
-    framed.put_u32(u32::try_from(message.len()).unwrap_or(u32::MAX));
-    framed.put_slice(message);
-    framed.freeze()
-}
-
-/// The message in the only frame of a body.
-pub(crate) fn unframe(body: &Bytes) -> Result<Bytes, Failure> {
-    let malformed = || Failure::new(Code::InvalidArgument, "expected one frame with one message");
-    let head = body.get(..HEAD_LEN).ok_or_else(malformed)?;
-    if head[0] != 0 {
-        return Err(Failure::new(Code::Unimplemented, "compressed messages are not supported"));
-    }
-    let len = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
-    if body.len() != HEAD_LEN + len {
-        return Err(malformed());
-    }
-    Ok(body.slice(HEAD_LEN..))
-}
 
 fn response(body: Body) -> Response<Body> {
     let mut response = Response::new(body);

@@ -11,5 +11,5 @@ mod pipe;
 mod tests;
 
 pub(crate) use config::{OtelHandler, SharedPlan};
-pub(crate) use grpc::{frame, unframe};
+
 pub(crate) use pipe::run;

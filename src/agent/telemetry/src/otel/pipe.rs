@@ -1,4 +1,4 @@
-//! One server a collector, on the socket that Envoy sends to. Servers come and go with the plan.
+//! Runs a server for each collector, on the socket that Envoy sends to. Servers come and go with the plan.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -7,11 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use generation::{Generation, Phase};
 use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use machine::files;
 use tokio::net::UnixStream;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -20,8 +22,6 @@ use super::channel::Channel;
 use super::config::{Backend, SharedPlan, Signal};
 use super::export::export;
 use super::grpc::{self, Body, Code, Failure};
-use crate::generation::{Generation, Phase};
-use crate::machine::private_files;
 use crate::metrics::Scraper;
 
 /// The longest message that is passed on, in bytes.
@@ -69,7 +69,7 @@ pub(crate) async fn run(plan: SharedPlan, scraper: Arc<Scraper>, stop: Cancellat
         }
     }
     let ended = async { while tasks.join_next().await.is_some() {} };
-    // What does not end in time is cut off with the process.
+    // A server that does not end in time is cut off with the process.
     drop(tokio::time::timeout(END_TIMEOUT, ended).await);
     Ok(())
 }
@@ -108,7 +108,7 @@ async fn serve_backend(backend: Backend, scraper: Arc<Scraper>, stop: Cancellati
 
 async fn serve(backend: &Backend, channel: &Arc<Channel>, stop: &CancellationToken) -> Result<()> {
     let socket = Path::new(&backend.socket_path);
-    let listener = private_files::listen(socket)?;
+    let listener = files::listen(socket)?;
     let backend = Arc::new(backend.clone());
     while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
         let Ok((stream, _)) = accepted else {

@@ -10,6 +10,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use machine::grpc::frame;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
 use prost::Message;
@@ -35,7 +36,7 @@ async fn collector(listener: TcpListener, heard: mpsc::UnboundedSender<(String, 
                 let body = request.into_body().collect().await.unwrap().to_bytes();
                 heard.send((path, body)).unwrap();
                 let trailers = HeaderMap::from_iter([(grpc::STATUS, HeaderValue::from_static("0"))]);
-                Ok::<_, Infallible>(grpc::answer(grpc::frame(b"ok"), trailers))
+                Ok::<_, Infallible>(grpc::answer(frame(b"ok"), trailers))
             }
         });
         tokio::spawn(http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service));
@@ -66,15 +67,15 @@ async fn what_envoy_sends_reaches_the_collector_and_its_answer_comes_back() {
     shared.send_replace(Arc::new(plan(document)));
 
     let envoy = Channel::to_socket(socket.to_str().unwrap());
-    let send = async || Ok(envoy.send(Signal::Traces, grpc::frame(b"spans")).await);
+    let send = async || Ok(envoy.send(Signal::Traces, frame(b"spans")).await);
     let answer = test_support::until("the socket answers", send, Result::is_ok).await.unwrap().unwrap();
-    assert_eq!(told.recv().await.unwrap(), (Signal::Traces.method().to_owned(), grpc::frame(b"spans")));
+    assert_eq!(told.recv().await.unwrap(), (Signal::Traces.method().to_owned(), frame(b"spans")));
     let body = answer.into_body().collect().await.unwrap();
     assert_eq!(body.trailers().unwrap()[&grpc::STATUS], "0");
-    assert_eq!(body.to_bytes(), grpc::frame(b"ok"));
+    assert_eq!(body.to_bytes(), frame(b"ok"));
 
     for (signal, why) in [(Signal::Logs, "blocked%3A%20RequiredEnvMissing"), (Signal::Metrics, "not%20enabled")] {
-        let refused = envoy.send(signal, grpc::frame(b"x")).await.unwrap().into_body().collect().await.unwrap();
+        let refused = envoy.send(signal, frame(b"x")).await.unwrap().into_body().collect().await.unwrap();
         let trailers = refused.trailers().unwrap();
         assert_eq!(trailers[&grpc::STATUS], "9");
         assert!(trailers[&grpc::MESSAGE].to_str().unwrap().contains(why), "{trailers:?}");
@@ -99,7 +100,7 @@ async fn a_collector_that_speaks_http_gets_the_bare_message() {
     tokio::spawn(async move { axum::serve(listener, app).await });
     let plan = plan(json!({"backends": [{"endpoint": endpoint, "useHTTP": true, "path": "/base/"}]}));
     let channel = Channel::to(&plan.backends[0]).unwrap();
-    let failure = channel.send(Signal::Logs, grpc::frame(b"lines")).await.unwrap_err();
+    let failure = channel.send(Signal::Logs, frame(b"lines")).await.unwrap_err();
     assert_eq!(failure.message, "collector returned status 429: slow down");
     assert_eq!(told.recv().await.unwrap(), "lines");
 }
@@ -113,7 +114,7 @@ async fn a_collector_that_answers_at_length_is_cut_off() {
     for (uses_http, expected) in [(true, "x".repeat(1024)), (false, "is longer than 65536 bytes".to_owned())] {
         let plan = plan(json!({"backends": [{"endpoint": endpoint, "useHTTP": uses_http}]}));
         let channel = Channel::to(&plan.backends[0]).unwrap();
-        let failure = channel.send(Signal::Logs, grpc::frame(b"lines")).await.unwrap_err();
+        let failure = channel.send(Signal::Logs, frame(b"lines")).await.unwrap_err();
         assert!(failure.message.ends_with(&expected), "{}", failure.message);
     }
 }
@@ -178,7 +179,7 @@ async fn the_connection_of_a_collector_that_does_not_answer_is_closed() {
         tokio::time::pause();
         drop(tokio::io::copy(&mut stream, &mut tokio::io::sink()).await);
     };
-    let (sent, ()) = tokio::join!(channel.send(Signal::Logs, grpc::frame(b"lines")), collector);
+    let (sent, ()) = tokio::join!(channel.send(Signal::Logs, frame(b"lines")), collector);
     assert_eq!(sent.unwrap_err().message, "the collector did not answer in time");
 }
 

@@ -57,7 +57,7 @@ pub(super) struct TypeResources {
     pub(super) unconfirmed: Vec<Bytes>,
 }
 
-/// One gzip member.
+/// A gzip member of the file.
 pub(crate) struct Section {
     pub(super) content: CacheContent,
     compressed: OnceLock<Vec<u8>>,
@@ -121,7 +121,7 @@ impl CacheFile {
     pub(super) fn write(&self, sections: &[Arc<Section>], manifest: Vec<u8>) -> io::Result<usize> {
         let mut bytes = sections.iter().map(|section| section.compressed()).collect::<io::Result<Vec<_>>>()?.concat();
         bytes.extend(compress(&CacheContent { types: Vec::new(), manifest, version: FORMAT_VERSION })?);
-        if bytes.len() > LEN_MAX_IN_POD && crate::machine::is_pod() {
+        if bytes.len() > LEN_MAX_IN_POD && machine::is_pod() {
             let remedy = "limit the destinations of this Pod with kuma.io/reachable-backends";
             return Err(io::Error::other(format!("it would have more than {LEN_MAX_IN_POD} bytes; {remedy}")));
         }

@@ -7,7 +7,6 @@
 //! Resources are opaque, so a new resource type needs no change here.
 
 mod file;
-mod messages;
 mod origin;
 mod recorder;
 mod replay;
@@ -17,9 +16,8 @@ mod tests;
 mod writer;
 
 pub(crate) use file::DIRECTORY;
-pub(crate) use messages::{
-    CLUSTERS, DiscoveryRequest, DiscoveryResponse, ENDPOINTS, FILTERS, LISTENERS, ROUTES, RUNTIME, ResourceId,
-};
+
 pub(crate) use recorder::ConfigRecorder;
-pub(crate) use startup::{CacheUse, ConfigCache};
+pub(crate) use startup::CacheUse;
+pub use startup::{CacheSettings, ConfigCache};
 pub(crate) use writer::CacheUpdates;

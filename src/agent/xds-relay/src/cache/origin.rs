@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
+use control_plane_client::bootstrap::Bootstrap;
+use control_plane_client::{ControlPlaneAccess, CredentialSources, addresses};
 use model::Timestamp;
 use model::kinds::dataplane::Dataplane;
 use rustls::pki_types::CertificateDer;
@@ -11,23 +13,19 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::file::{CacheContent, FORMAT_VERSION};
-use super::messages::{SECRETS, identity_expiry};
-use crate::bootstrap::Bootstrap;
-use crate::control_plane::addresses;
-use crate::credentials::CredentialSources;
-use crate::settings::ControlPlane;
+use crate::messages::{SECRETS, identity_expiry};
 
 /// The key of the Dataplane in [`CacheOrigin::settings`].
 pub(super) const DATAPLANE_SETTING: &str = "Dataplane";
 
-/// What the file has besides resources.
+/// The content of the file besides resources.
 #[derive(Serialize, Deserialize)]
 pub(super) struct CacheManifest {
     pub(super) origin: CacheOrigin,
     pub(super) bootstrap: Bootstrap,
 }
 
-/// What must not change between two starts.
+/// The facts that must not change between two starts.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct CacheOrigin {
     /// The settings that the configuration depends on, by their description in the log.
@@ -106,7 +104,7 @@ fn read_without_probes(text: &Value) -> Option<(Value, Dataplane)> {
 /// Addresses and CAs change while the proxy runs.
 pub(super) struct OriginSource {
     pub(super) settings: BTreeMap<String, Value>,
-    pub(super) control_plane: ControlPlane,
+    pub(super) control_plane: ControlPlaneAccess,
     pub(super) credentials: CredentialSources,
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::file::{Section, TypeResources};
-use super::messages::{CLUSTERS, DiscoveryRequest, DiscoveryResponse, ENDPOINTS, FILTERS, LISTENERS, ResourceId};
+use crate::messages::{CLUSTERS, DiscoveryRequest, DiscoveryResponse, ENDPOINTS, FILTERS, LISTENERS, ResourceId};
 
 /// Starts the names of the filters with the addresses of instances.
 const ADDRESS_TABLE: &str = "self_pod_addresses_";
@@ -24,7 +24,7 @@ pub(crate) enum SaveUrgency {
     Immediate,
 }
 
-/// What has happened to the configuration.
+/// A change of the configuration.
 pub(crate) enum RecordedChange {
     /// Envoy has every resource that it needs.
     Complete(Vec<Arc<Section>>, SaveUrgency),

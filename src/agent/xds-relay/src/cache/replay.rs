@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::file::TypeResources;
-use super::messages::{DiscoveryRequest, DiscoveryResponse, ResourceId};
+use crate::messages::{DiscoveryRequest, DiscoveryResponse, ResourceId};
 
 /// The server side of one delta stream.
 #[derive(Clone)]

@@ -1,26 +1,27 @@
-//! What is recorded, replayed, written and refused.
+//! Recording, replaying, writing and refusing a cache.
 
 use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use control_plane_client::bootstrap::Bootstrap;
+use control_plane_client::{ControlPlaneAccess, CredentialSources};
 use identity::x509::{CertificateSubject, generate_authority};
 use model::Timestamp;
 use prost::Message;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
+use super::ConfigRecorder;
 use super::file::{CacheContent, CacheFile, FORMAT_VERSION, Section, TypeResources};
-use super::messages::{CLUSTERS, ENDPOINTS, Fields, LISTENERS, ResourceId, SECRETS};
 use super::origin::{CacheManifest, CacheOrigin, OriginSource};
 use super::recorder::{RecordedChange, SaveUrgency};
 use super::replay::CacheReplay;
 use super::writer::CacheWriter;
-use super::{ConfigRecorder, DiscoveryRequest, DiscoveryResponse};
-use crate::bootstrap::Bootstrap;
-use crate::credentials::CredentialSources;
-use crate::settings::Settings;
+use crate::messages::{
+    CLUSTERS, DiscoveryRequest, DiscoveryResponse, ENDPOINTS, Fields, LISTENERS, ResourceId, SECRETS,
+};
 
 /// `a1` is version 1 of the resource `a`.
 fn resource(id: &str) -> Bytes {
@@ -174,9 +175,9 @@ fn no_truncation_or_changed_byte_gives_another_configuration() {
 #[tokio::test(start_paused = true)]
 async fn a_file_does_not_outlive_a_partial_change() {
     let directory = tempfile::tempdir().unwrap();
-    let settings = Settings::default();
-    let credentials = CredentialSources::open(&settings, directory.path()).await.unwrap();
-    let origin = OriginSource { settings: [].into(), control_plane: settings.control_plane, credentials };
+    let control_plane = ControlPlaneAccess::default();
+    let credentials = CredentialSources::new(&control_plane, None);
+    let origin = OriginSource { settings: [].into(), control_plane, credentials };
     let path = CacheFile::new(directory.path()).path();
     let (writer, mut updates) = CacheWriter::new(CacheFile::new(directory.path()), origin, bootstrap());
     tokio::spawn(writer.run(CancellationToken::new()));

@@ -4,7 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use control_plane_client::bootstrap::Bootstrap;
 use credential_files::RELOAD_INTERVAL;
+use generation::{Generation, Phase};
+use machine::RepeatFilter;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
@@ -13,9 +16,6 @@ use tokio_util::sync::CancellationToken;
 use super::file::{CacheFile, Section};
 use super::origin::{CacheManifest, CacheOrigin, OriginSource};
 use super::recorder::{RecordedChange, SaveUrgency};
-use crate::bootstrap::Bootstrap;
-use crate::generation::{Generation, Phase};
-use crate::log::RepeatFilter;
 
 /// Limits the writes for deferred changes: a file of 200 kB is written every 10 seconds.
 const DEFERRED_BYTES_PER_SECOND: f64 = 20_000.0;
@@ -27,7 +27,7 @@ const PARTIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a slow disk may delay an ACK, and the messages after it.
 const WRITE_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// What should be on disk.
+/// The state that the file should have.
 #[derive(Clone, Default)]
 struct Desired {
     sections: Vec<Arc<Section>>,

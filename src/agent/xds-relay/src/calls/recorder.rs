@@ -43,7 +43,7 @@ impl Unreported {
 
 /// Clones of a recorder share the same calls.
 #[derive(Clone)]
-pub(crate) struct CallRecorder {
+pub struct CallRecorder {
     pub(super) unreported: Arc<watch::Sender<Unreported>>,
     /// The start of [`UptimeSeconds`].
     pub(super) started: Instant,
@@ -61,7 +61,7 @@ impl CallRecorder {
     }
 
     /// Notes a DNS query. `name` is in lower case, without a final dot.
-    pub(crate) fn add_lookup(&self, name: &str, result: &LookupResult) {
+    pub fn add_lookup(&self, name: &str, result: &LookupResult) {
         self.unreported.send_if_modified(|unreported| {
             unreported.calls.add_lookup(self.read_clock(), name, result);
             unreported.note_first_call()
@@ -69,7 +69,7 @@ impl CallRecorder {
     }
 
     /// Notes a failed attempt to connect to an instance, while the kernel refuses the calls to it.
-    pub(crate) fn add_unreachable(&self, instance: SocketAddr) {
+    pub fn add_unreachable(&self, instance: SocketAddr) {
         self.unreported.send_if_modified(|unreported| {
             unreported.calls.add_unreachable(self.read_clock(), instance);
             unreported.note_first_call()
@@ -77,7 +77,7 @@ impl CallRecorder {
     }
 
     /// Notes that Envoy refuses connections for lack of memory.
-    pub(crate) fn add_overload(&self) {
+    pub fn add_overload(&self) {
         self.unreported.send_if_modified(|unreported| {
             unreported.was_overloaded = true;
             unreported.note_first_call()
@@ -109,7 +109,7 @@ impl CallRecorder {
     }
 
     /// Looks for clients whose data a permissive port drops, until `stop`.
-    pub(crate) async fn watch_early_closes(self, stop: CancellationToken) -> anyhow::Result<()> {
+    pub async fn watch_early_closes(self, stop: CancellationToken) -> anyhow::Result<()> {
         let mut ticks = tokio::time::interval(Duration::from_secs(call_stats::EARLY_CLOSE_INTERVAL_S.into()));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
@@ -124,7 +124,7 @@ impl CallRecorder {
     }
 
     /// Counts the open TCP connections and their bytes at regular intervals, until `stop`.
-    pub(crate) async fn sample_connections(self, stop: CancellationToken) -> anyhow::Result<()> {
+    pub async fn sample_connections(self, stop: CancellationToken) -> anyhow::Result<()> {
         let mut ticks = tokio::time::interval(Duration::from_secs(call_stats::PENDING_INTERVAL_S.into()));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut has_warned = false;

@@ -9,21 +9,21 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use call_stats::{CallReport, ReportEnvelope, ReportRequest};
+use envoy_process::CallLog;
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::call_recorder::{CallRecorder, Unreported};
-use crate::envoy::process::CallLog;
+use super::recorder::{CallRecorder, Unreported};
 
 /// A replica takes the time of a report for that of its calls. Older calls are discarded, and the report says so.
 const AGE_MAX: Duration = Duration::from_secs(call_stats::REPORT_INTERVAL_MAX_S as u64 + 5);
 
 /// Builds the reports. It does nothing while there are no calls.
-pub(crate) struct CallReporter {
+pub struct CallReporter {
     recorder: CallRecorder,
-    /// What the replica of the current stream has asked for.
+    /// The reports that the replica of the current stream has asked for.
     request: Option<ReportRequest>,
     /// The table that got the last report.
     last_table: Option<u32>,
@@ -34,7 +34,7 @@ pub(crate) struct CallReporter {
 
 impl CallReporter {
     /// Whether Envoy will be able to open [`call_stats::LOG_PATH`]. Otherwise it would reject its listeners.
-    pub(crate) fn is_supported() -> bool {
+    pub fn is_supported() -> bool {
         let reopen = |(_reader, writer): (PipeReader, PipeWriter)| {
             std::fs::File::options().append(true).open(format!("/dev/fd/{}", writer.as_raw_fd()))
         };
@@ -45,7 +45,7 @@ impl CallReporter {
 
     /// Returns the log for Envoy too. A thread reads it until Envoy exits: while the pipe is full, Envoy keeps all its
     /// logs in memory. `failures` gets the addresses to which the passthrough could not connect, as long as it has room.
-    pub(crate) fn start(
+    pub fn start(
         recorder: CallRecorder,
         stopping: CancellationToken,
         failures: mpsc::Sender<SocketAddr>,
@@ -62,20 +62,20 @@ impl CallReporter {
         Ok((Self { recorder, request: None, last_table: None, due, stopping, has_reported_stop: false }, log))
     }
 
-    pub(super) fn end_stream(&mut self) {
+    pub(crate) fn end_stream(&mut self) {
         self.request = None;
         self.recorder.unreported.send_modify(|it| it.callers.repeat_all());
     }
 
     /// Returns `false` if the message of the control plane is for Envoy.
-    pub(super) fn take_request(&mut self, message: &[u8]) -> bool {
+    pub(crate) fn take_request(&mut self, message: &[u8]) -> bool {
         let request = ReportRequest::from_response(message);
         self.request = request.or(self.request);
         request.is_some()
     }
 
     /// Waits until a report is due. It loses nothing if it is cancelled.
-    pub(super) async fn next_report(&mut self) -> Bytes {
+    pub(crate) async fn next_report(&mut self) -> Bytes {
         let Some(ReportRequest { interval_s, table }) = self.request else { return std::future::pending().await };
         let previous_table = self.last_table.filter(|last| *last != table);
         let calls_are_due = async {

@@ -13,7 +13,7 @@ use prost::Message;
 use super::passthrough::Passthrough;
 use super::resources::{Kind, LoadRules, ResourceKey, list_mentions};
 use super::withheld::WithheldResources;
-use crate::cache::{DiscoveryResponse, ResourceId};
+use crate::messages::{DiscoveryResponse, ResourceId};
 
 /// Starts the nonces of the responses that the filter makes.
 const OWN_NONCE: &str = "on-demand-";

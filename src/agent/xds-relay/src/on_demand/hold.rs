@@ -37,11 +37,11 @@ use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::predicate:
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::{FieldMatcher, Predicate};
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherType, OnMatch, on_match};
 use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, StringMatcher, string_matcher::MatchPattern};
+use machine::files::PRIVATE;
 use serde_json::{Value, json};
 
 use super::resources::{encode_resource, pack};
-use crate::envoy::process::RELAY_CLUSTER;
-use crate::machine::private_files::PRIVATE;
+use crate::messages::RELAY_CLUSTER;
 
 /// The name of the filter chain, of the listener at the Unix socket, and of their statistics.
 pub(super) const HOLD: &str = "system_on_demand";

@@ -8,14 +8,14 @@ use std::time::Duration;
 use anyhow::Result;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
+use machine::files;
 use prost::Message;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::hold::{encode_cluster, parse_destination};
-use crate::cache::{CLUSTERS, DiscoveryRequest, DiscoveryResponse};
-use crate::machine::private_files;
+use crate::messages::{CLUSTERS, DiscoveryRequest, DiscoveryResponse};
 
 /// The file in the work directory, with one address on each line.
 const USED_FILE: &str = "kuma-used-services";
@@ -26,7 +26,7 @@ const SLOW_LOAD: Duration = Duration::from_secs(5);
 
 /// Clones share their state. The default has no unloaded service.
 #[derive(Clone, Default)]
-pub(crate) struct ServiceLoader {
+pub struct ServiceLoader {
     used: watch::Sender<BTreeSet<SocketAddr>>,
     unloaded: watch::Sender<BTreeSet<SocketAddr>>,
 }
@@ -44,7 +44,7 @@ impl ServiceLoader {
 
     /// Starts loading the services at the addresses in a DNS answer; `None` if there are none to load. If the answer waits for the
     /// result, the connection that follows is not held, and so passes Envoy only once.
-    pub(crate) fn load_resolved(&self, ips: &[IpAddr]) -> Option<impl Future<Output = ()> + use<>> {
+    pub fn load_resolved(&self, ips: &[IpAddr]) -> Option<impl Future<Output = ()> + use<>> {
         let all_ports = |ip: &IpAddr| SocketAddr::new(*ip, 0)..=SocketAddr::new(*ip, u16::MAX);
         let unloaded = self.unloaded.borrow();
         let addresses: Vec<_> = ips.iter().flat_map(|ip| unloaded.range(all_ports(ip))).copied().collect();
@@ -96,8 +96,7 @@ impl ServiceLoader {
             let text: String = used.borrow_and_update().iter().map(|address| address.to_string() + "\n").collect();
             let path = work_dir.join(USED_FILE);
             if !text.is_empty()
-                && let Err(error) =
-                    tokio::task::spawn_blocking(move || private_files::write(&path, text.as_bytes())).await?
+                && let Err(error) = tokio::task::spawn_blocking(move || files::write(&path, text.as_bytes())).await?
             {
                 tracing::warn!("after a restart, services are loaded only at their next use: {error:#}");
             }

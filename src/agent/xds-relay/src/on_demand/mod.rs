@@ -23,4 +23,4 @@ mod withheld;
 
 pub(crate) use filter::{FilterAction, ServiceFilter};
 pub(crate) use hold::{DELAY_SERVICE, HOLD_SERVICE, add_reentry_listener};
-pub(crate) use loader::ServiceLoader;
+pub use loader::ServiceLoader;

@@ -10,7 +10,7 @@ use prost::Message;
 
 use super::hold::hold_connections;
 use super::resources::{ServiceListener, encode_resource, read_content};
-use crate::cache::ResourceId;
+use crate::messages::ResourceId;
 
 /// The listeners for IPv4 and IPv6.
 const NAMES: [&str; 2] =

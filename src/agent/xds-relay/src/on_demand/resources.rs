@@ -17,7 +17,7 @@ use envoy_types::pb::google::protobuf::Any;
 use model::envoy::on_demand::{ENABLED_KEY, SAMPLE_PREFIX, is_service_in_mesh};
 use prost::{Message, Name};
 
-use crate::cache::{CLUSTERS, ENDPOINTS, FILTERS, LISTENERS, ROUTES};
+use crate::messages::{CLUSTERS, ENDPOINTS, FILTERS, LISTENERS, ROUTES};
 
 /// The types of which resources can be withheld.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

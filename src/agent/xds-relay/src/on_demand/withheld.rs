@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 
 use super::resources::{Kind, ResourceKey, ServiceListener};
-use crate::cache::ResourceId;
+use crate::messages::ResourceId;
 
 /// Each resource is a copy, so that none keeps a whole response in memory.
 #[derive(Default)]

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use clap::{ArgAction, Args, Parser, Subcommand};
 use command_docs::{DocsCommand, Documented};
+use envoy_process::confinement::ConfinementFlags;
+use joining::StateFlags;
 use model::go::boolean;
 
 use super::Settings;
-use super::join_flags::{DrainFlags, JoinFlags, LeaveFlags, RedirectFlags, StateFlags, UndrainFlags};
+use super::join_flags::{DrainFlags, JoinCommand, LeaveFlags, RedirectFlags, UndrainFlags};
 use crate::go_duration;
 
 /// kuma-dp: runs a data plane proxy beside a workload.
@@ -55,7 +57,7 @@ pub(crate) enum Command {
     /// Add this machine to a mesh with a join token, and start its proxy
     ///
     /// A repeated join keeps the flags that it is not given. --label, --role and --outbound add to the previous ones.
-    Join(Box<JoinFlags>),
+    Join(Box<JoinCommand>),
     /// Replace a running proxy by the kuma-dp and Envoy that are installed now, without failed calls
     ///
     /// The proxy also reads its Dataplane file again. Open connections stay in the previous process, for at most
@@ -90,7 +92,7 @@ pub(crate) enum Command {
         #[arg(long)]
         net_raw: bool,
         #[command(flatten)]
-        confinement: super::confinement_flags::ConfinementFlags,
+        confinement: ConfinementFlags,
         /// The program and its arguments
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         command: Vec<std::ffi::OsString>,

@@ -1,5 +1,7 @@
-//! What kuma-dp needs to know of transparent proxying: the part of the installer's configuration
+//! The settings of transparent proxying that kuma-dp needs: the part of the installer's configuration
 //! that is told to the control plane.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
@@ -11,7 +13,7 @@ use serde_json::Value;
 pub(crate) struct TransparentProxy {
     /// `dualstack` or `ipv4`.
     pub(crate) ip_family_mode: String,
-    /// What is redirected to where.
+    /// The redirected traffic, and its ports.
     pub(crate) redirect: Redirect,
     /// Whether Envoy connects to the application from the address of the caller.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -65,6 +67,11 @@ impl Default for TransparentProxy {
 }
 
 impl TransparentProxy {
+    /// Whether IPv6 is redirected too.
+    pub(crate) fn has_ipv6(&self) -> bool {
+        self.ip_family_mode != "ipv4"
+    }
+
     /// The defaults with each file merged over them, in order; `-` is standard input. Keys that
     /// kuma-dp does not need are ignored.
     ///
@@ -74,7 +81,7 @@ impl TransparentProxy {
         let mut merged = serde_json::to_value(Self::default())?;
         for file in files {
             let text = if file == "-" {
-                crate::generation::Generation::current().read_input()?
+                generation::Generation::current().read_input()?
             } else {
                 std::fs::read_to_string(file)
                     .with_context(|| format!("could not read the transparent proxy configuration file '{file}'"))?
@@ -88,6 +95,20 @@ impl TransparentProxy {
         }
         serde_json::from_value(merged).context("transparent proxy configuration has a field of the wrong type")
     }
+}
+
+/// Where the DNS server listens: on loopback, where queries of this machine are redirected to. Those of virtual
+/// networks come from outside, in the address family of their network.
+pub(crate) fn list_dns_addresses(proxy: Option<&TransparentProxy>, port: u16) -> Vec<SocketAddr> {
+    let networks = proxy.map_or(&[][..], |proxy| &proxy.redirect.vnet.networks);
+    let has_network = |is_ipv6| {
+        networks.iter().filter_map(|text| text.split_once(':')).any(|(_, cidr)| cidr.contains(':') == is_ipv6)
+    };
+    let has_ipv6 = proxy.is_some_and(TransparentProxy::has_ipv6);
+    let v4 = if has_network(false) { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
+    let v6 = if has_network(true) { Ipv6Addr::UNSPECIFIED } else { Ipv6Addr::LOCALHOST };
+    let ips = std::iter::once(IpAddr::V4(v4)).chain(has_ipv6.then_some(IpAddr::V6(v6)));
+    ips.map(|ip| SocketAddr::new(ip, port)).collect()
 }
 
 /// Lays `layer` over `base`: objects merge, everything else is replaced.
@@ -127,5 +148,21 @@ mod tests {
     fn a_missing_file_is_named() {
         let error = TransparentProxy::load(&["/nowhere/x.yaml".to_owned()]).unwrap_err().to_string();
         assert!(error.contains("transparent proxy configuration file '/nowhere/x.yaml'"), "{error}");
+    }
+
+    #[test]
+    fn dns_addresses_follow_the_transparent_proxy() {
+        let text = |proxy: Option<&TransparentProxy>| {
+            list_dns_addresses(proxy, 53).iter().map(ToString::to_string).collect::<Vec<_>>()
+        };
+        assert_eq!(text(None), ["127.0.0.1:53"]);
+        let mut proxy = TransparentProxy::default();
+        assert_eq!(text(Some(&proxy)), ["127.0.0.1:53", "[::1]:53"]);
+        proxy.ip_family_mode = "ipv4".to_owned();
+        assert_eq!(text(Some(&proxy)), ["127.0.0.1:53"]);
+        proxy.redirect.vnet.networks.push("docker0:172.17.0.0/16".to_owned());
+        assert_eq!(text(Some(&proxy)), ["0.0.0.0:53"]);
+        proxy.ip_family_mode = "dualstack".to_owned();
+        assert_eq!(text(Some(&proxy)), ["0.0.0.0:53", "[::1]:53"]);
     }
 }

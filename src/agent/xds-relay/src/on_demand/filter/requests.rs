@@ -6,7 +6,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::{FilterAction, OWN_NONCE, ServiceFilter};
-use crate::cache::{DiscoveryRequest, DiscoveryResponse};
+use crate::messages::{DiscoveryRequest, DiscoveryResponse};
 use crate::on_demand::resources::{Kind, ResourceKey};
 use crate::on_demand::withheld::PartState;
 

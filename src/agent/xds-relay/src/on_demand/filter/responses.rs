@@ -6,7 +6,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::{FilterAction, ServiceFilter};
-use crate::cache::{DiscoveryRequest, DiscoveryResponse, RUNTIME, ResourceId};
+use crate::messages::{DiscoveryRequest, DiscoveryResponse, RUNTIME, ResourceId};
 use crate::on_demand::resources::{Kind, LoadRules, ServiceListener, is_ready_with_endpoints};
 
 impl ServiceFilter {

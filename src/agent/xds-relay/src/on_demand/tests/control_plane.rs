@@ -14,7 +14,7 @@ use envoy_types::pb::google::protobuf::{BoolValue, StringValue, Struct, Value};
 use model::envoy::on_demand::{ENABLED_KEY, SAMPLE_PREFIX};
 use prost::Message;
 
-use crate::cache::{
+use crate::messages::{
     CLUSTERS, DiscoveryRequest, DiscoveryResponse, ENDPOINTS, FILTERS, LISTENERS, ROUTES, RUNTIME, ResourceId,
 };
 use crate::on_demand::resources::{encode_resource, pack};

@@ -10,7 +10,7 @@ use memchr::memmem;
 use prost::Message;
 
 use super::control_plane::{LAYER, PASSTHROUGH, SERVICES, TYPES, address_of, name_service, parse_type};
-use crate::cache::{DiscoveryRequest, DiscoveryResponse, ResourceId};
+use crate::messages::{DiscoveryRequest, DiscoveryResponse, ResourceId};
 use crate::on_demand::resources::read_content;
 
 pub(super) struct EncodedEnvoy {
