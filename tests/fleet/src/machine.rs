@@ -183,6 +183,11 @@ impl FleetMachine {
         self.daemons.borrow_mut().get_mut(daemon).is_some_and(|daemon| matches!(daemon.child.try_wait(), Ok(None)))
     }
 
+    /// `None` while the daemon runs, or if a signal has ended it.
+    pub fn read_exit_code(&self, daemon: &str) -> Option<i32> {
+        self.daemons.borrow_mut().get_mut(daemon)?.child.try_wait().ok()??.code()
+    }
+
     /// Runs a task on the machine, and waits for it.
     pub fn block_on<T: Send + 'static>(&self, task: impl Future<Output = T> + Send + 'static) -> T {
         self.namespace.enter(task)

@@ -17,3 +17,4 @@ mod supervisor;
 pub use command::request_reload;
 pub use handover::Handover;
 pub use start::{open_work_dir, run_successor, supervise};
+pub use successor::SuccessorFailed;

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream as StdUnixStream;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result};
 use generation::{Generation, GenerationReport, Inheritance, Order};
 use machine::own_path;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -18,6 +18,15 @@ use crate::control::write_line;
 pub(crate) enum Event {
     Report(GenerationReport),
     Ended(Result<()>),
+}
+
+/// The process of a later generation has failed. The main process exits with the same code, which tells systemd whether to restart it.
+#[derive(Debug, thiserror::Error)]
+#[error("{why}")]
+pub struct SuccessorFailed {
+    why: String,
+    /// `None` after a signal.
+    pub exit_code: Option<u8>,
 }
 
 /// Starts the `kuma-dp` that is on disk now. It is killed when the result is dropped.
@@ -62,7 +71,10 @@ pub(crate) fn spawn(
         };
         let ended = match status {
             Ok(status) if status.success() => Ok(()),
-            Ok(status) => Err(anyhow!(failure.unwrap_or(format!("{} has ended with {status}", program.display())))),
+            Ok(status) => {
+                let why = failure.unwrap_or(format!("{} has ended with {status}", program.display()));
+                Err(SuccessorFailed { why, exit_code: status.code().and_then(|code| code.try_into().ok()) }.into())
+            }
             Err(error) => Err(error.into()),
         };
         events.send((inheritance.number, Event::Ended(ended))).ok();

@@ -88,6 +88,7 @@ fn list_features(settings: &Settings, reports_calls: bool) -> Vec<&'static str> 
         ("feature-drop-empty-tags", true),
         ("feature-ca-updates", true),
         ("feature-call-reports-2", reports_calls),
+        // Control planes of the previous minor release read this flag.
         ("feature-handshake-reports", reports_calls),
         ("feature-loss-reports", reports_calls),
         ("feature-connection-limit", settings.connection_limit().is_some()),

@@ -26,6 +26,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use command_docs::Documented;
 use joining::{MachineRevoked, REVOKED_EXIT_CODE};
+use reload::SuccessorFailed;
 
 use crate::settings::flags::{Cli, Command};
 
@@ -36,7 +37,9 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("Error: {error:#}");
-            if error.is::<MachineRevoked>() { REVOKED_EXIT_CODE.into() } else { ExitCode::FAILURE }
+            let own = error.is::<MachineRevoked>().then_some(REVOKED_EXIT_CODE);
+            let inherited = error.downcast_ref::<SuccessorFailed>().and_then(|failed| failed.exit_code);
+            own.or(inherited).map_or(ExitCode::FAILURE, ExitCode::from)
         }
     }
 }

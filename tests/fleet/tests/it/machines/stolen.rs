@@ -92,3 +92,16 @@ fn the_command_names_a_proxy_that_has_not_got_the_revocation_and_fails_none_of_i
     assert_eq!(is_accepted(&stolen), [false; 2]);
     of_sibling.assert_lossless("a server misses the revocation", started, started.elapsed() + seconds(3));
 }
+
+#[test]
+fn a_reloaded_proxy_exits_with_the_code_that_keeps_systemd_from_restarting_it() {
+    let Some(fleet) = Fleet::new() else { return };
+    fleet.zones(&["east"]);
+    let east = fleet.machine("east");
+    let machine = fleet.machine("web-1");
+    join(&machine, &token(&east, "--workload web"), "--name web-1");
+    machine.sh(&format!("kuma-dp reload --pid {}", machine.pid("dp")));
+    east.sh("kumactl revoke machine web-1");
+    until("the proxy exits", || !machine.is_running("dp"));
+    assert_eq!(machine.read_exit_code("dp"), Some(77), "{}", machine.log("dp"));
+}
