@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use controllers::identities::mesh_ca;
 use identity::token::{DataplaneClaims, DataplaneRefusal, DataplaneSubject};
-use model::kinds::config::Config;
 use model::kinds::dataplane::{Dataplane, ImportedGrant};
 use model::kinds::mesh_identity::{self, MeshIdentity, ProviderType, path_template, selects};
 use model::labels::{self, DISPLAY_NAME, GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, LabelSubject, WORKLOAD};
@@ -443,9 +442,10 @@ fn find_granted_labels(token: &TokenProof, state: &State, settings: &ActorSettin
 /// Returns the labels granted by the import of a Kuma installation. The proxy already had these labels, with this token, before
 /// the migration.
 fn find_imported_labels(token: &TokenProof, state: &State, claimant: Claimant<'_>) -> Option<Labels> {
-    let stored =
-        state.spec::<Config>(&ImportedGrant::key(&claimant.id.dataplane())).filter(|_| !token.is_from_joining)?;
-    let grant: ImportedGrant = serde_json::from_str(&stored.config).ok()?;
+    if token.is_from_joining {
+        return None;
+    }
+    let grant = state.record(&ImportedGrant::record(&claimant.id.dataplane()))?;
     let DataplaneClaims { name, workload, .. } = &*token.claims;
     grant.applies(!name.is_empty(), workload, token.issued?, claimant.labels).then_some(grant.labels)
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use controllers::services::drain::{DrainAction, DrainAuthor, DrainRefusal, plan_drain};
 use http::HeaderMap;
-use store::{CommitError, ReadError};
+use store::{CommitError, ConflictRetries, ReadError, ReadMode, State, Txn, UpdateError};
 
 use super::update::{ATTEMPTS_MAX, Reporter};
 use crate::admission::admit_reporter;
@@ -55,24 +55,20 @@ pub(crate) async fn handle_drain_request(
     // The first check keeps anonymous clients from causing consistent reads.
     admit_reporter(shared, Arc::clone(&token), id)?;
     let key = id.dataplane();
-    let mut retries = 1..ATTEMPTS_MAX;
-    loop {
-        let state = shared.store.caught_up().await?;
+    let plan = |state: &State| -> Result<((), Txn), MachineDrainError> {
         let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
         let reporter = Reporter { stops: true, ..Reporter::new(id, &token, grants, "") };
         if let Some(stored) = state.get(&key) {
-            reporter.check(shared, &state, stored)?;
+            reporter.check(shared, state, stored)?;
         }
-        let planned =
-            plan_drain(&state, &shared.settings.site_of(id), &key, action, DrainAuthor::Machine, clock::now());
-        let Some(txn) = planned? else { return Ok(()) };
-        match shared.store.commit(token.guard(txn, &state)).await {
-            Ok(committed) => {
-                tracing::info!(proxy = %id, revision = %committed.revision, ?action, "a machine changed its maintenance");
-                return Ok(());
-            }
-            Err(CommitError::Guard(_) | CommitError::Unknown) if retries.next().is_some() => {}
-            Err(error) => return Err(error.into()),
-        }
+        let planned = plan_drain(state, &shared.settings.site_of(id), &key, action, DrainAuthor::Machine, clock::now());
+        Ok(((), planned?.map(|txn| token.guard(txn, state)).unwrap_or_default()))
+    };
+    let retries = ConflictRetries::attempts(ATTEMPTS_MAX).including_unknown();
+    let updated =
+        store::update(&*shared.store, ReadMode::CaughtUp, retries, plan).await.map_err(UpdateError::flatten)?;
+    if let Some(revision) = updated.revision {
+        tracing::info!(proxy = %id, %revision, ?action, "a machine changed its maintenance");
     }
+    Ok(())
 }

@@ -2,7 +2,7 @@
 
 use model::kinds::dataplane::{Dataplane, Presence, Registration, registering_token};
 use model::{Resource, Spec};
-use store::{CommitError, Put, State, StatusChange, Txn};
+use store::{CommitError, ConflictRetries, Put, ReadMode, State, StatusChange, Txn, UpdateError, Updated};
 
 use crate::context::SharedContext;
 use crate::credentials::{AdmissionError, Grants, PresentedToken};
@@ -94,34 +94,41 @@ pub(super) async fn update(
     mut change: impl FnMut(&Dataplane) -> Option<Dataplane>,
 ) {
     let id = reporter.id;
-    for _ in 0..ATTEMPTS_MAX {
-        let state = shared.store.snapshot();
-        let Some(stored) = state.get(&id.dataplane()) else { return };
-        if let Err(error) = reporter.check(shared, &state, stored) {
-            return tracing::warn!(%error, "ignored a health report from an unauthorized proxy");
+    let plan = move |state: &State| {
+        let Some(stored) = find_writable(shared, reporter, state) else { return Ok(((), Txn::new())) };
+        let Some(changed) = stored.spec::<Dataplane>().and_then(&mut change) else { return Ok(((), Txn::new())) };
+        Spec::from_typed(changed).map(|spec| ((), reporter.token.guard(write(stored, spec), state)))
+    };
+    let retries = ConflictRetries::attempts(ATTEMPTS_MAX).including_unknown();
+    match store::update(&*shared.store, ReadMode::Snapshot, retries, plan).await {
+        Ok(Updated { revision: Some(revision), .. }) => {
+            tracing::info!(proxy = %id, %revision, "health of the workload changed");
         }
-        if let Some(error) = reporter.token.find_error(&shared.settings, &state, &id.mesh) {
-            return tracing::warn!(proxy = %id, %error, "ignored a health report: the token of the proxy is no longer valid");
-        }
-        // Ignore the report but keep the health stream open: after a restart, the new process may open its health stream before
-        // it has registered the Dataplane.
-        if reporter.is_registered_by_other_agent(stored) {
-            return tracing::debug!(proxy = %id, "ignored a health report: another process has registered the Dataplane");
-        }
-        let Some(changed) = stored.spec::<Dataplane>().and_then(&mut change) else { return };
-        let written = match Spec::from_typed(changed) {
-            Ok(spec) => shared.store.commit(reporter.token.guard(write(stored, spec), &state)).await,
-            Err(error) => return tracing::error!(proxy = %id, %error, "could not encode a Dataplane"),
-        };
-        match written {
-            Ok(committed) => {
-                tracing::info!(proxy = %id, revision = %committed.revision, "health of the workload changed");
-                return;
-            }
-            Err(CommitError::Guard(_) | CommitError::Unknown) => {}
-            Err(error) => return tracing::warn!(proxy = %id, %error, "could not store the health of the workload"),
-        }
+        Ok(_) | Err(UpdateError::Commit(CommitError::Guard(_) | CommitError::Unknown)) => {}
+        Err(UpdateError::Plan(error)) => tracing::error!(proxy = %id, %error, "could not encode a Dataplane"),
+        Err(error) => tracing::warn!(proxy = %id, %error, "could not store the health of the workload"),
     }
+}
+
+/// Returns the reporter's Dataplane if the report may change it. A refusal is logged.
+fn find_writable<'a>(shared: &SharedContext, reporter: &Reporter<'_>, state: &'a State) -> Option<&'a Resource> {
+    let id = reporter.id;
+    let stored = state.get(&id.dataplane())?;
+    if let Err(error) = reporter.check(shared, state, stored) {
+        tracing::warn!(%error, "ignored a health report from an unauthorized proxy");
+        return None;
+    }
+    if let Some(error) = reporter.token.find_error(&shared.settings, state, &id.mesh) {
+        tracing::warn!(proxy = %id, %error, "ignored a health report: the token of the proxy is no longer valid");
+        return None;
+    }
+    // Ignore the report but keep the health stream open: after a restart, the new process may open its health stream before
+    // it has registered the Dataplane.
+    if reporter.is_registered_by_other_agent(stored) {
+        tracing::debug!(proxy = %id, "ignored a health report: another process has registered the Dataplane");
+        return None;
+    }
+    Some(stored)
 }
 
 fn write(stored: &Resource, spec: Spec) -> Txn {

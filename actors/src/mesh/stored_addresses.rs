@@ -6,9 +6,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::kinds::config::Config;
-use model::registry::{CONFIG, MESH};
-use model::{Key, Labels, Spec};
+use model::kinds::config::Record;
+use model::registry::MESH;
+use model::{Key, Labels};
 use store::{CommitError, Event, Store, Txn};
 
 /// The pause after a write, in which further changes are collected.
@@ -24,24 +24,25 @@ pub(super) type HostAddresses = BTreeMap<Arc<str>, Vec<IpAddr>>;
 pub(super) struct StoredAddresses {
     store: Arc<dyn Store>,
     mesh: Key,
-    key: Key,
+    record: Record<HostAddresses>,
     version: Option<u64>,
 }
 
 impl StoredAddresses {
     pub(super) fn new(store: Arc<dyn Store>, mesh: &str) -> Self {
-        let key = Key::global(CONFIG, &format!("kuma-host-addresses.{mesh}"));
-        Self { store, mesh: Key::global(MESH, mesh), key, version: None }
+        let record = Record::named(format!("kuma-host-addresses.{mesh}"));
+        Self { store, mesh: Key::global(MESH, mesh), record, version: None }
     }
 
     /// The stored addresses after these events; `None` if the events do not change them.
     pub(super) fn read(&mut self, events: &[Event]) -> Option<HostAddresses> {
+        let key = self.record.key();
         let stored = events.iter().rev().find_map(|event| match event {
-            Event::Snapshot(state) => Some(state.get(&self.key)),
-            Event::Batch(batch) => batch.changes.iter().rfind(|it| it.key == self.key).map(|it| it.after.as_ref()),
+            Event::Snapshot(state) => Some(state.get(&key)),
+            Event::Batch(batch) => batch.changes.iter().rfind(|it| it.key == key).map(|it| it.after.as_ref()),
         })?;
         self.version = stored.map(|stored| stored.meta.version);
-        Some(stored.and_then(|it| serde_json::from_str(&it.spec::<Config>()?.config).ok()).unwrap_or_default())
+        Some(stored.and_then(|it| self.record.decode(&it.spec)).unwrap_or_default())
     }
 
     /// Whether this replica is the leader. Replicas can get different answers from DNS, so only the leader writes.
@@ -53,12 +54,11 @@ impl StoredAddresses {
     /// after a pause, when the next write may start.
     pub(super) fn write(&self, addresses: &HostAddresses) -> impl Future<Output = ()> + use<> {
         let txn = match self.version {
-            Some(version) => Txn::new().require_version(self.key.clone(), version),
-            None => Txn::new().require_absent(self.key.clone()),
+            Some(version) => Txn::new().require_version(self.record.key(), version),
+            None => Txn::new().require_absent(self.record.key()),
         };
-        let spec = serde_json::to_string(addresses).and_then(|config| Spec::from_typed(Config { config }));
-        let txn =
-            txn.put_owned(self.key.clone(), Labels::new(), spec.expect("the keys are strings"), self.mesh.clone());
+        let spec = self.record.encode(addresses).expect("the keys are strings");
+        let txn = txn.put_owned(self.record.key(), Labels::new(), spec, self.mesh.clone());
         let store = Arc::clone(&self.store);
         async move {
             let pause = match store.commit(txn).await {

@@ -9,9 +9,7 @@ use identity::token::{
 };
 use jiff::SignedDuration;
 use model::Timestamp;
-use model::kinds::config::Config;
 use model::registry::SECRET;
-use model::{Labels, Spec};
 use store::{Store, Txn};
 
 use crate::admission::{RESOURCE, world_with_tokens};
@@ -21,11 +19,11 @@ use crate::world::{Proxy, World, dataplane_document, settings};
 /// Stores the record of the machine `web`, and returns its token.
 async fn join(world: &World, labels: BTreeMap<String, Option<String>>) -> String {
     let tags = labels.iter().filter_map(|(key, value)| Some((key.clone(), vec![value.clone()?]))).collect();
-    let key = JoinedMember::key("default", "web");
+    let record = JoinedMember::record("default", "web");
     let member = JoinedMember {
         name: "web".into(),
         grant: JoinGrant::Workload { mesh: "default".into(), workload: "web".into(), labels },
-        token_id: format!("{}.same-for-each-join", key.name),
+        token_id: format!("{}.same-for-each-join", record.key().name),
         join_token_id: String::new(),
         secret_hash: String::new(),
         lifetime_s: 3600,
@@ -37,8 +35,7 @@ async fn join(world: &World, labels: BTreeMap<String, Option<String>>) -> String
         platform: None,
         invited_by: Vec::new(),
     };
-    let record = Spec::from_typed(Config { config: serde_json::to_string(&member).unwrap() }).unwrap();
-    world.store.commit(Txn::new().put(key, Labels::new(), record)).await.unwrap();
+    world.store.commit(Txn::new().put_record(&record, &member).unwrap()).await.unwrap();
     let state = world.store.snapshot();
     let secrets = state.in_mesh(SECRET, "default").map(|secret| &**secret);
     let signing_key = latest_signing_key(&KeyRing::dataplane("default"), secrets).unwrap();

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use actors::{ActorSettings, Authentication, ControlPlane};
 use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use identity::token::{DataplaneClaims, token_id};
+use model::Key;
 use model::kinds::dataplane::Registration;
 use model::registry::DATAPLANE;
-use model::{Key, Labels, Spec};
 use store::{Atomicity, MemoryStore, ReconnectPeriod, Store, Txn};
 use xds::ResourceType;
 
@@ -101,9 +101,8 @@ async fn a_known_proxy_restarts_without_a_quorum_and_is_registered_later() {
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_restore_a_running_proxy_serves_and_keeps_its_configuration_while_a_new_one_starts() {
     let store = Arc::new(MemoryStore::new());
-    let period = ReconnectPeriod::AfterRestore.to_config();
     store
-        .commit(Txn::new().put(ReconnectPeriod::key(), Labels::new(), Spec::from_typed(period).unwrap()))
+        .commit(Txn::new().put_record(&ReconnectPeriod::RECORD, &ReconnectPeriod::AfterRestore).unwrap())
         .await
         .unwrap();
     let world = World::serve(Arc::clone(&store), ControlPlane::start(store, settings()).unwrap()).await;

@@ -7,10 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::kinds::config::{CLUSTER_ID, Config};
+use model::kinds::config::CLUSTER_ID_RECORD;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
 use model::registry::CONFIG;
-use model::{Key, Labels, Spec};
+use model::{Key, Labels};
 use store::{KindFilter, Snapshot, State, Store, Txn};
 
 use super::message;
@@ -58,7 +58,7 @@ pub(super) struct PendingChanges<'a> {
 
 impl SenderCheck {
     pub(super) fn new(sender: &Sender, state: &State) -> Self {
-        match (sender, read_cluster_id(state)) {
+        match (sender, state.record(&CLUSTER_ID_RECORD)) {
             (Sender::Zone { .. }, _) => Self::Unnecessary,
             (Sender::Global { .. }, Some(_)) => Self::Pending,
             (Sender::Global { .. }, None) => Self::Passed,
@@ -80,7 +80,7 @@ impl SenderCheck {
         };
         match find_previous(state, &sent) {
             Some(previous) => {
-                let refused = vec![build_refusal(previous, &sent)];
+                let refused = vec![build_refusal(&previous, &sent)];
                 *self = Self::Failed(sent.clone());
                 Verdict::Discard(ExchangeState { refused, other_global: Some(sent), ..ExchangeState::default() })
             }
@@ -99,8 +99,8 @@ impl SenderCheck {
             let is_left_out = pending.not_sent.is_some_and(|keys| *self == Self::Pending || keys.contains(&key));
             return (pending.is_complete && is_left_out).then(|| NO_ID.to_owned());
         };
-        let id = change.as_ref().and_then(|copy| copy.spec.get::<Config>()).filter(|id| !id.config.is_empty());
-        Some(id.map_or(NO_ID, |id| &id.config).to_owned())
+        let id = change.as_ref().and_then(|copy| CLUSTER_ID_RECORD.decode(&copy.spec)).filter(|id| !id.is_empty());
+        Some(id.unwrap_or_else(|| NO_ID.to_owned()))
     }
 }
 
@@ -127,11 +127,7 @@ pub enum ConfirmGlobalError {
 
 /// The key of the Config with the cluster ID.
 pub fn cluster_id_key() -> Key {
-    Key::global(CONFIG, CLUSTER_ID)
-}
-
-fn read_cluster_id(state: &State) -> Option<&str> {
-    state.spec::<Config>(&cluster_id_key()).map(|stored| stored.config.as_str())
+    CLUSTER_ID_RECORD.key()
 }
 
 /// The write that lets the global control plane with this ID change the zone. It is empty if that one already may.
@@ -140,7 +136,9 @@ fn read_cluster_id(state: &State) -> Option<&str> {
 /// Unless the zone has refused a global control plane with this ID.
 pub fn confirm_global(state: &State, cluster_id: &str) -> Result<Txn, ConfirmGlobalError> {
     let waiting = ExchangeState::read(state, None).other_global;
-    if read_cluster_id(state) == Some(cluster_id) && waiting.as_ref().is_none_or(|id| id == cluster_id) {
+    if state.record(&CLUSTER_ID_RECORD).as_deref() == Some(cluster_id)
+        && waiting.as_ref().is_none_or(|id| id == cluster_id)
+    {
         return Ok(Txn::new());
     }
     let waiting = waiting.ok_or(ConfirmGlobalError::NoneWaits)?;
@@ -148,19 +146,21 @@ pub fn confirm_global(state: &State, cluster_id: &str) -> Result<Txn, ConfirmGlo
         return Err(ConfirmGlobalError::OtherId(waiting));
     }
     let labels = Labels::from([(ORIGIN.to_owned(), ORIGIN_GLOBAL.to_owned())]);
-    let spec = Spec::from_typed(Config { config: waiting })?;
+    let spec = CLUSTER_ID_RECORD.encode(&waiting)?;
     Ok(Txn::new().require_as_in(state, cluster_id_key()).put(cluster_id_key(), labels, spec))
 }
 
 /// Waits until an administrator confirms a global control plane after the state `start`.
 pub(crate) async fn until_global_is_confirmed(store: &dyn Store, start: Snapshot) {
-    let previous = read_cluster_id(&start).map(str::to_owned);
+    let previous = start.record(&CLUSTER_ID_RECORD);
     drop(start);
     let mut events = store.watch(None, KindFilter::Only(vec![CONFIG]));
     while events.next().await.is_some() {
         let state = store.snapshot();
-        let Some(current) = read_cluster_id(&state).filter(|id| Some(*id) != previous.as_deref()) else { continue };
-        if ExchangeState::read(&state, None).other_global.as_deref() == Some(current) {
+        let Some(current) = state.record(&CLUSTER_ID_RECORD).filter(|id| Some(id) != previous.as_ref()) else {
+            continue;
+        };
+        if ExchangeState::read(&state, None).other_global == Some(current) {
             return;
         }
     }
@@ -170,7 +170,7 @@ pub(crate) async fn until_global_is_confirmed(store: &dyn Store, start: Snapshot
 
 /// The cluster ID of the global control plane from which the zone has resources, unless it is `sent`. A zone that has been
 /// standalone has an ID of its own, but no such resources.
-fn find_previous<'a>(state: &'a State, sent: &str) -> Option<&'a str> {
+fn find_previous(state: &State, sent: &str) -> Option<String> {
     let has_copies = || state.iter().any(|stored| stored.label(ORIGIN) == Some(ORIGIN_GLOBAL));
-    read_cluster_id(state).filter(|stored| *stored != sent && has_copies())
+    state.record(&CLUSTER_ID_RECORD).filter(|stored| stored != sent && has_copies())
 }

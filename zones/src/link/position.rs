@@ -1,9 +1,9 @@
 //! The position up to which a control plane has received the changes of the other control plane. The position is committed
 //! together with the received resources, in a Config resource that is never synchronized.
 
-use model::kinds::config::Config;
+use model::kinds::config::{Record, TextFormat};
 use model::registry::{CONFIG, ZONE};
-use model::{Key, Labels, Spec};
+use model::{Key, Labels};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use store::{CommitError, Event, GuardFailure, KindFilter, Put, Revision, State, StatusChange, Store, Txn};
@@ -12,8 +12,8 @@ use wire::zone_link as proto;
 
 use super::refused_resource::RefusedResource;
 
-/// The name of the Config resource that contains the identifier of a store.
-const STORE_ID: &str = "zone-link-store-id";
+/// The identifier of a store.
+const STORE_ID: Record<String, TextFormat> = Record::fixed("zone-link-store-id");
 /// The maximum length of a store identifier in bytes. Longer ones are truncated.
 const STORE_ID_LEN_MAX: usize = 256;
 /// The version of the rules that decide which resources are sent. The version is part of the store identifier, so an upgrade
@@ -111,8 +111,7 @@ impl Position {
     /// The key of the Config that stores the position in the change feed of `zone`. If `zone` is `None`, the key is for the
     /// position in the feed of the global control plane.
     pub fn key(zone: Option<&str>) -> Key {
-        let sender = zone.map_or_else(|| "global".to_owned(), |zone| format!("zone-{zone}"));
-        Key::global(CONFIG, &format!("{}{sender}", Self::KEY_PREFIX))
+        ExchangeState::record(zone).key()
     }
 
     /// Whether a sender can resume from this position. The history of `state` must still contain the position's revision, with
@@ -133,19 +132,24 @@ pub fn refused_by_zone(state: &State) -> Vec<RefusedResource> {
 }
 
 impl ExchangeState {
+    fn record(zone: Option<&str>) -> Record<Self> {
+        let sender = zone.map_or_else(|| "global".to_owned(), |zone| format!("zone-{zone}"));
+        Record::named(format!("{}{sender}", Position::KEY_PREFIX))
+    }
+
     /// Reads the stored exchange state. A missing or invalid record counts as empty, which causes a full sync.
     pub(super) fn read(state: &State, zone: Option<&str>) -> Self {
-        let config = state.get(&Position::key(zone)).and_then(|config| config.spec::<Config>());
-        config.and_then(|config| serde_json::from_str(&config.config).ok()).unwrap_or_default()
+        state.record(&Self::record(zone)).unwrap_or_default()
     }
 
     /// Builds the write that stores this state. If the sender is a zone, the record is owned by the Zone resource, and is
     /// deleted together with that resource.
     pub(super) fn put(&self, zone: Option<&str>) -> Result<Put, serde_json::Error> {
+        let record = Self::record(zone);
         Ok(Put {
-            key: Position::key(zone),
+            key: record.key(),
             labels: Labels::new(),
-            spec: Spec::from_typed(Config { config: serde_json::to_string(self)? })?,
+            spec: record.encode(self)?,
             status: StatusChange::Keep,
             owner: zone.map(|zone| Key::global(ZONE, zone)),
             times: None,
@@ -176,13 +180,11 @@ pub(crate) fn is_same_store(one: &str, other: &str) -> bool {
 /// # Errors
 /// If a new identifier cannot be stored.
 pub async fn store_id(store: &dyn Store) -> Result<String, PositionError> {
-    let key = Key::global(CONFIG, STORE_ID);
     loop {
-        if let Some(config) = store.snapshot().get(&key).and_then(|config| config.spec::<Config>()) {
-            return Ok(format!("{} {RULES}", config.config));
+        if let Some(id) = store.snapshot().record(&STORE_ID) {
+            return Ok(format!("{id} {RULES}"));
         }
-        let spec = Spec::from_typed(Config { config: Uuid::new_v4().to_string() })?;
-        let txn = Txn::new().require_absent(key.clone()).put(key.clone(), Labels::new(), spec);
+        let txn = Txn::new().require_absent(STORE_ID.key()).put_record(&STORE_ID, &Uuid::new_v4().to_string())?;
         match store.commit(txn).await {
             // If another writer created the identifier first, that write has been applied locally by now, and the next iteration
             // reads the identifier.

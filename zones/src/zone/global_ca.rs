@@ -5,14 +5,12 @@
 
 use credential_files::CredentialFile;
 use identity::x509::CaUpdate;
-use model::Key;
-use model::kinds::config::{CA_UPDATE_FOR_ZONES, Config};
 use model::registry::CONFIG;
 use store::{KindFilter, State, Store};
 
 /// Applies the stored CA update to the configured CAs. An update from a previous global control plane has no effect.
 pub(super) fn updated(state: &State, configured: String) -> String {
-    stored(state).map(|update| update.applied_to(&configured)).unwrap_or(configured)
+    state.record(&CaUpdate::RECORD).map(|update| update.applied_to(&configured)).unwrap_or(configured)
 }
 
 /// Writes CA updates to the CA file, if there is one. A replica then trusts the new CA even if it starts with an empty store.
@@ -22,7 +20,9 @@ pub(super) async fn update_file(store: &dyn Store, ca_file: Option<&CredentialFi
         let mut events = store.watch(Some(store.snapshot().revision()), KindFilter::Only(vec![CONFIG]));
         let mut last = None;
         loop {
-            if let Some(update) = stored(&store.snapshot()).filter(|update| last.as_ref() != Some(update)) {
+            if let Some(update) =
+                store.snapshot().record(&CaUpdate::RECORD).filter(|update| last.as_ref() != Some(update))
+            {
                 if let Err(error) = file.apply(&update) {
                     tracing::warn!("the new CA of the global control plane is used, but {error}");
                 }
@@ -34,8 +34,4 @@ pub(super) async fn update_file(store: &dyn Store, ca_file: Option<&CredentialFi
         }
     }
     std::future::pending().await
-}
-
-fn stored(state: &State) -> Option<CaUpdate> {
-    serde_json::from_str(&state.spec::<Config>(&Key::global(CONFIG, CA_UPDATE_FOR_ZONES))?.config).ok()
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kubernetes_convert::objects::CallerKind;
 use model::kinds::mesh_rollout::STAGED_NAMESPACES;
-use model::registry::{CONFIG, DATAPLANE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_SERVICE, WORKLOAD, ZONE};
+use model::registry::{DATAPLANE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_SERVICE, WORKLOAD, ZONE};
 use model::{Fault, FaultReason, Key};
 
 use crate::plan::refusals::Refusals;
@@ -95,7 +95,7 @@ impl GenerationErrors {
 
     /// Sets or clears why the labels of namespaces that ask for stages are not in effect.
     pub(crate) fn set_staged_namespaces(&self, error: Option<&str>) {
-        set_message(&mut self.lock().not_generated, Key::global(CONFIG, STAGED_NAMESPACES), error);
+        set_message(&mut self.lock().not_generated, STAGED_NAMESPACES.key(), error);
     }
 
     pub(crate) fn clear_gateway_api(&self) {

@@ -4,10 +4,7 @@ use futures::StreamExt;
 use kubernetes_client::{API_BACKOFF, Collection, KubernetesApi};
 use kubernetes_convert::objects::MetadataView;
 use kubernetes_store::KubernetesStore;
-use model::kinds::config::Config;
 use model::kinds::mesh_rollout::{NamespaceLabels, STAGED_NAMESPACES, STAGING_PREFIX, check_staging_labels};
-use model::registry::CONFIG;
-use model::{Key, Labels, Spec};
 use store::{CommitError, Store, Txn};
 
 use crate::objects::{Known, watch};
@@ -56,11 +53,10 @@ pub(crate) async fn run(api: &KubernetesApi, store: &KubernetesStore, report: im
 }
 
 async fn save(store: &KubernetesStore, labels: &NamespaceLabels) -> Result<(), SaveError> {
-    let key = Key::global(CONFIG, STAGED_NAMESPACES);
-    let config = serde_json::to_string(labels)?;
-    if store.snapshot().spec::<Config>(&key).map_or(labels.is_empty(), |stored| stored.config == config) {
+    let stored = store.snapshot().try_record(&STAGED_NAMESPACES);
+    if stored.is_ok_and(|stored| stored.unwrap_or_default() == *labels) {
         return Ok(());
     }
-    store.commit(Txn::new().put(key, Labels::new(), Spec::from_typed(Config { config })?)).await?;
+    store.commit(Txn::new().put_record(&STAGED_NAMESPACES, labels)?).await?;
     Ok(())
 }

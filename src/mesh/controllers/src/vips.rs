@@ -12,9 +12,11 @@ use model::{Change, Key, Kind, Resource};
 
 use super::settings::ControllerSettings;
 
+pub(crate) const LAST_ASSIGNED_NAME: &str = "kuma-last-virtual-addresses";
+
 /// The key of the Config that records the last assigned address of each kind.
 pub fn last_assigned_key() -> Key {
-    Key::global(CONFIG, "kuma-last-virtual-addresses")
+    Key::global(CONFIG, LAST_ASSIGNED_NAME)
 }
 
 /// The virtual addresses in the status of a destination.

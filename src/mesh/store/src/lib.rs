@@ -6,7 +6,7 @@
 //! backend in memory; the crate `raft` has the replicated one.
 //!
 //! - `txn` defines transactions, with their guards and operations. `draft` applies them to a copy of a state without
-//!   committing.
+//!   committing. [`update`] builds one from the stored state, and retries conflicts.
 //! - `state` has the state, including the policies that rollouts hold back. `query` lists resources with filters and pages.
 //! - `batch` has the changes of one revision. `feed` publishes them to readers, and `history` keeps the latest ones for readers
 //!   that are behind.
@@ -47,6 +47,7 @@ pub use reconnect_period::ReconnectPeriod;
 pub use span::in_commit_span;
 pub use state::{HeldPolicy, Observation, Snapshot, State};
 pub use timers::{ExpiredRecords, MonotonicClock, ResourceTimers};
+pub use txn::update::{ConflictRetries, ReadMode, UpdateError, Updated, update};
 pub use txn::{Guard, GuardFailure, Op, Put, StatusChange, Txn};
 
 /// How far a process has read the system that keeps the resources: the version of the last change, by kind. Unlike a

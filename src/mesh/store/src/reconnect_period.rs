@@ -4,7 +4,7 @@
 //! planes have. The period lasts as long as a Config exists, which the controllers delete.
 
 use model::Key;
-use model::kinds::config::Config;
+use model::kinds::config::{Record, RecordFormat};
 use model::registry::CONFIG;
 
 use crate::{KindFilter, State, Store};
@@ -19,29 +19,37 @@ pub enum ReconnectPeriod {
 }
 
 impl ReconnectPeriod {
-    /// The key of the Config.
-    pub fn key() -> Key {
-        Key::global(CONFIG, "kuma-reconnect-period")
-    }
+    /// The record that exists during a period.
+    pub const RECORD: Record<Self, Self> = Record::fixed("kuma-reconnect-period");
 
-    /// The spec of the Config.
-    pub fn to_config(self) -> Config {
-        let config = match self {
-            Self::AfterRestore => "after-restore",
-            Self::AfterOutage => "after-outage",
-        };
-        Config { config: config.to_owned() }
+    /// The key of [`Self::RECORD`].
+    pub fn key() -> Key {
+        Self::RECORD.key()
     }
 
     /// The current period, if there is one.
     pub fn find(state: &State) -> Option<Self> {
-        let stored = state.spec::<Config>(&Self::key())?;
-        Some(if *stored == Self::AfterRestore.to_config() { Self::AfterRestore } else { Self::AfterOutage })
+        state.record(&Self::RECORD)
     }
 
     /// Waits until there is no period, or the store has stopped.
     pub async fn wait_for_end(store: &dyn Store) {
         let mut changes = store.watch(None, KindFilter::Only(vec![CONFIG]));
         while Self::find(&store.snapshot()).is_some() && changes.next().await.is_some() {}
+    }
+}
+
+impl RecordFormat<Self> for ReconnectPeriod {
+    fn encode(period: &Self) -> serde_json::Result<String> {
+        let text = match period {
+            Self::AfterRestore => "after-restore",
+            Self::AfterOutage => "after-outage",
+        };
+        Ok(text.to_owned())
+    }
+
+    /// An unknown text still marks a period.
+    fn decode(text: &str) -> serde_json::Result<Self> {
+        Ok(if text == "after-restore" { Self::AfterRestore } else { Self::AfterOutage })
     }
 }

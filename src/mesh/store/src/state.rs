@@ -7,6 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
+use model::kinds::config::{Record, RecordFormat};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::DATAPLANE_INSIGHT;
 use model::{Change, Key, Kind, Meta, Resource, Timestamp};
@@ -93,6 +94,19 @@ impl State {
     /// The typed spec of the resource with this key; `None` when there is none, or its spec is of another type.
     pub fn spec<T: 'static>(&self, key: &Key) -> Option<&T> {
         self.get(key)?.spec()
+    }
+
+    /// The value of a record; `None` if it is missing or unreadable.
+    pub fn record<T, F: RecordFormat<T>>(&self, record: &Record<T, F>) -> Option<T> {
+        self.try_record(record).ok()?
+    }
+
+    /// The value of a record; `None` if it is missing.
+    ///
+    /// # Errors
+    /// If its text is unreadable.
+    pub fn try_record<T, F: RecordFormat<T>>(&self, record: &Record<T, F>) -> serde_json::Result<Option<T>> {
+        self.get(&record.key()).map_or(Ok(None), |stored| record.try_decode(&stored.spec))
     }
 
     /// Whether the proxy of a Dataplane is connected to any replica, according to its insight.

@@ -1,8 +1,11 @@
 //! Transactions: guards and operations. All of them succeed, or nothing is written.
 
+pub(crate) mod update;
+
 use std::fmt;
 use std::sync::Arc;
 
+use model::kinds::config::{Record, RecordFormat};
 use model::{Key, Labels, Spec, Timestamp};
 
 use crate::State;
@@ -184,6 +187,14 @@ impl Txn {
         self.put_with(Put { key, labels, spec, status: StatusChange::Keep, owner: Some(owner), times: None })
     }
 
+    /// Creates or replaces a record that has no labels and no owner.
+    ///
+    /// # Errors
+    /// If the value cannot be encoded.
+    pub fn put_record<T, F: RecordFormat<T>>(self, record: &Record<T, F>, value: &T) -> serde_json::Result<Self> {
+        Ok(self.put(record.key(), Labels::new(), record.encode(value)?))
+    }
+
     /// Adds a put with all its options.
     #[must_use]
     pub fn put_with(mut self, put: Put) -> Self {
@@ -214,5 +225,47 @@ impl Txn {
     /// Whether the transaction does nothing.
     pub fn is_empty(&self) -> bool {
         self.ops.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use model::kinds::config::{TextFormat, WordsFormat};
+
+    use super::*;
+
+    const NUMBER: Record<u32, TextFormat> = Record::fixed("a");
+    const TEXT: Record<String, TextFormat> = Record::fixed("a");
+
+    fn write<T, F: RecordFormat<T>>(record: &Record<T, F>, value: &T) -> State {
+        let mut state = State::new();
+        state.apply(&Txn::new().put_record(record, value).unwrap(), Timestamp::UNIX_EPOCH, 1).unwrap();
+        state
+    }
+
+    #[test]
+    fn each_format_of_a_record_has_its_stored_text() {
+        let json = Record::<Vec<String>>::fixed("a");
+        let words = Record::<BTreeSet<String>, WordsFormat>::fixed("a");
+        let names = ["y".to_owned(), "x".to_owned()];
+        for (state, expected) in [
+            (write(&json, &names.to_vec()), r#"{"config":"[\"y\",\"x\"]"}"#),
+            (write(&words, &BTreeSet::from(names.clone())), r#"{"config":"x y"}"#),
+            (write(&NUMBER, &2), r#"{"config":"2"}"#),
+            (write(&TEXT, &names[0]), r#"{"config":"y"}"#),
+        ] {
+            assert_eq!(state.get(&TEXT.key()).unwrap().spec.json(), expected);
+        }
+    }
+
+    #[test]
+    fn a_damaged_record_has_no_value_and_differs_from_a_missing_one() {
+        assert_eq!(write(&NUMBER, &2).record(&NUMBER), Some(2));
+        assert_eq!(State::new().try_record(&NUMBER).unwrap(), None);
+        let damaged = write(&TEXT, &"two".to_owned());
+        assert_eq!(damaged.record(&NUMBER), None);
+        assert!(damaged.try_record(&NUMBER).is_err());
     }
 }

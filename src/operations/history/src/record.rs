@@ -8,10 +8,10 @@ use std::sync::{Arc, Weak};
 
 use analysis::preview::field_changes;
 use api_types::{CascadeCount, FieldChange, HistoryAction, HistoryEntry};
-use model::kinds::config::{Config, HISTORY_PREFIX, is_history};
+use model::kinds::config::{HISTORY_PREFIX, Record, TextFormat, is_history, record_text};
 use model::kinds::secret::is_internal;
 use model::registry::{CONFIG, MESH};
-use model::{Change, Key, Kind, Labels, Resource, Spec};
+use model::{Change, Key, Kind, Labels, Resource};
 use server::limits::short_reason;
 use store::{State, Txn};
 
@@ -118,18 +118,16 @@ impl HistoryRecord {
     /// Adds it to a transaction. If it has a revision, the transaction fails when that revision already has a record.
     pub(crate) fn add_to(&self, txn: Txn) -> Result<Txn, serde_json::Error> {
         let entry = serde_json::to_string(&self.entry)?;
-        let key = |id: String| Key::global(CONFIG, &format!("{HISTORY_PREFIX}{id}"));
-        let (key, txn) = match self.entry.revision {
+        let id = match (self.entry.revision, self.part) {
             // Concurrent writes share no counter, so they cannot conflict.
-            0 => (key(identity::token::short_hash(&entry)), txn),
-            revision => {
-                let key =
-                    key(if self.part == 0 { format!("{revision:08}") } else { format!("{revision:08}-{}", self.part) });
-                (key.clone(), txn.require_absent(key))
-            }
+            (0, _) => identity::token::short_hash(&entry),
+            (revision, 0) => format!("{revision:08}"),
+            (revision, part) => format!("{revision:08}-{part}"),
         };
-        let config = format!("{entry}\n{}", serde_json::to_string(&self.versions)?);
-        Ok(txn.put(key, Labels::from([(LABEL.to_owned(), "true".to_owned())]), Spec::from_typed(Config { config })?))
+        let record = Record::<String, TextFormat>::named(format!("{HISTORY_PREFIX}{id}"));
+        let txn = if self.entry.revision == 0 { txn } else { txn.require_absent(record.key()) };
+        let lines = format!("{entry}\n{}", serde_json::to_string(&self.versions)?);
+        Ok(txn.put(record.key(), Labels::from([(LABEL.to_owned(), "true".to_owned())]), record.encode(&lines)?))
     }
 }
 
@@ -160,7 +158,7 @@ impl RecordCache {
 
     fn read_record<'a>(&mut self, config: &'a Arc<Resource>) -> Option<StoredRecord<'a>> {
         let key = &config.key;
-        let (line, versions) = config.spec::<Config>()?.config.split_once('\n')?;
+        let (line, versions) = record_text(config)?.split_once('\n')?;
         if let Some((_, entry)) = self.entries.get(key) {
             return Some(StoredRecord { key, entry: Arc::clone(entry), versions });
         }

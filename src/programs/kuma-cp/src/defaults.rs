@@ -52,7 +52,7 @@ pub(crate) async fn run(
 
 /// Sets `ready` once this replica is a follower that has received the first resources.
 pub(crate) async fn await_from_leader(store: Arc<dyn Store>, ready: Part) {
-    let precedes_defaults = |key: &Key| *key == GroupSettings::key() || status::control_plane_ca::is_key(key);
+    let precedes_defaults = |key: &Key| *key == GroupSettings::RECORD.key() || status::control_plane_ca::is_key(key);
     let mut changes = store.watch(None, KindFilter::All);
     while store.snapshot().iter().all(|stored| precedes_defaults(&stored.key)) {
         if changes.next().await.is_none() {
@@ -179,7 +179,7 @@ mod tests {
     #[tokio::test]
     async fn only_a_new_store_is_closed_to_tokens_in_plaintext() {
         let (store, settings) = ensured(&[]).await;
-        let marker = crate::plaintext_tokens::marker_key();
+        let marker = crate::plaintext_tokens::MARKER.key();
         let state = store.snapshot();
         assert!(state.get(&marker).is_some());
         let of_earlier_release = state.iter().filter(|it| it.key != marker).map(|it| model::Resource::clone(it));

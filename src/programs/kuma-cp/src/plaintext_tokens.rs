@@ -9,8 +9,7 @@ use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use model::Key;
-use model::registry::CONFIG;
+use model::kinds::config::Record;
 use serde_json::json;
 use server::http::{Connection, Json};
 use settings::SettingsTree;
@@ -20,9 +19,7 @@ use store::Store;
 const SIGN_IN_PATHS: [&str; 2] = ["/oidc/token", "/oidc/revoke"];
 
 /// The Config that marks a store which has never taken a token in plaintext by default.
-pub(crate) fn marker_key() -> Key {
-    Key::global(CONFIG, "kuma-tokens-need-tls")
-}
+pub(crate) const MARKER: Record<bool> = Record::fixed("kuma-tokens-need-tls");
 
 /// The rule for one port.
 #[derive(Clone)]
@@ -45,7 +42,7 @@ impl PlaintextGuard {
 }
 
 async fn check(State(guard): State<PlaintextGuard>, request: Request, next: Next) -> Response {
-    if !exposes_token(&request) || guard.store.snapshot().get(&marker_key()).is_none() {
+    if !exposes_token(&request) || guard.store.snapshot().get(&MARKER.key()).is_none() {
         return next.run(request).await;
     }
     let detail = format!(
@@ -70,8 +67,6 @@ fn exposes_token(request: &Request) -> bool {
 #[cfg(test)]
 mod tests {
     use axum::body::Body;
-    use model::kinds::config::Config;
-    use model::{Labels, Spec};
     use settings::keys;
     use store::{MemoryStore, Txn};
     use tower::ServiceExt;
@@ -82,8 +77,7 @@ mod tests {
     async fn a_new_store_takes_tokens_from_other_machines_only_over_tls_or_where_that_is_opened() {
         let upgraded: Arc<dyn Store> = Arc::new(MemoryStore::new());
         let new: Arc<dyn Store> = Arc::new(MemoryStore::new());
-        let marker = Spec::from_typed(Config::default()).unwrap();
-        new.commit(Txn::new().put(marker_key(), Labels::new(), marker)).await.unwrap();
+        new.commit(Txn::new().put_record(&MARKER, &true).unwrap()).await.unwrap();
         for (store, tls_enabled, peer, tls, path, header, expected) in [
             (&new, None, "10.1.2.3:1", false, "/", "authorization", 403),
             (&new, None, "10.1.2.3:1", false, "/base/oidc/token", "accept", 403),

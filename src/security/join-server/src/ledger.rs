@@ -9,14 +9,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use identity::token::{JoinedMember, MemberSerial};
-use model::Key;
-use model::kinds::config::Config;
-use model::registry::CONFIG;
+use model::kinds::config::Record;
 use serde::{Deserialize, Serialize};
 use store::State;
 use uuid::Uuid;
 
-/// The content of the Config [`MemberLedger::key`]. It must exist before the first backup.
+/// The content of the Config [`MemberLedger::RECORD`]. It must exist before the first backup.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct MemberLedger {
     /// Members that another ledger has counted never return.
@@ -34,10 +32,8 @@ struct Series {
 }
 
 impl MemberLedger {
-    /// Where it is stored.
-    pub fn key() -> Key {
-        Key::global(CONFIG, "kuma-member-ledger")
-    }
+    /// The record that stores the ledger.
+    pub const RECORD: Record<Self> = Record::fixed("kuma-member-ledger");
 
     /// An empty ledger with a new id.
     pub fn generate() -> Self {
@@ -45,7 +41,7 @@ impl MemberLedger {
     }
 
     pub(crate) fn find(state: &State) -> Option<Self> {
-        serde_json::from_str(&state.spec::<Config>(&Self::key())?.config).ok()
+        state.record(&Self::RECORD)
     }
 
     /// Counts a new member.

@@ -8,7 +8,7 @@ use join_client::JoinRefusal;
 use join_client::messages::{MemberCredential, MemberProof, RedeemRequest, ServerIntroduction};
 use logging::AUDIT_LOG;
 use oidc::VerifiedPlatformToken;
-use store::{CommitError, State, Txn};
+use store::{ConflictRetries, ReadMode, State, Txn, UpdateError};
 
 use crate::ledger::MemberLedger;
 use crate::readmit::LostMember;
@@ -139,7 +139,7 @@ impl JoinService {
                 let mut txn = Txn::new();
                 if expires > member.expires {
                     member.expires = expires;
-                    txn = records::put(txn, state, JoinedMember::key(member.grant.mesh(), &member.name), &member)?;
+                    txn = records::put(txn, state, &JoinedMember::record(member.grant.mesh(), &member.name), &member)?;
                 }
                 Ok(((member, key), txn))
             })
@@ -181,18 +181,11 @@ impl JoinService {
 
     /// Decides with all acknowledged writes, and commits the transaction. Decides again after a conflict.
     async fn commit<T>(&self, decide: impl Fn(&State) -> Result<(T, Txn), JoinRefusal>) -> Result<T, JoinRefusal> {
-        let started = tokio::time::Instant::now();
-        loop {
-            let state = self.store.caught_up().await.map_err(unavailable)?;
-            let (decision, txn) = decide(&state)?;
-            if txn.is_empty() {
-                return Ok(decision);
-            }
-            match self.store.commit(txn).await {
-                Ok(_) => return Ok(decision),
-                Err(CommitError::Guard(_) | CommitError::Unknown) if started.elapsed() < CONFLICT_TIMEOUT => {}
-                Err(error) => return Err(unavailable(error)),
-            }
+        let retries = ConflictRetries::within(CONFLICT_TIMEOUT).including_unknown();
+        match store::update(&*self.store, ReadMode::CaughtUp, retries, decide).await {
+            Ok(updated) => Ok(updated.value),
+            Err(UpdateError::Plan(refusal)) => Err(refusal),
+            Err(error) => Err(unavailable(error)),
         }
     }
 

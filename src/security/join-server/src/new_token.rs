@@ -149,9 +149,9 @@ impl JoinTokenDraft<'_> {
             pins: Some(token.pins.clone()),
             creator: Some(creator),
         };
-        let key = JoinTokenRecord::key(&token.id());
-        let txn = records::put(Txn::new(), state, key.clone(), &record)?;
-        Ok(NewJoinToken { token, warnings: warnings.into_iter().flatten().collect(), key, txn })
+        let stored = JoinTokenRecord::record(&token.id());
+        let txn = records::put(Txn::new(), state, &stored, &record)?;
+        Ok(NewJoinToken { token, warnings: warnings.into_iter().flatten().collect(), key: stored.key(), txn })
     }
 }
 

@@ -4,8 +4,8 @@ use identity::token::{JoinedMember, PlatformIdentity, PlatformRequirement, short
 use jiff::SignedDuration;
 use join_client::JoinRefusal;
 use join_client::messages::RedeemRequest;
-use model::registry::CONFIG;
-use model::{Key, Timestamp};
+use model::Timestamp;
+use model::kinds::config::Record;
 use oidc::{OidcTokenError, PlatformVerifier, VerifiedPlatformToken};
 use store::{State, Txn};
 
@@ -62,12 +62,12 @@ pub(crate) fn use_token(
     let refuse = |why: String| Err(JoinRefusal::PlatformToken(why));
     let join_token_id = request.token.id();
     let is_revoked =
-        |(claim, id): &(&String, &String)| state.get(&name_revocation(&join_token_id, claim, id)).is_some();
+        |(claim, id): &(&String, &String)| state.get(&revocation_record(&join_token_id, claim, id).key()).is_some();
     if let Some((_, id)) = token.claims.iter().find(is_revoked) {
         return refuse(format!("the machine {id:?} was revoked: if it can be trusted again, create a new join token"));
     }
-    let used = Key::global(CONFIG, &format!("{PLATFORM_PREFIX}used-{}", token.fingerprint));
-    if state.get(&used).is_some() {
+    let used: Record<PlatformRecord> = Record::named(format!("{PLATFORM_PREFIX}used-{}", token.fingerprint));
+    if state.get(&used.key()).is_some() {
         return refuse("it has already admitted a machine: request a new one".to_owned());
     }
     let is_other =
@@ -81,8 +81,8 @@ pub(crate) fn use_token(
             ));
         }
     }
-    let revocation = name_revocation(&join_token_id, &token.identity.claim, &token.identity.id);
-    records::put(txn.require_absent(revocation), state, used, &outlast(token.expires))
+    let revocation = revocation_record(&join_token_id, &token.identity.claim, &token.identity.id);
+    records::put(txn.require_absent(revocation.key()), state, &used, &outlast(token.expires))
 }
 
 /// Adds to the revocation of a member that no existing join token admits its machine again.
@@ -90,14 +90,14 @@ pub(crate) fn revoke_identity(mut txn: Txn, state: &State, member: &JoinedMember
     let Some(PlatformIdentity { issuer, claim, id }) = &member.platform else { return Ok(txn) };
     for (join_token_id, _, record) in JoinTokenRecord::list(state) {
         if record.platform.is_some_and(|requirement| requirement.issuer == *issuer) {
-            txn = records::put(txn, state, name_revocation(join_token_id, claim, id), &outlast(record.expires))?;
+            txn = records::put(txn, state, &revocation_record(join_token_id, claim, id), &outlast(record.expires))?;
         }
     }
     Ok(txn)
 }
 
-fn name_revocation(join_token_id: &str, claim: &str, id: &str) -> Key {
-    Key::global(CONFIG, &format!("{PLATFORM_PREFIX}revoked-{}", short_hash(format!("{join_token_id}/{claim}/{id}"))))
+fn revocation_record(join_token_id: &str, claim: &str, id: &str) -> Record<PlatformRecord> {
+    Record::named(format!("{PLATFORM_PREFIX}revoked-{}", short_hash(format!("{join_token_id}/{claim}/{id}"))))
 }
 
 fn outlast(expires: Timestamp) -> PlatformRecord {

@@ -29,7 +29,7 @@ impl LostMember {
 
     /// Counts it without a record, which revokes it.
     pub(crate) fn count(&self, state: &State) -> Result<Txn, JoinRefusal> {
-        records::put(Txn::new(), state, MemberLedger::key(), &self.ledger)
+        records::put(Txn::new(), state, &MemberLedger::RECORD, &self.ledger)
     }
 
     /// Counts it, and stores its record in place of that of an earlier member with its name.
@@ -46,6 +46,6 @@ impl LostMember {
         }
         // A thief with the signing key could have chosen the time in the token, to escape a revocation of recent joins.
         let member = JoinedMember { joined: Some(now), ..self.member.clone() };
-        records::put(txn, state, JoinedMember::key(mesh, name), &member)
+        records::put(txn, state, &JoinedMember::record(mesh, name), &member)
     }
 }

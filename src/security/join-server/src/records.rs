@@ -7,10 +7,11 @@ use api_types::JoinTokenCreator;
 use identity::token::{JoinGrant, JoinedMember, PlatformRequirement};
 use jiff::SignedDuration;
 use join_client::JoinRefusal;
-use model::kinds::config::Config;
+use model::kinds::config::{Record, record_text};
 use model::kinds::dataplane::{Dataplane, Presence, Registration, registering_token};
 use model::registry::{CONFIG, DATAPLANE};
-use model::{Key, Labels, Resource, Spec, Timestamp};
+use model::{Key, Resource, Spec, Timestamp};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use store::{ExpiredRecords, State, Store, Txn};
 
@@ -45,12 +46,12 @@ pub(crate) struct JoinTokenRecord {
 }
 
 impl JoinTokenRecord {
-    pub(crate) fn key(id: &str) -> Key {
-        Key::global(CONFIG, &format!("{PREFIX}{id}"))
+    pub(crate) fn record(id: &str) -> Record<Self> {
+        Record::named(format!("{PREFIX}{id}"))
     }
 
     pub(crate) fn find(state: &State, id: &str) -> Option<Self> {
-        Self::read(state.get(&Self::key(id))?)
+        state.record(&Self::record(id))
     }
 
     /// All records, each with the id of its token and its creation time.
@@ -61,8 +62,7 @@ impl JoinTokenRecord {
     }
 
     fn read(resource: &Resource) -> Option<Self> {
-        let config = resource.spec::<Config>().filter(|_| resource.key.name.starts_with(PREFIX))?;
-        serde_json::from_str(&config.config).ok()
+        resource.key.name.starts_with(PREFIX).then_some(resource).and_then(Record::<Self>::parse)
     }
 }
 
@@ -75,15 +75,14 @@ pub(crate) struct PlatformRecord {
 
 impl PlatformRecord {
     fn read(resource: &Resource) -> Option<Self> {
-        let config = resource.spec::<Config>().filter(|_| resource.key.name.starts_with(PLATFORM_PREFIX))?;
-        serde_json::from_str(&config.config).ok()
+        resource.key.name.starts_with(PLATFORM_PREFIX).then_some(resource).and_then(Record::<Self>::parse)
     }
 }
 
 /// Whether it is the key of the ledger, or of a record of this module.
 pub fn belongs_to_joining(key: &Key) -> bool {
     let has_prefix = [PREFIX, PLATFORM_PREFIX].iter().any(|prefix| key.name.starts_with(prefix));
-    key.kind == CONFIG && (JoinedMember::is_key(key) || has_prefix || *key == MemberLedger::key())
+    key.kind == CONFIG && (JoinedMember::is_key(key) || has_prefix || *key == MemberLedger::RECORD.key())
 }
 
 /// Whether it is the key of the record without which a join token is invalid.
@@ -119,24 +118,27 @@ pub fn gateway_members(state: &State) -> impl Iterator<Item = JoinedMember> {
     find_members(state, r#""gateway":"#)
 }
 
-/// It parses only records that name the grant, so it is cheap with many machines.
+/// Parses only the records that name the grant, so it is cheap with many machines.
 fn find_members(state: &State, grant: &'static str) -> impl Iterator<Item = JoinedMember> {
     let candidates = state.list_kind(CONFIG).filter(move |record| {
-        JoinedMember::is_key(&record.key) && record.spec::<Config>().is_some_and(|it| it.config.contains(grant))
+        JoinedMember::is_key(&record.key) && record_text(record).is_some_and(|text| text.contains(grant))
     });
     candidates.filter_map(|record| JoinedMember::read(record))
 }
 
 /// The member with this name. `mesh` is empty for a zone.
 pub(crate) fn member(state: &State, mesh: &str, name: &str) -> Option<JoinedMember> {
-    JoinedMember::read(state.get(&JoinedMember::key(mesh, name))?)
+    state.record(&JoinedMember::record(mesh, name))
 }
 
 /// Adds the write of a record, which must not have changed since `state`.
-pub(crate) fn put(txn: Txn, state: &State, key: Key, record: &impl Serialize) -> Result<Txn, JoinRefusal> {
-    let config = serde_json::to_string(record).map_err(unavailable)?;
-    let spec = Spec::from_typed(Config { config }).map_err(unavailable)?;
-    Ok(txn.require_as_in(state, key.clone()).put(key, Labels::new(), spec))
+pub(crate) fn put<T: Serialize + DeserializeOwned>(
+    txn: Txn,
+    state: &State,
+    record: &Record<T>,
+    value: &T,
+) -> Result<Txn, JoinRefusal> {
+    txn.require_as_in(state, record.key()).put_record(record, value).map_err(unavailable)
 }
 
 pub(crate) fn unavailable(error: impl std::fmt::Display) -> JoinRefusal {

@@ -67,7 +67,7 @@ pub(crate) fn redeem(
     }
     record.used += 1;
     // The use comes first, for stores that write one resource after the other.
-    let mut txn = records::put(Txn::new(), state, JoinTokenRecord::key(&join_token_id), &record)?;
+    let mut txn = records::put(Txn::new(), state, &JoinTokenRecord::record(&join_token_id), &record)?;
     if let Some(token) = attempt.platform_token {
         txn = platform::use_token(txn, state, request, token, now)?;
     }
@@ -97,14 +97,14 @@ pub(crate) fn redeem(
             txn = records::free_dataplane(txn, state, mesh, name, previous.as_ref())?;
         }
     }
-    let key = JoinedMember::key(mesh, name);
+    let member_record = JoinedMember::record(mesh, name);
     let (token_id, serial) = if let Some(kept) = kept {
         (kept.token_id.clone(), kept.serial.clone())
     } else {
         let mut ledger = MemberLedger::find(state).unwrap_or_else(MemberLedger::generate);
         let serial = ledger.count_new(attempt.series);
-        txn = records::put(txn, state, MemberLedger::key(), &ledger)?;
-        (JoinedMember::new_token_id(&key), Some(serial))
+        txn = records::put(txn, state, &MemberLedger::RECORD, &ledger)?;
+        (JoinedMember::new_token_id(&member_record.key()), Some(serial))
     };
     let member = JoinedMember {
         name: name.to_owned(),
@@ -124,7 +124,7 @@ pub(crate) fn redeem(
     if let Some(drained) = drained {
         txn = records::hand_over(txn, drained, &member)?;
     }
-    let txn = records::put(txn, state, key, &member)?;
+    let txn = records::put(txn, state, &member_record, &member)?;
     Ok((member, txn))
 }
 

@@ -216,7 +216,7 @@ fn warn_of_stored_keys(grant: &JoinGrant) -> Option<String> {
 }
 
 fn revoke_join_token(state: &State, id: &str) -> Revocation {
-    let key = JoinTokenRecord::key(id);
+    let key = JoinTokenRecord::record(id).key();
     let warnings: Vec<_> = records::members(state)
         .filter(|member| member.join_token_id == id)
         .map(|member| format!("{} has joined with it, and stays", describe(member.grant.mesh(), &member.name)))
@@ -233,13 +233,13 @@ fn revoke_join_token(state: &State, id: &str) -> Revocation {
 /// The transaction has no guards, with which a thief who keeps joining could make it fail. So it misses a member that joins before
 /// it is committed, and must be planned and committed twice.
 pub(crate) fn revoke_joins(state: &State, within_seconds: u64, now: Timestamp) -> Revocation {
-    let tokens: Vec<_> = JoinTokenRecord::list(state).map(|(id, ..)| JoinTokenRecord::key(id)).collect();
+    let tokens: Vec<_> = JoinTokenRecord::list(state).map(|(id, ..)| JoinTokenRecord::record(id).key()).collect();
     let since = now.as_second().saturating_sub_unsigned(within_seconds);
     let (recent, older): (Vec<_>, Vec<_>) =
         records::members_with_join_times(state).partition(|(joined, _)| joined.as_second() >= since);
     let revoked = format!("{} join token(s) and {} member(s)", tokens.len(), recent.len());
     let txn = tokens.into_iter().fold(Txn::new(), Txn::delete);
-    let mut txn = records::put(txn, state, MemberLedger::key(), &MemberLedger::generate())?;
+    let mut txn = records::put(txn, state, &MemberLedger::RECORD, &MemberLedger::generate())?;
     txn.guards.clear();
     txn.ops.extend(recent.iter().flat_map(|(_, member)| records::removal(state, member).ops));
     let certified = "revoked members can make calls until you run `kumactl rotate mesh-ca` and restart the proxies";

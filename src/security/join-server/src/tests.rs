@@ -51,7 +51,7 @@ fn token(state: &mut State, grant: JoinGrant, uses: u32) -> JoinToken {
     store(state, Key::global(MESH, "default"), Spec::from_typed(json!({})).unwrap());
     let token = JoinToken::generate(Vec::new(), grant, &ANCHORS, NOW + HOUR);
     let record = JoinTokenRecord { uses, used: 0, expires: NOW + HOUR, lifetime_s: 7200, ..JoinTokenRecord::default() };
-    let txn = records::put(Txn::new(), state, JoinTokenRecord::key(&token.id()), &record).unwrap();
+    let txn = records::put(Txn::new(), state, &JoinTokenRecord::record(&token.id()), &record).unwrap();
     state.apply(&txn, NOW, 1).unwrap();
     token
 }
@@ -176,7 +176,7 @@ fn the_token_of_a_platform_admits_one_machine_and_no_compromised_one() {
         let mut record = JoinTokenRecord::find(state, &token.id()).unwrap();
         let requirement = json!({"issuer": issuer, "requiredClaims": {}, "machineClaim": claim});
         record.platform = Some(serde_json::from_value::<PlatformRequirement>(requirement).unwrap());
-        let txn = records::put(Txn::new(), state, JoinTokenRecord::key(&token.id()), &record).unwrap();
+        let txn = records::put(Txn::new(), state, &JoinTokenRecord::record(&token.id()), &record).unwrap();
         state.apply(&txn, NOW, 1).unwrap();
         token
     });

@@ -6,7 +6,7 @@ use model::kinds::zone::Zone;
 use model::kinds::zone_insight::ZoneInsight;
 use model::registry::ZONE;
 use model::{Key, Labels, Spec};
-use store::{CommitError, State, Store, Txn};
+use store::{CommitError, ConflictRetries, ReadError, ReadMode, State, Store, Txn, UpdateError};
 
 /// How many times a write is attempted while it conflicts with other writes of the same ZoneInsight.
 const TRIES_MAX: usize = 10;
@@ -14,6 +14,9 @@ const TRIES_MAX: usize = 10;
 /// Why an insight could not be written.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum InsightError {
+    /// The store could not be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
     /// The store did not commit the write.
     #[error(transparent)]
     Commit(#[from] CommitError),
@@ -68,16 +71,9 @@ pub(crate) async fn edit(
     missing: Missing,
     change: impl Fn(&mut ZoneInsight),
 ) -> Result<(), InsightError> {
-    let mut tries = 0;
-    loop {
-        let Some(txn) = build_transaction(&store.snapshot(), zone, missing, &change)? else { return Ok(()) };
-        tries += 1;
-        match store.commit(txn).await {
-            Ok(_) => return Ok(()),
-            Err(CommitError::Guard(_)) if tries < TRIES_MAX => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
+    let plan = move |state: &State| build_transaction(state, zone, missing, &change).map(|txn| ((), txn));
+    let updated = store::update(store, ReadMode::Snapshot, ConflictRetries::attempts(TRIES_MAX), plan).await;
+    updated.map(drop).map_err(UpdateError::flatten)
 }
 
 fn build_transaction(
@@ -85,7 +81,7 @@ fn build_transaction(
     zone: &str,
     missing: Missing,
     change: impl Fn(&mut ZoneInsight),
-) -> Result<Option<Txn>, serde_json::Error> {
+) -> Result<Txn, InsightError> {
     let owner = Key::global(ZONE, zone);
     let mut txn = Txn::new();
     if state.get(&owner).is_some() {
@@ -94,13 +90,13 @@ fn build_transaction(
         let spec = Spec::from_typed(Zone { enabled: Some(true) })?;
         txn = txn.require_absent(owner.clone()).put(owner.clone(), Labels::new(), spec);
     } else {
-        return Ok(None);
+        return Ok(Txn::new());
     }
     let key = ZoneInsight::key(zone);
     txn = txn.require_as_in(state, key.clone());
     let mut insight = state.spec::<ZoneInsight>(&key).cloned().unwrap_or_default();
     change(&mut insight);
-    Ok(Some(txn.put_owned(key, Labels::new(), Spec::from_typed(insight)?, owner)))
+    Ok(txn.put_owned(key, Labels::new(), Spec::from_typed(insight)?, owner))
 }
 
 #[cfg(test)]

@@ -3,20 +3,19 @@
 //! It does in a new installation. In an older one, that would change running services, so it waits for the setting.
 
 use kubernetes_client::API_BACKOFF;
-use model::kinds::config::Config;
-use model::registry::{CONFIG, DATAPLANE, MESH_SERVICE};
-use model::{Key, Labels, Spec};
+use model::kinds::config::Record;
+use model::registry::{DATAPLANE, MESH_SERVICE};
 use store::{Store, Txn};
 
 use crate::view::PortNames;
 use crate::work::is_generated;
 
 /// The Config that exists if the installation was new when a control plane first asked.
-const MARKER: &str = "kuma-protocol-from-port-name";
+const MARKER: Record<bool> = Record::fixed("kuma-protocol-from-port-name");
 
 /// `setting` is `runtime.kubernetes.protocolFromPortName`, if it is set. Call this before any resource is generated.
 pub(super) async fn decide(store: &dyn Store, setting: Option<bool>) -> PortNames {
-    let marker = Key::global(CONFIG, MARKER);
+    let marker = MARKER.key();
     let mut backoff = API_BACKOFF;
     loop {
         let state = store.snapshot();
@@ -30,8 +29,8 @@ pub(super) async fn decide(store: &dyn Store, setting: Option<bool>) -> PortName
             (None, None) if is_in_use => return PortNames::Undecided,
             (_, None) => {}
         }
-        let Ok(spec) = Spec::from_typed(Config { config: "true".to_owned() }) else { return PortNames::Undecided };
-        match store.commit(Txn::new().put(marker.clone(), Labels::new(), spec)).await {
+        let Ok(txn) = Txn::new().put_record(&MARKER, &true) else { return PortNames::Undecided };
+        match store.commit(txn).await {
             Ok(_) => return PortNames::Used,
             Err(error) => tracing::warn!(%error, "could not record that this installation is new, will retry"),
         }

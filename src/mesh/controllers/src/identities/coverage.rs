@@ -67,7 +67,8 @@ pub fn check_write([before, after]: [&State; 2], key: &Key) -> Violations {
 pub(crate) fn record_selectors(pass: &mut Pass, is_global: bool) {
     for mesh in pass.work_set().identities.clone() {
         let owner = Key::global(MESH, &mesh);
-        let key = SelectedProxies::build_key(&mesh, is_global);
+        let record = SelectedProxies::record(&mesh, is_global);
+        let key = record.key();
         let stored = pass.state().get(&key).map(|record| SelectedProxies::parse(record)).unwrap_or_default();
         // The copies that a global control plane has of the identities of one zone say nothing about the others.
         let identities = pass.state().in_mesh(MESH_IDENTITY, &mesh).filter(|it| !is_global || !it.is_local());
@@ -75,7 +76,7 @@ pub(crate) fn record_selectors(pass: &mut Pass, is_global: bool) {
         if selected == stored || pass.state().get(&owner).is_none() {
             continue;
         }
-        match selected.to_record() {
+        match record.encode(&selected) {
             Ok(spec) => pass.put(key, Labels::new(), spec, Some(owner)),
             Err(error) => pass.report_error(format!("{key}: {error}")),
         }

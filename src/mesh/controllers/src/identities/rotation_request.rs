@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use identity::token::short_hash;
 use identity::x509::authority_keys;
-use model::kinds::config::Config;
+use model::kinds::config::{Record, WordsFormat};
 use model::kinds::mesh_trust::MeshTrust;
 use model::kinds::mesh_trust::rollout::{
     REQUESTED, ROTATING, ROTATION, TRUST_ZONES, fulfills, is_managed_copy, time_label,
 };
-use model::registry::{CONFIG, MESH, MESH_IDENTITY, MESH_TRUST};
-use model::{Key, Labels, Resource, Spec};
+use model::registry::{MESH, MESH_IDENTITY, MESH_TRUST};
+use model::{Key, Labels, Resource};
 use store::{State, Txn};
 
 use super::mesh_ca::has_provider;
@@ -75,8 +75,8 @@ pub fn choose_name(state: &State, mesh: &str, now: i64) -> i64 {
 pub fn record_old_cas(txn: Txn, state: &State, mesh: &str) -> serde_json::Result<Txn> {
     let earlier = find_old_cas(state, mesh).flat_map(fingerprints).filter(|ca| is_old(state, mesh, ca));
     let all: BTreeSet<_> = published(state, mesh).flat_map(|trust| fingerprints(trust)).chain(earlier).collect();
-    let config = Vec::from_iter(all).join(" ");
-    Ok(txn.put_owned(record_key(mesh), Labels::new(), Spec::from_typed(Config { config })?, Key::global(MESH, mesh)))
+    let record = old_cas_record(mesh);
+    Ok(txn.put_owned(record.key(), Labels::new(), record.encode(&all)?, Key::global(MESH, mesh)))
 }
 
 /// The MeshTrusts with a CA from before the last rotation, except the copies that follow one of them.
@@ -86,11 +86,12 @@ pub fn find_old_cas<'a>(state: &'a State, mesh: &'a str) -> impl Iterator<Item =
 }
 
 fn is_old(state: &State, mesh: &str, fingerprint: &str) -> bool {
-    state.spec::<Config>(&record_key(mesh)).is_some_and(|record| record.config.contains(fingerprint))
+    state.record(&old_cas_record(mesh)).is_some_and(|old| old.contains(fingerprint))
 }
 
-fn record_key(mesh: &str) -> Key {
-    Key::global(CONFIG, &format!("kuma-old-cas.{mesh}"))
+/// The fingerprints of the CAs from before the last rotation.
+fn old_cas_record(mesh: &str) -> Record<BTreeSet<String>, WordsFormat> {
+    Record::named(format!("kuma-old-cas.{mesh}"))
 }
 
 /// The hashes of the public keys of its CAs. One bundle can have several.

@@ -99,7 +99,7 @@ fn take_from_service(pass: &mut Pass, period: ReconnectPeriod, dataplanes: &[Arc
 
 #[cfg(test)]
 mod tests {
-    use model::{Labels, Spec};
+    use model::Labels;
     use serde_json::json;
     use store::Txn;
 
@@ -133,7 +133,7 @@ mod tests {
             let mut progress = ReconnectProgress::default();
             let settings = ControllerSettings::default();
             connect(&mut state, "old", 0);
-            let marker = Spec::from_typed(period.to_config()).unwrap();
+            let marker = ReconnectPeriod::RECORD.encode(&period).unwrap();
             state.apply(&Txn::new().put(ReconnectPeriod::key(), Labels::new(), marker), at(0), 1).unwrap();
             let ended = (0..200).step_by(2).find(|second| {
                 arrivals

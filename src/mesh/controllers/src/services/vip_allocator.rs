@@ -6,27 +6,28 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use ipnet::IpNet;
-use model::kinds::config::Config;
+use model::kinds::config::Record;
 use model::kinds::destination::Vip;
 use model::kinds::mesh_external_service::MeshExternalServiceStatus;
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneServiceStatus;
 use model::kinds::mesh_service::MeshServiceStatus;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
-use model::{Kind, Labels, Resource, Spec};
+use model::{Kind, Labels, Resource};
 use serde::{Deserialize, Serialize};
 use store::ReconnectPeriod;
 
 use crate::pass::Pass;
 use crate::settings::ControllerSettings;
-use crate::vips::{last_assigned_key, vips};
+use crate::vips::{LAST_ASSIGNED_NAME, vips};
+
+/// The position in the block of each kind, by the name of the kind.
+const POSITIONS: Record<BTreeMap<String, LastAssigned>> = Record::fixed(LAST_ASSIGNED_NAME);
 
 /// Assigns the next free address of the kind's block to each destination without one. Clients may still use the address of a
 /// deleted service, so it is reused only when the end of the block is reached. The position in each block is committed with the
 /// addresses, so that the next leader continues there.
 pub(crate) fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
-    let record = pass.state().spec::<Config>(&last_assigned_key());
-    let stored: BTreeMap<String, LastAssigned> =
-        record.and_then(|record| serde_json::from_str(&record.config).ok()).unwrap_or_default();
+    let stored = pass.state().record(&POSITIONS).unwrap_or_default();
     let mut positions = stored.clone();
     for kind in [MESH_SERVICE, MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE] {
         let Some(block) = settings.cidr(kind) else { continue };
@@ -36,9 +37,9 @@ pub(crate) fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
     if positions == stored || pass.is_forecast() {
         return;
     }
-    match serde_json::to_string(&positions).and_then(|config| Spec::from_typed(Config { config })) {
-        Ok(spec) => pass.put(last_assigned_key(), Labels::new(), spec, None),
-        Err(error) => pass.report_error(format!("{}: {error}", last_assigned_key())),
+    match POSITIONS.encode(&positions) {
+        Ok(spec) => pass.put(POSITIONS.key(), Labels::new(), spec, None),
+        Err(error) => pass.report_error(format!("{}: {error}", POSITIONS.key())),
     }
 }
 
@@ -225,7 +226,7 @@ mod tests {
     #[test]
     fn a_restored_store_skips_the_addresses_that_it_may_have_assigned_after_its_backup() {
         let mut state = State::new();
-        let period = Spec::from_typed(ReconnectPeriod::AfterRestore.to_config()).unwrap();
+        let period = ReconnectPeriod::RECORD.encode(&ReconnectPeriod::AfterRestore).unwrap();
         for (name, txn, expected) in [
             ("old", create("old"), "241.0.0.0"),
             ("first", create("first").put(ReconnectPeriod::key(), Labels::new(), period), "241.0.16.1"),

@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use model::kinds::config::Config;
+use model::kinds::config::record_text;
 use model::kinds::secret::Secret;
 use model::registry::{GLOBAL_SECRET, SECRET};
 use model::{Key, Resource};
@@ -164,7 +164,7 @@ pub fn latest_signing_key<'a>(
 /// The data of a `Secret` or `GlobalSecret`, or the record of a [`JoinedMember`]; `None` if it is invalid.
 pub fn secret_data(secret: &Resource) -> Option<Vec<u8>> {
     if JoinedMember::is_key(&secret.key) {
-        return Some(secret.spec::<Config>()?.config.clone().into_bytes());
+        return record_text(secret).map(Vec::from);
     }
     if let Some(typed) = secret.spec::<Secret>() {
         return typed.data.is_some().then(|| typed.bytes().to_vec());

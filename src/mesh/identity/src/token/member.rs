@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA256, digest};
-use model::kinds::config::Config;
+use model::kinds::config::Record;
 use model::registry::CONFIG;
 use model::{Change, Key, Resource, Timestamp};
 use schemars::JsonSchema;
@@ -175,9 +175,14 @@ pub struct MemberClaims<'a, C> {
 }
 
 impl JoinedMember {
-    /// The key of a record. `mesh` is empty for a zone.
+    /// The record of a member. `mesh` is empty for a zone.
+    pub fn record(mesh: &str, name: &str) -> Record<Self> {
+        Record::named(format!("{PREFIX}{}", short_hash(format!("{mesh}/{name}"))))
+    }
+
+    /// The key of [`Self::record`].
     pub fn key(mesh: &str, name: &str) -> Key {
-        Key::global(CONFIG, &format!("{PREFIX}{}", short_hash(format!("{mesh}/{name}"))))
+        Self::record(mesh, name).key()
     }
 
     /// Whether the key is that of a record.
@@ -202,8 +207,7 @@ impl JoinedMember {
 
     /// The record in a resource; `None` if it is another resource.
     pub fn read(resource: &Resource) -> Option<Self> {
-        let config = resource.spec::<Config>().filter(|_| Self::is_key(&resource.key))?;
-        serde_json::from_str(&config.config).ok()
+        Self::is_key(&resource.key).then_some(resource).and_then(Record::<Self>::parse)
     }
 
     /// The copy of the record in a token, see [`MemberClaims`]. It is not verified.

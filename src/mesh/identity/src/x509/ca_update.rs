@@ -1,5 +1,6 @@
 //! How a client changes its trusted certificates when the CA of its control plane is rotated.
 
+use model::kinds::config::{CA_UPDATE_FOR_ZONES, Record};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +21,9 @@ pub struct CaUpdate {
 }
 
 impl CaUpdate {
+    /// The record in which a global control plane sends the update to its zones.
+    pub const RECORD: Record<Self> = Record::fixed(CA_UPDATE_FOR_ZONES);
+
     /// Whether a PEM text trusts the control plane that this update comes from.
     fn concerns(&self, trusted: &str) -> bool {
         let own = || self.former.iter().chain(&self.retired).chain([&self.newest]);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use model::kinds::config::{Config, IMPORTED_AT};
+use model::kinds::config::{IMPORTED_AT, Record, RecordFormat, TextFormat};
 use model::kinds::dataplane::{ImportedGrant, Registration};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_identity::{best_match, path_template};
@@ -11,19 +11,21 @@ use model::kinds::mesh_trust::rollout::ROTATION;
 use model::kinds::references::{authority_secrets, has_own_authority};
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels::{self, Site};
-use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, MESH, MESH_IDENTITY, SECRET, ZONE, ZONE_INSIGHT};
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH, MESH_IDENTITY, SECRET, ZONE, ZONE_INSIGHT};
 use model::spiffe::derives_from_workload;
 use model::{Key, Labels, Meta, Resource, Spec, Timestamp};
 use serde_json::Value;
 use store::State;
 use xds::bootstrap::ProxyMetadata;
 
+const IMPORT_TIME: Record<Timestamp, TextFormat> = Record::fixed(IMPORTED_AT);
+
 /// The resources to create or overwrite before `state`, which Kuma has written last, is served.
 ///
 /// # Errors
 /// If a resource cannot be encoded.
 pub(crate) fn adopt(state: &State, site: &Site, now: Timestamp) -> Result<Vec<Resource>> {
-    let mut changed = vec![config(Key::global(CONFIG, IMPORTED_AT), now.to_string(), now)?];
+    let mut changed = vec![build_record(&IMPORT_TIME, &now, now)?];
     for stored in state.iter() {
         let mut resource = Resource::clone(stored);
         let is_own_proxy = stored.key.kind == DATAPLANE && *site != Site::Global;
@@ -38,7 +40,7 @@ pub(crate) fn adopt(state: &State, site: &Site, now: Timestamp) -> Result<Vec<Re
                 (resource.meta.owner, resource.status) = (mesh.clone(), Some(Spec::from_typed(registration)?));
             }
             if let Some(grant) = is_new_from_kuma(state, stored).then(|| grant(state, stored, now)).flatten() {
-                let mut record = config(ImportedGrant::key(&stored.key), serde_json::to_string(&grant)?, now)?;
+                let mut record = build_record(&ImportedGrant::record(&stored.key), &grant, now)?;
                 record.meta.owner = mesh;
                 changed.push(record);
             }
@@ -56,7 +58,7 @@ pub(crate) fn adopt(state: &State, site: &Site, now: Timestamp) -> Result<Vec<Re
 /// Whether Kuma has written a Dataplane or its insight since the last adoption. Otherwise a manual repair of the database, which
 /// also leads to an adoption, would extend grants to all tokens issued so far. Rows that others wrote last have the version 0.
 fn is_new_from_kuma(state: &State, dataplane: &Resource) -> bool {
-    let Some(last) = state.get(&Key::global(CONFIG, IMPORTED_AT)) else { return true };
+    let Some(last) = state.get(&IMPORT_TIME.key()) else { return true };
     let rows = [DATAPLANE, DATAPLANE_INSIGHT].map(|kind| state.get(&Key { kind, ..dataplane.key.clone() }));
     rows.into_iter()
         .flatten()
@@ -76,11 +78,11 @@ pub(super) fn proxy_metadata(state: &State, dataplane: &Resource) -> Option<Prox
     ProxyMetadata::parse(&Value::Object(insight.metadata.as_ref()?.parse())).ok()
 }
 
-fn config(key: Key, config: String, now: Timestamp) -> Result<Resource> {
+fn build_record<T, F: RecordFormat<T>>(record: &Record<T, F>, value: &T, now: Timestamp) -> Result<Resource> {
     Ok(Resource {
-        key,
+        key: record.key(),
         meta: Meta { version: 1, ..Meta::new(now) },
-        spec: Spec::from_typed(Config { config })?,
+        spec: record.encode(value)?,
         status: None,
     })
 }
@@ -161,13 +163,12 @@ mod tests {
             let labels = [(labels::LISTENER_ZONE_EGRESS.to_owned(), "enabled".to_owned())].into();
             let meta = Meta { version, labels, ..Meta::new(at(written_at)) };
             let spec = (DATAPLANE.codec.decode)(serde_json::json!({"networking": {"address": "192.0.2.1"}})).unwrap();
-            let mark =
-                adopted_at.map(|time| config(Key::global(CONFIG, IMPORTED_AT), String::new(), at(time)).unwrap());
+            let mark = adopted_at.map(|time| build_record(&IMPORT_TIME, &at(time), at(time)).unwrap());
             let egress = Resource { key: key.clone(), meta, spec, status: None };
             let state = State::restore(store::Revision(9), mark.into_iter().chain([egress]));
             let changed = adopt(&state, &Site::universal_zone("east"), at(4)).unwrap();
             assert_eq!(
-                changed.iter().any(|it| it.key == ImportedGrant::key(&key)),
+                changed.iter().any(|it| it.key == ImportedGrant::record(&key).key()),
                 is_granted,
                 "{version} {written_at}"
             );

@@ -65,9 +65,7 @@ fn check_proxies(report: &mut ImportReport, state: &State, settings: &Settings) 
                 format!("The proxy could not reconnect: {why}. Restart it with a corrected file"),
             );
         }
-        let record = state.spec::<model::kinds::config::Config>(&ImportedGrant::key(&dataplane.key));
-        if let Some(record) = record.filter(|_| needs_grants) {
-            let grant: ImportedGrant = serde_json::from_str(&record.config)?;
+        if needs_grants && let Some(grant) = state.try_record(&ImportedGrant::record(&dataplane.key))? {
             let tags: Vec<_> = grant.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
             report.difference(
                 format!("{}: --tag {}", dataplane.key, tags.join(",")),

@@ -9,7 +9,7 @@ use identity::user::ADMIN;
 use identity::x509::{CertificateSubject as Authority, generate_authority};
 use join_server::MemberLedger;
 use model::defaults::hostname_generators;
-use model::kinds::config::{CLUSTER_ID, Config, IMPORTED_AT};
+use model::kinds::config::{CLUSTER_ID_RECORD, IMPORTED_AT, Record, RecordFormat};
 use model::kinds::mesh::{Mesh, is_encrypted};
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, Secret};
 use model::kinds::zone::Zone;
@@ -43,7 +43,7 @@ pub(super) fn build_required(state: &State, settings: &Settings, ahead: &Arc<Key
     let federated = settings.site().is_federated_zone();
     if is_unused(state) {
         // It comes first, because Kubernetes may store only the beginning of a transaction.
-        missing.put(plaintext_tokens::marker_key(), || Ok(Spec::from_typed(Config { config: "true".to_owned() })?))?;
+        missing.put_record(&plaintext_tokens::MARKER, || true)?;
     }
     if !is_global {
         missing.authority(ENVOY_ADMIN_CA, Authority::ENVOY_ADMIN);
@@ -52,13 +52,9 @@ pub(super) fn build_required(state: &State, settings: &Settings, ahead: &Arc<Key
     if let Mode::Zone { name, .. } = &settings.mode {
         missing.put(Key::global(ZONE, name), || Ok(Spec::from_typed(Zone::default())?))?;
     }
-    missing.put(MemberLedger::key(), || {
-        Ok(Spec::from_typed(Config { config: serde_json::to_string(&MemberLedger::generate())? })?)
-    })?;
+    missing.put_record(&MemberLedger::RECORD, MemberLedger::generate)?;
     if !federated {
-        missing.put(Key::global(CONFIG, CLUSTER_ID), || {
-            Ok(Spec::from_typed(Config { config: uuid::Uuid::new_v4().to_string() })?)
-        })?;
+        missing.put_record(&CLUSTER_ID_RECORD, || uuid::Uuid::new_v4().to_string())?;
         let default_mesh = Spec::from_typed(Mesh { mode: Some(settings.new_mesh_mode.clone()), ..Mesh::default() })?;
         if settings.own_namespace().is_none() {
             missing.meshes((!settings.skip_mesh_creation).then_some(default_mesh))?;
@@ -90,7 +86,7 @@ pub(super) fn build_required(state: &State, settings: &Settings, ahead: &Arc<Key
 fn is_unused(state: &State) -> bool {
     // An empty PostgreSQL database counts as imported too.
     let is_imported = state.get(&Key::global(CONFIG, IMPORTED_AT)).is_some() && state.count(MESH) > 0;
-    let traces = [Key::global(GLOBAL_SECRET, INTER_CP_CA), MemberLedger::key()];
+    let traces = [Key::global(GLOBAL_SECRET, INTER_CP_CA), MemberLedger::RECORD.key()];
     !is_imported && traces.iter().all(|key| state.get(key).is_none())
 }
 
@@ -139,6 +135,10 @@ impl<'a> Missing<'a> {
             self.puts.push(put(key, Labels::new(), spec()?));
         }
         Ok(())
+    }
+
+    fn put_record<T, F: RecordFormat<T>>(&mut self, record: &Record<T, F>, value: impl FnOnce() -> T) -> Result<()> {
+        self.put(record.key(), || Ok(record.encode(&value())?))
     }
 
     fn authority(&mut self, name: &str, subject: Authority<'static>) {

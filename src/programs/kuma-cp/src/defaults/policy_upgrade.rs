@@ -3,11 +3,10 @@
 //! It happens once for each store. Afterwards an operator can edit a policy back to its previous values.
 
 use anyhow::Result;
+use model::Resource;
 use model::defaults::find_upgraded_spec;
-use model::kinds::config::{Config, DEFAULT_POLICIES_VERSION};
+use model::kinds::config::{Record, TextFormat};
 use model::labels::{ORIGIN, ORIGIN_ZONE};
-use model::registry::CONFIG;
-use model::{Key, Labels, Resource, Spec};
 use store::{Store, Txn};
 
 use crate::settings::{Mode, Settings};
@@ -15,12 +14,13 @@ use crate::settings::{Mode, Settings};
 /// Increase it when a default policy changes.
 const VERSION: u32 = 2;
 
+/// The version of the default policies that the store was last upgraded to.
+const STORED_VERSION: Record<u32, TextFormat> = Record::fixed("kuma-default-policies-version");
+
 /// Upgrades the policies that this control plane owns. Copies are upgraded by the control plane that sends them.
 pub(super) async fn run(store: &dyn Store, settings: &Settings, term: u64) -> Result<()> {
     let state = store.snapshot();
-    let marker = Key::global(CONFIG, DEFAULT_POLICIES_VERSION);
-    let stored = state.get(&marker).and_then(|marker| marker.spec::<Config>()?.config.parse::<u32>().ok());
-    if stored >= Some(VERSION) {
+    if state.record(&STORED_VERSION) >= Some(VERSION) {
         return Ok(());
     }
     let is_own = |policy: &Resource| match settings.mode {
@@ -33,13 +33,13 @@ pub(super) async fn run(store: &dyn Store, settings: &Settings, term: u64) -> Re
         store.commit(txn.put(policy.key.clone(), policy.meta.labels.clone(), spec.clone())).await?;
         tracing::info!(policy = %policy.key, "upgraded an unedited default policy");
     }
-    let version = Spec::from_typed(Config { config: VERSION.to_string() })?;
-    store.commit(Txn::new().require_term(term).put(marker, Labels::new(), version)).await?;
+    store.commit(Txn::new().require_term(term).put_record(&STORED_VERSION, &VERSION)?).await?;
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
+    use model::Key;
     use model::defaults::{is_default_policy, mesh_policies};
     use model::registry::MESH_CIRCUIT_BREAKER;
     use serde_json::json;

@@ -8,9 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Result;
-use model::kinds::config::{Config, VIRTUAL_RANGES};
-use model::registry::CONFIG;
-use model::{Key, Labels, Spec};
+use model::kinds::config::VIRTUAL_RANGES_RECORD;
 use store::{Leadership, State, Store, Txn};
 
 use crate::settings::Settings;
@@ -25,7 +23,11 @@ pub(super) fn record(txn: Txn, state: &State, settings: &Settings) -> Result<Txn
     for range in recorded.difference(&configured) {
         tracing::info!(range, grace_period = ?GRACE_PERIOD, "ipam.*.cidr has changed: the old range stays reserved");
     }
-    if configured.is_subset(&recorded) { Ok(txn) } else { put(txn, &recorded | &configured) }
+    if configured.is_subset(&recorded) {
+        Ok(txn)
+    } else {
+        Ok(txn.put_record(&VIRTUAL_RANGES_RECORD, &(&recorded | &configured))?)
+    }
 }
 
 /// Waits for the grace period, and releases the old ranges. Never returns if there are none.
@@ -35,7 +37,8 @@ pub(super) async fn release_later(store: &dyn Store, settings: &Settings, leader
     }
     tokio::time::sleep(GRACE_PERIOD).await;
     let released = async {
-        store.commit(put(Txn::new().require_term(leadership.term), configured(settings))?).await?;
+        let txn = Txn::new().require_term(leadership.term);
+        store.commit(txn.put_record(&VIRTUAL_RANGES_RECORD, &configured(settings))?).await?;
         anyhow::Ok(())
     };
     match released.await {
@@ -45,15 +48,9 @@ pub(super) async fn release_later(store: &dyn Store, settings: &Settings, leader
 }
 
 pub(crate) fn recorded(state: &State) -> BTreeSet<String> {
-    let record = state.get(&Key::global(CONFIG, VIRTUAL_RANGES)).and_then(|record| record.spec::<Config>());
-    record.iter().flat_map(|record| record.config.split_whitespace()).map(str::to_owned).collect()
+    state.record(&VIRTUAL_RANGES_RECORD).unwrap_or_default()
 }
 
 fn configured(settings: &Settings) -> BTreeSet<String> {
     settings.virtual_ranges().iter().map(ToString::to_string).collect()
-}
-
-fn put(txn: Txn, ranges: BTreeSet<String>) -> Result<Txn> {
-    let spec = Spec::from_typed(Config { config: Vec::from_iter(ranges).join(" ") })?;
-    Ok(txn.put(Key::global(CONFIG, VIRTUAL_RANGES), Labels::new(), spec))
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use model::kinds::config::Config;
+use model::kinds::config::Record;
 use model::registry::CONFIG;
-use model::{Key, Labels, Resource, Spec};
+use model::{Key, Resource};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use store::{Change, State, Store, Txn};
@@ -29,8 +29,8 @@ pub(super) fn id(address: &str) -> u64 {
     Sha256::digest(address).iter().take(6).fold(0, |id, byte| id << 8 | u64::from(*byte))
 }
 
-pub(super) fn key(address: &str) -> Key {
-    Key::global(CONFIG, &format!("{PREFIX}{}", id(address)))
+pub(super) fn record(address: &str) -> Record<Entry> {
+    Record::named(format!("{PREFIX}{}", id(address)))
 }
 
 /// Whether a replica has joined or left.
@@ -41,14 +41,13 @@ pub(crate) fn changes_members(Change { key, before, after }: &Change) -> bool {
 /// All replicas, with the resources that hold them.
 pub(super) fn entries(state: &State) -> impl Iterator<Item = (Entry, &Resource)> {
     let stored = state.list_kind(CONFIG).filter(|config| config.key.name.starts_with(PREFIX));
-    stored.filter_map(|config| Some((serde_json::from_str(&config.spec::<Config>()?.config).ok()?, &**config)))
+    stored.filter_map(|config| Some((Record::<Entry>::parse(config)?, &**config)))
 }
 
 /// Adds the replica at this address, or renews its entry.
 pub(super) async fn heartbeat(store: &dyn Store, address: &str) -> Result<()> {
     let entry = Entry { address: address.to_owned(), heartbeat: clock::now().to_string() };
-    let spec = Spec::from_typed(Config { config: serde_json::to_string(&entry)? })?;
-    store.commit(Txn::new().put(key(address), Labels::new(), spec)).await?;
+    store.commit(Txn::new().put_record(&record(address), &entry)?).await?;
     Ok(())
 }
 

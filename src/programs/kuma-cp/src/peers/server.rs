@@ -80,7 +80,7 @@ impl PeerServer {
                 stop.run_until_cancelled(sleep(RETRY_PAUSE)).await;
             }
         }
-        let leave = Txn::new().delete(catalog::key(&self.membership.borrow().address));
+        let leave = Txn::new().delete(catalog::record(&self.membership.borrow().address).key());
         if !matches!(timeout(LEAVE_TIMEOUT, store.commit(leave)).await, Ok(Ok(_))) {
             tracing::warn!("could not leave the replica catalog, the entry will expire");
         }

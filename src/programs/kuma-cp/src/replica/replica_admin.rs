@@ -188,7 +188,7 @@ async fn write_backup(replica: &RaftStore, path: PathBuf) -> Result<tokio::fs::F
 /// Dataplanes and insights describe running proxies, so a restore does not change them, unless their mesh
 /// is deleted. Nor does it change the settings of the group.
 fn is_kept_on_restore(key: &Key, backup: &State) -> bool {
-    if *key == GroupSettings::key() {
+    if *key == GroupSettings::RECORD.key() {
         return true;
     }
     let is_of_proxies = key.kind == registry::DATAPLANE || key.kind.name.ends_with("Insight");

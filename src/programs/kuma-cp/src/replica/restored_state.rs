@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use identity::token::KeyRing;
-use model::kinds::config::Config;
+use model::kinds::config::{Record, TextFormat};
 use model::kinds::dataplane::{Presence, registering_token};
 use model::kinds::secret::ADMIN_USER_TOKEN;
 use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET};
-use model::{Key, Labels, Spec, Timestamp};
+use model::{Key, Timestamp};
 use store::{ReconnectPeriod, State, Store, Txn};
 use zones::link::Position;
 
@@ -16,12 +16,12 @@ use zones::link::Position;
 const OUTAGE_MIN: Duration = Duration::from_mins(5);
 
 /// The Config that the leader rewrites while proxies are served, to show that the store is in use.
-const HEARTBEAT: &str = "kuma-store-heartbeat";
+const HEARTBEAT: Record<Timestamp, TextFormat> = Record::fixed("kuma-store-heartbeat");
 const HEARTBEAT_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The transaction that starts a period.
 pub(super) fn start_period(period: ReconnectPeriod) -> Result<Txn> {
-    Ok(Txn::new().put(ReconnectPeriod::key(), Labels::new(), Spec::from_typed(period.to_config())?))
+    Ok(Txn::new().put_record(&ReconnectPeriod::RECORD, &period)?)
 }
 
 /// Starts a period if the store is outdated. Call it before proxies are served. Without a quorum they are served at once.
@@ -42,8 +42,8 @@ pub(crate) async fn write_heartbeats(store: &dyn Store) {
     loop {
         tokio::time::sleep(HEARTBEAT_INTERVAL).await;
         if is_outdated(&store.snapshot(), HEARTBEAT_INTERVAL, clock::now())
-            && let Ok(spec) = Spec::from_typed(Config { config: clock::now().to_string() })
-            && let Err(error) = store.commit(Txn::new().put(Key::global(CONFIG, HEARTBEAT), Labels::new(), spec)).await
+            && let Ok(txn) = Txn::new().put_record(&HEARTBEAT, &clock::now())
+            && let Err(error) = store.commit(txn).await
         {
             tracing::debug!(%error, "could not write the heartbeat of the store");
         }
@@ -52,7 +52,7 @@ pub(crate) async fn write_heartbeats(store: &dyn Store) {
 
 /// Whether proxies count as serving, although neither an insight nor the heartbeat was written within the timeout.
 fn is_outdated(state: &State, timeout: Duration, now: Timestamp) -> bool {
-    let written = state.list_kind(DATAPLANE_INSIGHT).chain(state.get(&Key::global(CONFIG, HEARTBEAT)));
+    let written = state.list_kind(DATAPLANE_INSIGHT).chain(state.get(&HEARTBEAT.key()));
     let heartbeat = written.map(|resource| resource.meta.modification_time).max();
     heartbeat.is_some_and(|time| Duration::try_from(now.duration_since(time)).is_ok_and(|age| age > timeout))
         && state.list_kind(DATAPLANE).any(|dataplane| Presence::from_dataplane(dataplane) == Presence::Serving)
@@ -91,6 +91,7 @@ pub(super) fn forget_secrets(txn: Txn, state: &State) -> Txn {
 
 #[cfg(test)]
 mod tests {
+    use model::{Labels, Spec};
     use serde_json::json;
 
     use super::*;
@@ -109,8 +110,7 @@ mod tests {
             state.apply(&txn.put_status(Key::new(DATAPLANE, "m", "web"), status), Timestamp::UNIX_EPOCH, 1).unwrap();
             let now = Timestamp::from_second(age_s).unwrap();
             assert_eq!(is_outdated(&state, OUTAGE_MIN, now), expected, "{presence} {age_s}");
-            let heartbeat = Spec::from_typed(Config::default()).unwrap();
-            state.apply(&Txn::new().put(Key::global(CONFIG, HEARTBEAT), Labels::new(), heartbeat), now, 1).unwrap();
+            state.apply(&Txn::new().put_record(&HEARTBEAT, &now).unwrap(), now, 1).unwrap();
             assert!(!is_outdated(&state, OUTAGE_MIN, now), "{presence} {age_s}");
         }
     }

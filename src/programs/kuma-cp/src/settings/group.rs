@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use model::kinds::config::Config;
+use model::Key;
+use model::kinds::config::Record;
 use model::kinds::secret::{ENVOY_ADMIN_CA, INTER_CP_CA};
-use model::registry::{CONFIG, GLOBAL_SECRET, ZONE, ZONE_INSIGHT};
-use model::{Key, Labels, Spec};
+use model::registry::{GLOBAL_SECRET, ZONE, ZONE_INSIGHT};
 use serde_json::Value;
 use settings::{SettingsTree, keys};
 use store::{Revision, State, Txn};
@@ -34,6 +34,8 @@ const PATHS: [&str; 11] = [
     keys::DEFAULTS_SKIP_TENANT_RESOURCES.path(),
 ];
 
+const UNREADABLE: &str = "could not read the settings of the group";
+
 /// The stored values, by the path of their setting. Those that only a newer version knows are kept, and have no effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GroupSettings(pub(crate) BTreeMap<String, Value>);
@@ -42,23 +44,19 @@ impl GroupSettings {
     /// The name of the `Config` that holds them as JSON.
     pub(crate) const NAME: &str = "group-settings";
 
-    pub(crate) fn key() -> Key {
-        Key::global(CONFIG, Self::NAME)
-    }
+    pub(crate) const RECORD: Record<BTreeMap<String, Value>> = Record::fixed(Self::NAME);
 
     pub(crate) fn parse(json: &str) -> Result<Self> {
-        serde_json::from_str(json).map(Self).context("could not read the settings of the group")
+        serde_json::from_str(json).map(Self).context(UNREADABLE)
     }
 
     pub(crate) fn read(state: &State) -> Result<Self> {
-        let stored = state.get(&Self::key()).and_then(|stored| stored.spec::<Config>());
-        stored.map_or_else(|| Ok(Self::default()), |stored| Self::parse(&stored.config))
+        Ok(Self(state.try_record(&Self::RECORD).context(UNREADABLE)?.unwrap_or_default()))
     }
 
     /// Stores the values, unless somebody has changed them since `state`.
     pub(crate) fn txn(&self, state: &State) -> Result<Txn> {
-        let spec = Spec::from_typed(Config { config: serde_json::to_string(&self.0)? })?;
-        Ok(Txn::new().require_as_in(state, Self::key()).put(Self::key(), Labels::new(), spec))
+        Ok(Txn::new().require_as_in(state, Self::RECORD.key()).put_record(&Self::RECORD, &self.0)?)
     }
 
     /// Whether a configuration sets any of them, and so could contradict a group.
@@ -156,7 +154,7 @@ fn inferred(state: &State) -> Vec<(&'static str, Value)> {
 
 #[cfg(test)]
 mod tests {
-    use model::Kind;
+    use model::{Kind, Labels, Spec};
     use serde_json::json;
 
     use super::*;

@@ -5,9 +5,9 @@
 
 use api_types::RevokedUser;
 use identity::token::short_hash;
-use model::kinds::config::{Config, REVOKED_USER_TAG};
+use model::Key;
+use model::kinds::config::{REVOKED_USER_TAG, Record, RecordFormat};
 use model::registry::CONFIG;
-use model::{Key, Labels, Spec};
 use store::{State, Txn};
 
 use super::tokens::list_issuers;
@@ -25,8 +25,23 @@ pub enum RevokedUserError {
     Issuer(String),
 }
 
-fn build_key(user: &str) -> Key {
-    Key::global(CONFIG, &format!("{PREFIX}{}", short_hash(user)))
+/// The format of JSON that follows [`REVOKED_USER_TAG`].
+struct TaggedJson;
+
+impl RecordFormat<RevokedUser> for TaggedJson {
+    fn encode(user: &RevokedUser) -> serde_json::Result<String> {
+        Ok(format!("{REVOKED_USER_TAG}{}", serde_json::to_string(user)?))
+    }
+
+    fn decode(text: &str) -> serde_json::Result<RevokedUser> {
+        let json = text.strip_prefix(REVOKED_USER_TAG);
+        json.map_or_else(|| Err(serde::de::Error::custom("the tag is missing")), serde_json::from_str)
+    }
+}
+
+/// A user is locked out while this record exists, even if it is unreadable.
+fn user_record(user: &str) -> Record<RevokedUser, TaggedJson> {
+    Record::named(format!("{PREFIX}{}", short_hash(user)))
 }
 
 /// Whether this is the key of the record of a revoked user.
@@ -42,7 +57,7 @@ pub fn is_revoked_user_key(key: &Key) -> bool {
 /// If one of these users is revoked.
 pub fn check_user(state: &State, user: &str, token: Option<&str>) -> Result<Vec<Key>, RevokedUserError> {
     let require_absent = |name: &str, refuse: fn(String) -> RevokedUserError| {
-        Some(build_key(name)).filter(|key| state.get(key).is_none()).ok_or_else(|| refuse(name.to_owned()))
+        Some(user_record(name).key()).filter(|key| state.get(key).is_none()).ok_or_else(|| refuse(name.to_owned()))
     };
     let issuers = token.map(|id| list_issuers(state, id)).unwrap_or_default();
     let of_issuers = issuers.iter().map(|issuer| require_absent(issuer, RevokedUserError::Issuer));
@@ -54,24 +69,22 @@ pub fn check_user(state: &State, user: &str, token: Option<&str>) -> Result<Vec<
 /// # Errors
 /// If the record cannot be encoded.
 pub fn plan_lockout(state: &State, user: &RevokedUser) -> Result<Txn, serde_json::Error> {
-    let key = build_key(&user.name);
-    if state.get(&key).is_some() {
+    let record = user_record(&user.name);
+    if state.get(&record.key()).is_some() {
         return Ok(Txn::new());
     }
-    let config = format!("{REVOKED_USER_TAG}{}", serde_json::to_string(user)?);
-    Ok(Txn::new().put(key, Labels::new(), Spec::from_typed(Config { config })?))
+    Txn::new().put_record(&record, user)
 }
 
 /// The transaction that lets a user in again; `None` if they are not revoked. Their revoked tokens stay in Kuma's lists.
 pub fn plan_reinstatement(state: &State, user: &str) -> Option<Txn> {
-    state.get(&build_key(user)).map(|record| Txn::new().delete(record.key.clone()))
+    state.get(&user_record(user).key()).map(|record| Txn::new().delete(record.key.clone()))
 }
 
 /// The revoked users, the oldest first.
 pub fn list_revoked_users(state: &State) -> Vec<RevokedUser> {
     let records = state.list_kind(CONFIG).filter(|record| is_revoked_user_key(&record.key));
-    let texts = records.filter_map(|record| record.spec::<Config>()?.config.strip_prefix(REVOKED_USER_TAG));
-    let mut users: Vec<RevokedUser> = texts.filter_map(|text| serde_json::from_str(text).ok()).collect();
+    let mut users = Vec::from_iter(records.filter_map(|record| Record::<RevokedUser, TaggedJson>::parse(record)));
     users.sort_by_key(|user| user.time);
     users
 }

@@ -9,9 +9,9 @@ use std::net::IpAddr;
 use api_types::{IssuedTokenState, IssuedTokenSummary, JoinTokenCreator, TokenSubject};
 use identity::token::{KeyRing, expiry, key_id, revoked_ids, secret_data, short_hash, token_id};
 use jiff::SignedDuration;
-use model::kinds::config::Config;
+use model::kinds::config::Record;
 use model::registry::CONFIG;
-use model::{Key, Labels, Resource, Spec, Timestamp};
+use model::{Key, Resource, Timestamp};
 use serde::{Deserialize, Serialize};
 use store::{State, Txn};
 
@@ -32,17 +32,16 @@ struct IssuedTokenRecord {
 }
 
 impl IssuedTokenRecord {
-    fn key(id: &str) -> Key {
-        Key::global(CONFIG, &format!("{PREFIX}{id}"))
+    fn record(id: &str) -> Record<Self> {
+        Record::named(format!("{PREFIX}{id}"))
     }
 
     fn find(state: &State, id: &str) -> Option<Self> {
-        Self::read(state.get(&Self::key(id))?)
+        state.record(&Self::record(id))
     }
 
     fn read(resource: &Resource) -> Option<Self> {
-        let config = resource.spec::<Config>().filter(|_| is_token_record_key(&resource.key))?;
-        serde_json::from_str(&config.config).ok()
+        is_token_record_key(&resource.key).then_some(resource).and_then(Record::<Self>::parse)
     }
 }
 
@@ -92,9 +91,9 @@ pub fn record_token(
     let key_id = key_id(token);
     let key_hash = hash_signing_key(state, &select_key_ring(&subject).secret(&key_id));
     let expires = expiry(token).unwrap_or(Timestamp::MAX);
-    let config = serde_json::to_string(&IssuedTokenRecord { subject, expires, creator, key_id, key_hash })?;
-    let key = IssuedTokenRecord::key(&token_id(token));
-    Ok((key.clone(), Txn::new().put(key, Labels::new(), Spec::from_typed(Config { config })?)))
+    let issued = IssuedTokenRecord { subject, expires, creator, key_id, key_hash };
+    let record = IssuedTokenRecord::record(&token_id(token));
+    Ok((record.key(), Txn::new().put_record(&record, &issued)?))
 }
 
 fn hash_signing_key(state: &State, secret: &Key) -> Option<String> {

@@ -36,7 +36,7 @@ pub fn plan_user_revocation(
     let join_tokens = BTreeMap::from_iter(join_tokens.map(|(id, _, record)| (id, record)));
     let unexpired = join_tokens.iter().filter(|(_, record)| record.expires > now);
     let revoked_join_tokens = Vec::from_iter(unexpired.map(|(id, _)| (*id).to_owned()));
-    txn = revoked_join_tokens.iter().map(|id| JoinTokenRecord::key(id)).fold(txn, Txn::delete);
+    txn = revoked_join_tokens.iter().map(|id| JoinTokenRecord::record(id).key()).fold(txn, Txn::delete);
 
     // A member that joined before release 0.3 names only its join token.
     let invited = records::members(state)

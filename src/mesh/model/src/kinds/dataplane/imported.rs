@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::registry::CONFIG;
+use crate::kinds::config::Record;
 use crate::{Key, Labels, Timestamp};
 
 /// Grants labels to the former token of one proxy. It is stored as JSON in a Config, so that it outlives the Dataplane.
@@ -21,8 +21,8 @@ pub struct ImportedGrant {
 
 impl ImportedGrant {
     /// The Config for a Dataplane.
-    pub fn key(dataplane: &Key) -> Key {
-        Key::global(CONFIG, &format!("imported-proxy.{}.{}", dataplane.mesh, dataplane.name))
+    pub fn record(dataplane: &Key) -> Record<Self> {
+        Record::named(format!("imported-proxy.{}.{}", dataplane.mesh, dataplane.name))
     }
 
     /// Whether it applies to a token that is valid for the Dataplane, which now has these `labels`.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::MeshIdentity;
 use crate::key::Key;
-use crate::kinds::config::Config;
+use crate::kinds::config::Record;
 use crate::kinds::dataplane::{Dataplane, ListenerType};
 use crate::kinds::default_names::{is_default_identity, is_default_permission};
 use crate::kinds::mesh::{is_encrypted, is_plaintext};
@@ -29,8 +29,8 @@ pub struct SelectedProxies(Vec<LabelSelector>);
 
 impl SelectedProxies {
     /// The Config in which a zone, or a global control plane, records the selectors of a mesh.
-    pub fn build_key(mesh: &str, is_global: bool) -> Key {
-        Key::global(CONFIG, &format!("{}{mesh}", if is_global { GLOBAL_RECORD } else { ZONE_RECORD }))
+    pub fn record(mesh: &str, is_global: bool) -> Record<Self> {
+        Record::named(format!("{}{mesh}", if is_global { GLOBAL_RECORD } else { ZONE_RECORD }))
     }
 
     /// The mesh whose selectors a resource records; `None` for all other resources.
@@ -46,22 +46,13 @@ impl SelectedProxies {
 
     /// Reads one record. An unreadable one selects all proxies, which opens none of them.
     pub fn parse(record: &Resource) -> Self {
-        let parsed = record.spec::<Config>().and_then(|record| serde_json::from_str(&record.config).ok());
-        parsed.unwrap_or_else(|| Self(vec![LabelSelector::default()]))
+        Record::<Self>::parse(record).unwrap_or_else(|| Self(vec![LabelSelector::default()]))
     }
 
     /// Reads both records of a mesh with `get`.
     pub fn read<'a>(mesh: &str, get: impl Fn(&Key) -> Option<&'a Arc<Resource>>) -> Self {
-        let records = [false, true].into_iter().filter_map(|is_global| get(&Self::build_key(mesh, is_global)));
+        let records = [false, true].into_iter().filter_map(|is_global| get(&Self::record(mesh, is_global).key()));
         records.flat_map(|record| Self::parse(record).0).fold(Self::default(), Self::with_selector)
-    }
-
-    /// The spec of a record.
-    ///
-    /// # Errors
-    /// If it cannot be encoded.
-    pub fn to_record(&self) -> Result<Spec, serde_json::Error> {
-        Spec::from_typed(Config { config: serde_json::to_string(self)? })
     }
 
     /// Adds the proxies that these identities select.

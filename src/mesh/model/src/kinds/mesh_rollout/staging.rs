@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{CallPair, RolloutStrategy, WithoutTraffic, explain_unstageable};
-use crate::kinds::config::Config;
+use crate::kinds::config::Record;
 use crate::kinds::duration::GoDuration;
 use crate::labels::{ENABLED, KDS_SYNC, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, field};
 use crate::violation::Violations;
@@ -26,8 +26,8 @@ const WITHOUT_TRAFFIC: &str = "rollout.kuma.io/without-traffic";
 const ACCEPT_PREFIX: &str = "accept.rollout.kuma.io/";
 const DISABLED: &str = "disabled";
 
-/// Name of the Config with the [`NamespaceLabels`] of a Kubernetes cluster, as JSON.
-pub const STAGED_NAMESPACES: &str = "kuma-staged-namespaces";
+/// The [`NamespaceLabels`] of a Kubernetes cluster.
+pub const STAGED_NAMESPACES: Record<NamespaceLabels> = Record::fixed("kuma-staged-namespaces");
 
 /// The labels with [`STAGING_PREFIX`], by namespace.
 pub type NamespaceLabels = BTreeMap<String, Labels>;
@@ -114,9 +114,8 @@ impl StagingRequest {
             return None;
         }
         let mesh = find_stored(&Key::global(registry::MESH, &policy.key.mesh))?;
-        let namespaces = find_stored(&Key::global(registry::CONFIG, STAGED_NAMESPACES));
-        let namespaces = namespaces.and_then(|it| serde_json::from_str(&it.spec::<Config>()?.config).ok());
-        let namespaces: NamespaceLabels = namespaces.unwrap_or_default();
+        let namespaces = find_stored(&STAGED_NAMESPACES.key());
+        let namespaces = namespaces.and_then(|it| STAGED_NAMESPACES.decode(&it.spec)).unwrap_or_default();
         let namespace = find_namespace(policy);
         // A change that removes the label is still staged.
         let previous = before.map(|it| &it.meta.labels).filter(|it| it.get(STAGES).is_some_and(|it| it == ENABLED));
@@ -177,7 +176,7 @@ mod tests {
             let namespaces = if namespace.is_empty() { json!({}) } else { json!({"shop": {STAGES: namespace}}) };
             let stored = [
                 build(registry::MESH, "m", &[(STAGES, mesh)], json!({})),
-                build(registry::CONFIG, STAGED_NAMESPACES, &[], json!({"config": namespaces.to_string()})),
+                build(registry::CONFIG, "kuma-staged-namespaces", &[], json!({"config": namespaces.to_string()})),
             ];
             let versions = [before, after]
                 .map(|value| build(registry::MESH_TIMEOUT, "a", &[(STAGES, value), (NAMESPACE, "shop")], json!({})));
