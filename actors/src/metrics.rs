@@ -2,10 +2,10 @@
 //! and labels is slow.
 
 use std::sync::{LazyLock, OnceLock};
-use tokio::time::Instant;
 
 use metrics::{Counter, Histogram, counter, histogram};
 use server::measure::elapsed_ms;
+use tokio::time::Instant;
 use xds::{ProxyConfig, ResourceType};
 
 /// A metric with a series for each type URL. A series is registered when it is first used.

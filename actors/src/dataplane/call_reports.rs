@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use call_stats::{
     CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, GATEWAY_PORT_PREFIX, OTHER_PORTS, PortSection,
@@ -17,6 +16,7 @@ use model::labels::WORKLOAD;
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE};
 use model::spiffe::SpiffeId;
 use model::{Key, Kri, Timestamp};
+use tokio::time::Instant;
 use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Port, name_workload};
 

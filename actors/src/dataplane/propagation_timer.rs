@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use model::Timestamp;
+use tokio::time::Instant;
 
 use crate::metrics::{DELIVERY, HOP_ACK, HOP_GENERATE, HOP_WAKE};
 use crate::propagation::commit_latency::CommitLatency;

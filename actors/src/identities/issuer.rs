@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use background::{Backoff, CLOCK_JUMP_MIN};
 use identity::x509::{Authority, CertificatePair, KeyAlgorithm, X509Error, issue_workload, renew_at};
 use model::Timestamp;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 use tracing::{info, warn};
 use xds::generators::admin::AdminCerts;
 use xds::{ContentHash, IdentitySource, WorkloadIdentity};

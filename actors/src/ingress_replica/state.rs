@@ -1,11 +1,11 @@
 //! The state machine of an ingress replica: applies log entries, and produces views of the mesh.
 
 use std::sync::Arc;
-use tokio::time::Instant;
 
 use imbl::OrdMap;
 use model::{Change, Key, Kri, Resource};
 use store::Revision;
+use tokio::time::Instant;
 use xds::{MeshView, Touched, WorkloadIdentity};
 
 use crate::context::SharedContext;

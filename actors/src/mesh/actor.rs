@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use actix::prelude::*;
 use futures::StreamExt;
@@ -10,6 +9,7 @@ use model::registry::MESH_ROLLOUT;
 use model::{Change, Timestamp};
 use store::{ChangeBatch, Event, KindFilter, Revision, State};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tracing::field::Empty;
 use tracing::span::EnteredSpan;

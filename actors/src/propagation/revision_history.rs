@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use tokio::time::Instant;
 
 use model::Key;
 use store::Revision;
+use tokio::time::Instant;
 use xds::Touched;
 
 /// Maximum number of remembered revisions.

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use model::{Fault, Key, Timestamp};
 use store::Revision;
+use tokio::time::Instant;
 use xds::Touched;
 use xds::session::RevisionRange;
 

@@ -4,10 +4,10 @@ mod model;
 
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use ::model::Key;
 use store::Revision;
+use tokio::time::Instant;
 use xds::Touched;
 use xds::session::{Rejection, RevisionRange};
 

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use model::{Fault, Key};
 use store::Revision;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 use xds::session::{Rejection, RevisionRange};
 use xds::{ExcludedPolicies, MeshView};
 

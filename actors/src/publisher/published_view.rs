@@ -1,11 +1,11 @@
 //! A view of a mesh in the form in which dataplane actors receive it.
 
 use std::sync::Arc;
-use tokio::time::Instant;
 
 use imbl::{OrdMap, OrdSet};
 use model::{Fault, FaultReason, Key, Resource, Timestamp};
 use store::Revision;
+use tokio::time::Instant;
 use xds::generators::admin::AdminCerts;
 use xds::{MeshView, Touched};
 

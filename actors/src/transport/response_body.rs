@@ -3,7 +3,6 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use tokio::time::Instant;
 
 use bytes::Bytes;
 use futures::stream::{Once, StreamExt, once};
@@ -11,6 +10,7 @@ use hyper::body::{Body, Frame};
 use server::http::ConnectionDrain;
 use server::limits::FirstMessageError;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_util::sync::WaitForCancellationFutureOwned;
 use tonic::Status;
 use xds::session::DeltaResponse;

@@ -1,11 +1,11 @@
 //! Runs a demonstration: starts processes, shows what they do, and stops them without a trace.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result};
 use sandbox::Sandbox;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::Instant;
 
 use crate::explore::{self, RunningMesh};
 

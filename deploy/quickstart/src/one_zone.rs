@@ -1,10 +1,9 @@
 //! One control plane with two services, a client and a gateway.
 
-use tokio::time::Instant;
-
 use anyhow::{Context, Result, bail};
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, RunningWorkload, Sandbox, Upstream};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::demo::{CHANGE_LIMIT, Demo, Steps, ms};
 use crate::explore::RunningMesh;

@@ -5,13 +5,13 @@
 
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use bytes::Bytes;
 use model::Timestamp;
 use openraft::error::{ClientWriteError, RaftError};
 use store::Txn;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
 
 use crate::errors::ProposeError;
 use crate::format::raft_types::{Command, Outcome, Raft, ReplicaId};

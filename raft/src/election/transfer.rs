@@ -2,10 +2,10 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use openraft::ServerState;
 use tokio::sync::{Mutex, RwLock};
+use tokio::time::Instant;
 
 use crate::election::timeouts::ElectionTimeouts;
 use crate::format::raft_types::ReplicaId;

@@ -2,6 +2,7 @@
 //! the leader to add it as a member.
 
 use std::time::Duration;
+
 use tokio::time::Instant;
 
 use crate::errors::OpenError;

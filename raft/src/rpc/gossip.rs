@@ -7,9 +7,9 @@
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::RaftStore;
 use crate::format::codec::FORMAT;

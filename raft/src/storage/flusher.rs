@@ -5,10 +5,10 @@ use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use openraft::storage::LogFlushed;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::format::raft_types::TypeConfig;
 use crate::health::HealthTracker;

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, Write};
 use std::time::Duration;
+
 use tokio::time::Instant;
 
 /// The number of bytes written between two syncs of the file. A concurrent sync of the Raft log may have to wait until

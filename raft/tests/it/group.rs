@@ -1,12 +1,12 @@
 //! A group of three: the store suite on a follower, and the loss of a replica.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use model::Labels;
 use raft::{ChangeError, Join, OpenError, RaftSettings, RaftStore, Role};
 use store::{KindFilter, Store, Txn};
 use store_conformance::fixture::{commit, config, number, number_in, put, refused, secret, stored};
+use tokio::time::Instant;
 
 use crate::fixture::{Group, applied, electing, leads, listening, surely, until};
 

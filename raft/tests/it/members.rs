@@ -4,13 +4,13 @@
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use raft::{Join, OpenError, Peers, RaftSettings, RaftStore};
 use store_conformance::fixture::{commit, config, number, number_in, put, stored};
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 
 use crate::fixture::{Group, TIMEOUT, applied, electing, listening, surely, until};
 

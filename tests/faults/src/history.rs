@@ -1,6 +1,7 @@
 //! What clients did and were told, with times.
 
 use std::sync::{Arc, Mutex, PoisonError};
+
 use tokio::time::Instant;
 
 /// A resource as it was read: its revision and the value in it.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -12,7 +11,7 @@ use futures::{StreamExt, stream};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::machine::FleetMachine;
 use crate::wait::{seconds, until, within};

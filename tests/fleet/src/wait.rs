@@ -1,9 +1,9 @@
 //! Waits for conditions of other processes.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use test_support::{WAIT_TIMEOUT, poll_blocking};
+use tokio::time::Instant;
 
 /// A duration.
 pub const fn seconds(count: u64) -> Duration {

@@ -50,7 +50,7 @@ impl SimulatedCall {
 
 /// Why the proxies fail a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CallError {
+pub enum SimulatedCallError {
     #[error("the caller has no listener for the service")]
     NoListener,
     #[error("no route leads to a cluster")]
@@ -80,15 +80,17 @@ pub(crate) fn make_call(
     call: &SimulatedCall,
     machines: &BTreeMap<IpAddr, Rc<Agent>>,
     random: &mut StdRng,
-) -> Result<Arc<str>, CallError> {
+) -> Result<Arc<str>, SimulatedCallError> {
     let sidecar = caller.sidecar.borrow();
     let port = (FIRST_OUTBOUND_PORT..).zip(&caller.outbounds).find(|(_, service)| **service == call.service);
     let listener = port.and_then(|(port, _)| sidecar.find_listener((Ipv4Addr::LOCALHOST, port).into()));
-    let filter = listener.and_then(|it| sidecar.find_last_filter(it.chains.first()?)).ok_or(CallError::NoListener)?;
+    let filter =
+        listener.and_then(|it| sidecar.find_last_filter(it.chains.first()?)).ok_or(SimulatedCallError::NoListener)?;
     let client = SocketAddr::new(caller.address, random.random_range(1024..=u16::MAX));
     let mut values = describe_call(call, client);
     let reached = forward(&sidecar, filter, call, machines, random, &mut values);
-    let outcome = reached.and_then(|it| if it.has_timed_out { Err(CallError::Timeout) } else { Ok(it.server) });
+    let outcome =
+        reached.and_then(|it| if it.has_timed_out { Err(SimulatedCallError::Timeout) } else { Ok(it.server) });
     match outcome {
         Ok(_) if call.patience < call.latency => {
             values.extend(describe_cancel("downstream_remote_disconnect", call.patience))
@@ -108,15 +110,16 @@ fn forward(
     machines: &BTreeMap<IpAddr, Rc<Agent>>,
     random: &mut StdRng,
     values: &mut LogValues,
-) -> Result<Reached, CallError> {
-    let route = sidecar.find_route(filter, call.path).ok_or(CallError::NoRoute)?;
-    let (cluster, _) = route.clusters.choose_weighted(random, |(_, weight)| *weight).map_err(|_| CallError::NoRoute)?;
+) -> Result<Reached, SimulatedCallError> {
+    let route = sidecar.find_route(filter, call.path).ok_or(SimulatedCallError::NoRoute)?;
+    let (cluster, _) =
+        route.clusters.choose_weighted(random, |(_, weight)| *weight).map_err(|_| SimulatedCallError::NoRoute)?;
     values.push(("UPSTREAM_CLUSTER_RAW", cluster.clone()));
-    let (tls, endpoints) = sidecar.find_cluster(cluster).ok_or(CallError::NoCluster)?;
-    let endpoint = *endpoints.choose(random).ok_or(CallError::NoEndpoint)?;
+    let (tls, endpoints) = sidecar.find_cluster(cluster).ok_or(SimulatedCallError::NoCluster)?;
+    let endpoint = *endpoints.choose(random).ok_or(SimulatedCallError::NoEndpoint)?;
     values.extend(["UPSTREAM_HOST", "UPSTREAM_HOSTS_ATTEMPTED"].map(|operator| (operator, endpoint.to_string())));
 
-    let refused = CallError::Refused(endpoint);
+    let refused = SimulatedCallError::Refused(endpoint);
     let server = machines.get(&endpoint.ip()).ok_or(refused)?;
     let inbound = server.sidecar.borrow();
     let mut chains = inbound.find_listener(endpoint).ok_or(refused)?.chains.iter();
@@ -191,20 +194,24 @@ fn describe_cancel(details: &str, waited: Duration) -> LogValues {
 }
 
 /// The status, flags and details with which Envoy logs the error.
-fn describe_error(error: CallError) -> LogValues {
+fn describe_error(error: SimulatedCallError) -> LogValues {
     let (status, flags, details) = match error {
-        CallError::NoListener | CallError::NoRoute => ("404", "NR", "route_not_found"),
-        CallError::NoCluster => ("503", "NC", "cluster_not_found"),
-        CallError::NoEndpoint => ("503", "UH", "no_healthy_upstream"),
-        CallError::Refused(_) => ("503", "UF", "upstream_reset_before_response_started{remote_connection_failure}"),
-        CallError::Handshake(_) => ("503", "UF", "upstream_reset_before_response_started{TLS_error:SSL_routines}"),
-        CallError::Timeout => ("504", "UT", "response_timeout"),
+        SimulatedCallError::NoListener | SimulatedCallError::NoRoute => ("404", "NR", "route_not_found"),
+        SimulatedCallError::NoCluster => ("503", "NC", "cluster_not_found"),
+        SimulatedCallError::NoEndpoint => ("503", "UH", "no_healthy_upstream"),
+        SimulatedCallError::Refused(_) => {
+            ("503", "UF", "upstream_reset_before_response_started{remote_connection_failure}")
+        }
+        SimulatedCallError::Handshake(_) => {
+            ("503", "UF", "upstream_reset_before_response_started{TLS_error:SSL_routines}")
+        }
+        SimulatedCallError::Timeout => ("504", "UT", "response_timeout"),
     };
     to_values([
         ("RESPONSE_CODE", status),
         ("RESPONSE_FLAGS", flags),
         ("RESPONSE_CODE_DETAILS", details),
         ("RESPONSE_DURATION", "-"),
-        ("UPSTREAM_CONNECTION_ID", if error == CallError::Timeout { "1" } else { "-" }),
+        ("UPSTREAM_CONNECTION_ID", if error == SimulatedCallError::Timeout { "1" } else { "-" }),
     ])
 }

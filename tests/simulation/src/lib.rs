@@ -28,7 +28,7 @@ mod tls;
 mod world;
 
 pub use api_client::ApiClient;
-pub use call::{CallError, SimulatedCall};
+pub use call::{SimulatedCall, SimulatedCallError};
 pub use link::Link;
 pub use seeds::simulate;
 pub use tls::HandshakeError;

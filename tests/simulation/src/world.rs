@@ -19,7 +19,7 @@ use tokio::time::{Instant, interval, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::api_client::ApiClient;
-use crate::call::{CallError, FIRST_OUTBOUND_PORT, SimulatedCall, make_call};
+use crate::call::{FIRST_OUTBOUND_PORT, SimulatedCall, SimulatedCallError, make_call};
 use crate::call_log::CallLog;
 use crate::link::Link;
 use crate::sidecar::Sidecar;
@@ -49,7 +49,7 @@ pub struct CallRecord {
     pub time: Instant,
     pub caller: Arc<str>,
     /// The name of the proxy that served it.
-    pub outcome: Result<Arc<str>, CallError>,
+    pub outcome: Result<Arc<str>, SimulatedCallError>,
 }
 
 /// A standalone zone with the mesh `default`.
@@ -165,7 +165,7 @@ impl Network {
         self.errors.borrow_mut().extend(ended.err());
     }
 
-    fn call(&self, caller: &Agent, call: &SimulatedCall) -> Result<Arc<str>, CallError> {
+    fn call(&self, caller: &Agent, call: &SimulatedCall) -> Result<Arc<str>, SimulatedCallError> {
         let outcome = make_call(caller, call, &self.machines.borrow(), &mut self.random.borrow_mut());
         let record = CallRecord { time: Instant::now(), caller: Arc::clone(&caller.id.name), outcome: outcome.clone() };
         self.calls.borrow_mut().push(record);
@@ -187,7 +187,7 @@ impl SimulatedProxy {
     ///
     /// # Errors
     /// Why the proxies have failed it.
-    pub fn call(&self, call: SimulatedCall) -> Result<Arc<str>, CallError> {
+    pub fn call(&self, call: SimulatedCall) -> Result<Arc<str>, SimulatedCallError> {
         self.network.call(&self.agent, &call)
     }
 

@@ -1,9 +1,8 @@
 //! The xDS exchange with Envoy: passes Envoy's requests to the session, and the session's responses to the connection.
 
-use tokio::time::Instant;
-
 use actix::prelude::*;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tonic::Status;
 use tracing::debug;
 use xds::session::{DeltaRequest, DeltaResponse, RETENTION_TICK, RequestKind, WARMING_TIMEOUT};

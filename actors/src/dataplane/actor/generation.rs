@@ -1,10 +1,10 @@
 //! Generates the configuration of the proxy from the newest view, and offers it for delivery.
 
 use std::sync::Arc;
-use tokio::time::Instant;
 
 use model::{Fault, FaultReason};
 use store::Revision;
+use tokio::time::Instant;
 use tracing::{debug, error};
 use xds::session::RevisionRange;
 use xds::{ProxyCache, ProxyConfig, ProxyInputs};

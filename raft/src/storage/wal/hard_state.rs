@@ -9,9 +9,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use sled::{Db, Tree};
+use tokio::time::Instant;
 
 use crate::storage::disk::Disk;
 

@@ -1,10 +1,9 @@
 //! The metrics of the server.
 
-use tokio::time::Instant;
-
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 use metrics::{counter, gauge, histogram};
+use tokio::time::Instant;
 
 use crate::answer::response_code;
 

@@ -9,7 +9,6 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, lchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
 use join_client::{MemberSecret, Membership};
@@ -23,6 +22,7 @@ use nix::unistd::{Pid, User, geteuid};
 use redirection::{DeclaredPort, RedirectRequest, VirtualRangesFile};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::proxy::JoinedProxy;
 use crate::service::{DataplaneFile, LocalDataplane};

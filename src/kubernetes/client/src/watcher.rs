@@ -4,7 +4,6 @@
 //! UTF-8, and after an event that the API server cannot encode it resumes at that same event instead of listing again.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use background::Backoff;
 use futures::stream::BoxStream;
@@ -13,6 +12,7 @@ use http::Request;
 use http::header::ACCEPT_ENCODING;
 use kube::core::WatchEvent as RawEvent;
 use serde::de::{DeserializeOwned, IgnoredAny};
+use tokio::time::Instant;
 
 use crate::api::KubernetesApi;
 use crate::collection::{Collection, ObjectList};

@@ -4,7 +4,6 @@ use std::error::Error as _;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use axum::Router;
 use axum::extract::Request;
@@ -16,6 +15,7 @@ use kubernetes_convert::objects::BadObject;
 use serde_json::Value;
 use server::http::{Json, ReadBodyError, count_response, pool_error_response};
 use server::limits::{BlockingPool, Client, LogLimit, PoolError, RequestQueue, short_reason};
+use tokio::time::Instant;
 use tracing::Instrument;
 
 use crate::body::{self, BodyError};

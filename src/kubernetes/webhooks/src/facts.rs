@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
-use tokio::time::Instant;
 
 use kubernetes_convert::admission::{AdmissionRequest, AdmissionSettings, ClusterState, WriteOperation, needs_mesh};
 use kubernetes_convert::objects::{MetadataView, ObjectMeta, read};
@@ -11,6 +10,7 @@ use model::kinds::zone_insight::ZoneInsight;
 use model::labels;
 use serde_json::Value;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 use crate::cluster::{ClusterReadError, ClusterReader, DataplaneMeshes, types};
 

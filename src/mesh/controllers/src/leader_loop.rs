@@ -6,7 +6,6 @@ pub(crate) mod forecast;
 
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use jiff::Timestamp;
 use model::kinds::dataplane_insight::DataplaneInsight;
@@ -17,6 +16,7 @@ use model::registry::{
 };
 use model::{Change, Key, Kind};
 use store::{CommitError, Event, KindFilter, MonotonicClock, ReconnectPeriod, Revision, State, Store, Txn, Watch};
+use tokio::time::Instant;
 
 use self::commit::RefusedResources;
 use self::forecast::IndexCache;

@@ -9,9 +9,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use settings::{SettingsTree, keys};
+use tokio::time::Instant;
 use tracing::warn;
 
 /// Maximum size of a file, in bytes.

@@ -4,9 +4,9 @@
 //! number has not changed for [`LEASE_DURATION`]. So Kuma and this control plane never lead together.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use serde::Deserialize;
+use tokio::time::Instant;
 
 /// Kuma's values.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);

@@ -2,9 +2,8 @@
 //!
 //! Only committed states are published. After an error the session is dropped, which rolls back its transaction.
 
-use tokio::time::Instant;
-
 use store::{CommitError, Committed, Leadership, Observation, State};
+use tokio::time::Instant;
 
 use crate::error::PostgresError;
 use crate::head::{HEARTBEAT_INTERVAL, Head, Lease, LeaseObserver};

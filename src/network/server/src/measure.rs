@@ -1,7 +1,6 @@
 //! Metrics of HTTP and gRPC requests, and ways to record metrics that several servers share.
 
 use std::sync::Arc;
-use tokio::time::Instant;
 
 use axum::Router;
 use axum::body::HttpBody;
@@ -10,6 +9,7 @@ use axum::middleware::{Next, from_fn, map_request};
 use axum::response::Response;
 use http::Method;
 use metrics::Gauge;
+use tokio::time::Instant;
 use tracing::Instrument;
 use tracing::field::Empty;
 

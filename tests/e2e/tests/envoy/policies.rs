@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Result, bail};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::documents;
 use crate::envoy::Envoy;

@@ -3,13 +3,13 @@
 
 use std::path::Path;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Replicas, Sandbox, free_ports, voters};
 use serde_json::{Value, json};
 use test_support::poll;
 use tokio::process::Command;
+use tokio::time::Instant;
 
 use crate::kumactl::Kumactl;
 

@@ -1,11 +1,10 @@
 //! Proxies, zones and kumactl find a replica of their control plane that works.
 
-use tokio::time::Instant;
-
 use fleet::resources::{orders_in, to_mesh};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use nix::sys::signal::Signal;
 use serde_json::json;
+use tokio::time::Instant;
 
 /// Writes a policy with the kumactl of `operator`, and waits until the proxy has it.
 fn assert_change_arrives(operator: &FleetMachine, proxy: &FleetMachine, value: &str) {

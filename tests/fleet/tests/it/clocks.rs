@@ -1,10 +1,9 @@
 //! A control plane whose clock is wrong, and is corrected while it runs.
 
-use tokio::time::Instant;
-
 use fleet::resources::{allow_all, identity, to_mesh};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use serde_json::json;
+use tokio::time::Instant;
 
 use crate::machines::{join, token};
 

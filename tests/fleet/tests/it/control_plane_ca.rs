@@ -1,10 +1,9 @@
 //! The CA of the server certificates of a group, and its rotation.
 
-use tokio::time::Instant;
-
 use fleet::resources::{orders_in, to_mesh};
 use fleet::{CallKind, Fleet, FleetMachine, until};
 use serde_json::json;
+use tokio::time::Instant;
 
 const ROTATE: &str = "kumactl rotate control-plane-ca";
 

@@ -1,11 +1,11 @@
 //! Which instances are endpoints when machines die, lose their control plane, start and return.
 
 use std::rc::Rc;
-use tokio::time::Instant;
 
 use fleet::resources::{allow_all, identity, inbound, orders_anywhere, orders_in};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use serde_json::json;
+use tokio::time::Instant;
 
 /// A zone of its own, and a caller of `orders`.
 fn zone(fleet: &Fleet, replicas: usize) -> (Rc<FleetMachine>, Rc<FleetMachine>) {

@@ -1,11 +1,11 @@
 //! Traffic leaves what has gone silent. Control planes are stopped first, so that the proxies have to notice it themselves.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use fleet::resources::{allow_all, inbound, multi_zone_orders, orders_anywhere, orders_in, resource};
 use fleet::{CallKind, CallTraffic, Fleet, FleetMachine, seconds, until, within};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 const RECOVERY: Duration = seconds(20);
 /// Includes the end of the first ejection, when the dead endpoint is tried again.

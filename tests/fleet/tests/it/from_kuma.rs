@@ -3,11 +3,10 @@
 //! `KUMA_BIN` names a directory with Kuma's three programs. Without it, this project's control plane stands in for
 //! Kuma's: with the memory store it has a self-signed certificate, and it trusts proxies and zones as Kuma does.
 
-use tokio::time::Instant;
-
 use fleet::resources::{allow_all, identity, inbound, orders_in, resource, to_mesh};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 const TRUSTS_PROXIES: &str = "KUMA_DP_SERVER_AUTHN_DP_PROXY_DP_TOKEN_TRUST_INLINE_DATAPLANES";
 const INGRESS: &str = "/meshes/default/dataplanes/ingress";

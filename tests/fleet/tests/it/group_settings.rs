@@ -1,9 +1,8 @@
 //! A replica takes the mode from its group.
 
-use tokio::time::Instant;
-
 use fleet::resources::orders_in;
 use fleet::{CallKind, Fleet, seconds, until};
+use tokio::time::Instant;
 
 #[test]
 fn replicas_that_raft_add_starts_keep_the_zones_when_they_lead() {

@@ -1,11 +1,11 @@
 //! A zone ingress with a replica needs no voter to restart. Read replicas do not vote.
 
 use std::rc::Rc;
-use tokio::time::Instant;
 
 use fleet::resources::{orders_in, resource};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use serde_json::json;
+use tokio::time::Instant;
 
 fn follows(zone: &FleetMachine) -> bool {
     let is_current = |line: &str| line.starts_with("edge") && line.contains(" none ") && line.contains("follows");

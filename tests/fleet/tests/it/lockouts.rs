@@ -1,10 +1,9 @@
 //! Tokens that expire or are wrong: what `kumactl` and `kuma-dp` say.
 
-use tokio::time::Instant;
-
 use fleet::resources::{inbound, orders_in};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use serde_json::json;
+use tokio::time::Instant;
 
 /// Waits until `kumactl check` has all these texts, and returns its exit code.
 #[track_caller]

@@ -1,10 +1,9 @@
 //! Zones trust each other for their own trust domains, and CAs are replaced without a failed call.
 
-use tokio::time::Instant;
-
 use fleet::resources::{identity, orders_in, to_mesh};
 use fleet::{CallKind, CallTraffic, Fleet, FleetMachine, seconds, until};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 /// Calls `orders` in west from both zones. Open connections would hide missing trust, so they are short.
 fn calls(fleet: &Fleet) -> [CallTraffic; 2] {

@@ -1,10 +1,9 @@
 //! Proxies and zones that have joined use the replicas that are added later, without a restart.
 
-use tokio::time::Instant;
-
 use fleet::resources::to_mesh;
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use serde_json::json;
+use tokio::time::Instant;
 
 use crate::machines::{join, token};
 

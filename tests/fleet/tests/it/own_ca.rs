@@ -1,9 +1,8 @@
 //! Runs the section of the manual that replaces the operator's own CA of a control plane.
 
-use tokio::time::Instant;
-
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use sandbox::manual;
+use tokio::time::Instant;
 
 const PAGE: &str = include_str!("../../../../docs/operate/certificates.md");
 const OWN_FILES: &str = "KUMA_GENERAL_TLS_CERT_FILE=tls.crt KUMA_GENERAL_TLS_KEY_FILE=tls.key";

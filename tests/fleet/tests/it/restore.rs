@@ -1,9 +1,9 @@
 //! Control planes are restored from backups that are older than some of their machines and zones.
 
 use std::rc::Rc;
-use tokio::time::Instant;
 
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
+use tokio::time::Instant;
 
 use crate::clocks::{fake_clock, set_clock};
 use crate::lockouts::check_says;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use api_types::UnappliedList;
 use serde_json::json;
-use simulation::{CallError, HandshakeError, simulate};
+use simulation::{HandshakeError, SimulatedCallError, simulate};
 use test_support::short_or_long;
 use tokio::time::sleep;
 
@@ -39,7 +39,7 @@ fn certificates_are_renewed_and_only_that_of_a_disconnected_proxy_expires() -> R
 
         shop.callers[0].link().cut();
         sleep(Duration::from_mins(6)).await;
-        ensure!(shop.callers[0].call(ORDER) == Err(CallError::Handshake(HandshakeError::Expired)));
+        ensure!(shop.callers[0].call(ORDER) == Err(SimulatedCallError::Handshake(HandshakeError::Expired)));
         ensure!(simulation.take_calls().iter().all(|call| call.outcome.is_ok() || &*call.caller == "web-0"));
         shop.callers[0].link().restore();
         test_support::until("the calls succeed again", async || Ok(shop.callers[0].call(ORDER)?), |_| true)

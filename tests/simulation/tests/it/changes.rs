@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use api_types::DrainOutcome;
 use model::kinds::mesh_rollout::RolloutPhase;
 use serde_json::json;
-use simulation::{CallError, SimulatedCall, Simulation, simulate};
+use simulation::{SimulatedCall, SimulatedCallError, Simulation, simulate};
 use test_support::short_or_long;
 use tokio::time::{Instant, sleep};
 
@@ -47,7 +47,7 @@ fn half_an_hour_with_a_rollout_a_drain_and_a_rotation_fails_no_call() -> Result<
         ensure!(list_servers_after(simulation, "_undrain").await? == ["shop-0", "shop-1", "shop-2"]);
         ensure!(started.elapsed() >= Duration::from_mins(30), "{:?}", started.elapsed());
         let too_slow = SimulatedCall { latency: Duration::from_secs(3), ..ORDER };
-        ensure!(shop.callers.iter().all(|caller| caller.call(too_slow) == Err(CallError::Timeout)));
+        ensure!(shop.callers.iter().all(|caller| caller.call(too_slow) == Err(SimulatedCallError::Timeout)));
         Ok(())
     })
 }

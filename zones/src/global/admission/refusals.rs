@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use server::limits::LogLimit;
+use tokio::time::Instant;
 
 use super::error::ZoneRefused;
 

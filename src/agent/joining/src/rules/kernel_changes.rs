@@ -2,11 +2,11 @@
 
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::socket::{AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, bind, recv, socket};
+use tokio::time::Instant;
 
 /// Legacy iptables announces no changes, so its rules are read this often.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -6,7 +6,6 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime};
-use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use iptables::{DeclaredTraffic, KernelRules, ProgramsOfFamilies, RuleGuard, SOURCE_PORTS};
@@ -17,6 +16,7 @@ use nix::unistd::{Pid, User, getppid};
 use redirection::RulesStatus;
 use server::socket_table::{list_connections, list_listeners};
 use tokio::process::Command;
+use tokio::time::Instant;
 
 use super::envoy_sockets::EnvoySockets;
 use super::inputs::{ProxyWishes, RuleInputs, default_settings, find_programs, warn};

@@ -6,7 +6,6 @@
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
@@ -14,6 +13,7 @@ use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, S
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::time::Instant;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long one service of one mesh is called in each round.

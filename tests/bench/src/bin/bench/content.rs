@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result};
 use clap::Args;
@@ -11,6 +10,7 @@ use raft::{RaftSettings, RaftStore};
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Sandbox};
 use serde_json::{Value, json};
 use store::{Store, Txn};
+use tokio::time::Instant;
 
 use crate::group::write;
 

@@ -1,12 +1,12 @@
 //! How long nobody takes writes when the leader is killed, or hands over.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
 use clap::Args;
 use sandbox::{Place, Replicas, Sandbox};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::statistics::percentiles;
 

@@ -4,12 +4,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
 use store::{Store, Txn};
+use tokio::time::Instant;
 
 use crate::group::{Group, until, write};
 use crate::statistics::percentiles;

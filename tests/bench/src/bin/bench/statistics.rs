@@ -4,10 +4,10 @@ use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::Result;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 /// How often the disk is asked to sync.
 const SYNCS: usize = 200;

@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::Result;
 use clap::Args;
 use raft::RaftStore;
 use serde_json::{Value, json};
 use store::Store;
+use tokio::time::Instant;
 
 use crate::group::{Group, write};
 use crate::statistics::{fsyncs, ms, percentiles};

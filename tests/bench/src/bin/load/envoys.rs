@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result};
 use clap::Args;
 use futures::StreamExt;
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, RunningWorkload, Sandbox, Upstream};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::figures::percentiles;
 use crate::mesh::MESH;

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime};
-use tokio::time::Instant;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use futures::future::try_join_all;
@@ -12,6 +11,7 @@ use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, Command};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 use crate::mesh::Mesh;
 use crate::plan::{OTHER_FILES, TIMEOUT};

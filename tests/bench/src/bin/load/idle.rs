@@ -1,9 +1,9 @@
 //! Finds the end of the work that an event causes.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
+use tokio::time::Instant;
 
 use crate::fleet::Fleet;
 use crate::plan::TIMEOUT;

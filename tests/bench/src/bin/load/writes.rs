@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result};
+use tokio::time::Instant;
 
 use crate::target::Target;
 

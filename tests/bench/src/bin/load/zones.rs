@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -16,6 +15,7 @@ use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Sandbox};
 use serde_json::{Value, json};
 use store::{KindFilter, MemoryStore, Store, Txn};
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use zones::zone::{
     CredentialFile, DispatchError, GlobalStatus, GlobalTrust, LinkQuestion, ZoneAnswers, ZoneFacts, ZoneSettings,

@@ -2,13 +2,13 @@
 
 use std::convert::Infallible;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use sandbox::{free_ports, http_client};
 use serde_json::json;
 use test_support::short_or_long;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::Instant;
 
 use super::edge::{TestCa, expect, forward, https, route, rule, set_listeners, start_gateway};
 use crate::application::{Application, echo, start_router, upgrade};

@@ -2,7 +2,6 @@
 
 use std::convert::Infallible;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use axum::Router;
@@ -16,6 +15,7 @@ use test_support::poll;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use super::edge::{expect, forward, route, rule, start_gateway};
 use crate::application::{Application, read_head, request, start_router};

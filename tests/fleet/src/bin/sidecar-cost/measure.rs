@@ -3,9 +3,9 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use fleet::FleetMachine;
+use tokio::time::Instant;
 
 /// Each round is longer than the age of a connection between sidecars, so that renewals count.
 const ROUND: Duration = Duration::from_secs(16);

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use fleet::resources::resource;
 use fleet::until;
 use serde_json::json;
+use tokio::time::Instant;
 
 use crate::measure::read_cpu_time;
 use crate::versions::MeasuredMesh;

@@ -1,10 +1,9 @@
 //! Networks that are slow or drop packets, callers that die, and applications that restart.
 
-use tokio::time::Instant;
-
 use fleet::resources::{inbound, orders_in, resource, to_mesh};
 use fleet::{CallKind, Fleet, seconds, until, within};
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::servers::{Applications, Case};
 

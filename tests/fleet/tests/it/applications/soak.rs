@@ -1,11 +1,10 @@
 //! Repeats the daily work of an operator in a mesh that uses many features at once. It takes `SOAK_MINUTES`, or one round.
 
-use tokio::time::Instant;
-
 use fleet::resources::{resource, to_mesh};
 use fleet::{Fleet, FleetMachine, seconds, until};
 use sandbox::manual::code_blocks;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::connections::{
     HeldConnection, LONG_LIVED, assert_lossless, list_inbounds, route_to_orders, start_holder, start_load,

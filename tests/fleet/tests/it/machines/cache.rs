@@ -1,10 +1,9 @@
 //! Proxies that start from their cache.
 
-use tokio::time::Instant;
-
 use fleet::resources::{allow_all, inbound, orders_in};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::{SERVER, join, share_programs, standalone, token, wait_for_watcher_exit};
 

@@ -1,10 +1,9 @@
 //! A service moves into the mesh one machine at a time, and `check` says what still prevents strict mTLS.
 
-use tokio::time::Instant;
-
 use fleet::resources::resource;
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::{assert_prints, assert_refused, build_mesh_tls, join, standalone, token};
 

@@ -1,8 +1,7 @@
 //! An operator drains an instance under traffic, stops and starts its proxy, and returns it to service.
 
-use tokio::time::Instant;
-
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
+use tokio::time::Instant;
 
 use super::{SERVER, TRANSPARENT, assert_prints, assert_refused, join, share_programs, standalone, token};
 use crate::lockouts::check_says;

@@ -1,9 +1,8 @@
 //! Machines are replaced and cloned, and their proxies restart.
 
-use tokio::time::Instant;
-
 use fleet::resources::{allow_all, identity};
 use fleet::{CallKind, Fleet, seconds, until};
+use tokio::time::Instant;
 
 use super::{SERVER, assert_refused, join, standalone, token};
 use crate::lockouts::check_says;

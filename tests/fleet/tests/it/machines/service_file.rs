@@ -1,8 +1,7 @@
 //! A file describes the ports, labels and probes of a machine, and a reload reads it again.
 
-use tokio::time::Instant;
-
 use fleet::{CallKind, Fleet, seconds, until};
+use tokio::time::Instant;
 
 use super::{TRANSPARENT, assert_prints, assert_refused, join, share_programs, standalone, token};
 

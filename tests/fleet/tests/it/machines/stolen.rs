@@ -1,10 +1,10 @@
 //! A stolen machine is cut off with the commands of the manual.
 
 use std::rc::Rc;
-use tokio::time::Instant;
 
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
 use sandbox::manual::code_blocks;
+use tokio::time::Instant;
 
 use super::{join, token};
 

@@ -1,12 +1,12 @@
 //! `kumactl drain zone`, and what a zone can do without its global control plane.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use axum::http::StatusCode;
 use fleet::resources::{orders_in, resource};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::mesh::{ORDERS, SickInstance, await_finding, await_instances, start_client, start_zones, to_orders};
 

@@ -1,7 +1,6 @@
 //! Calls that leave a zone without an operator, and calls that must stay.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use axum::http::StatusCode;
 use fleet::resources::{inbound, orders_in};
@@ -9,6 +8,7 @@ use fleet::{CallKind, Fleet, FleetMachine, seconds, until, within};
 use nix::sys::signal::Signal;
 use sandbox::manual::code_blocks;
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::mesh::{ORDERS, SickInstance, await_finding, await_instances, start_client, start_zones, to_orders};
 

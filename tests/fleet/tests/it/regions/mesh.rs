@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use axum::http::StatusCode;
 use fleet::resources::{orders_anywhere, resource};
 use fleet::{CallTraffic, Fleet, FleetMachine, seconds, until, within};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 pub(super) const ORDERS: u16 = 20001;
 

@@ -1,10 +1,9 @@
 //! A mesh whose label asks for stages, and clients that keep their connections open.
 
-use tokio::time::Instant;
-
 use fleet::resources::{allow_all, identity, orders_in};
 use fleet::{Fleet, FleetMachine, seconds, until};
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::application::{FAIL_ALL, await_reports, lua_patch, read_status, start_server, timeout};
 

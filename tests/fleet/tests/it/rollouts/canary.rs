@@ -1,12 +1,12 @@
 //! New versions of `orders` get its calls in steps.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use axum::http::StatusCode;
 use fleet::resources::{allow_all, identity, orders_in, resource};
 use fleet::{CallKind, Fleet, seconds, until};
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::application::{await_reports, start_server};
 

@@ -1,11 +1,10 @@
 //! Ten proxies in two zones, under load.
 
-use tokio::time::Instant;
-
 use fleet::resources::{allow_all, orders_in, resource};
 use fleet::{CallKind, CallTraffic, Fleet, seconds, until, within};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::application::{
     BACKGROUND_ERROR, FAIL_ALL, lua_patch, read_status, roll_out, start_caller, start_server, timeout,

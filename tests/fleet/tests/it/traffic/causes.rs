@@ -1,10 +1,9 @@
 //! One mesh has all outages at the same time, each at its own port.
 
-use tokio::time::Instant;
-
 use fleet::resources::{allow_all, identity, resource};
 use fleet::{CallKind, Fleet, seconds, until};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::observe::{Fault, Switch, await_findings, await_green, list_findings};
 

@@ -2,12 +2,12 @@
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
-use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use serde_json::Value;
 use test_support::until;
+use tokio::time::Instant;
 
 use super::commands::{run, run_with};
 use super::nodes::NODES;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::Result;
 use api_types::{CaAdvance, CaRotationStatus, Unacknowledged};
 use credential_files::CredentialFile;
 use identity::x509::{CaStage, CaStep, CaUpdate};
+use tokio::time::Instant;
 
 use super::progress::{self, Progress};
 use crate::cli::RotateFlags;

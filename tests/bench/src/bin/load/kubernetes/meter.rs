@@ -1,11 +1,11 @@
 //! Measures what an event costs the control plane, the proxies and the API server.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result};
 use envoy_model::Type;
 use sandbox::ControlPlaneProcess;
+use tokio::time::Instant;
 
 use crate::figures::{Figures, ms};
 use crate::fleet::{Fleet, to_instant};

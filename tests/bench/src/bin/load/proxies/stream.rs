@@ -3,7 +3,6 @@
 use std::convert::Infallible;
 use std::io::Read;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use bytes::{Buf, BufMut, Bytes};
@@ -19,6 +18,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use identity::client_tls::{Trust, client_config};
 use prost::Message;
 use tokio::sync::{Semaphore, watch};
+use tokio::time::Instant;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::client::Resumption;
 

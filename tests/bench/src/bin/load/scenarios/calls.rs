@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
 use call_stats::{
     CallRole, CallSide, CallingWorkload, RETENTION_S, ReportedPort, ReportingProxy, SeriesFilter, TrafficQuery,
     TrafficTable,
 };
+use tokio::time::Instant;
 
 use crate::figures::{Figures, ms};
 use crate::fleet::Fleet;

@@ -1,11 +1,11 @@
 //! All proxies start, and stay connected.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::Result;
 use envoy_model::Type;
 use nix::sys::signal::Signal;
+use tokio::time::Instant;
 
 use super::changes::moving_pod;
 use super::probe::Probe;

@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use envoy_model::Type;
@@ -13,7 +12,7 @@ use envoy_types::pb::envoy::config::core::v3::{SocketAddress, socket_address::Po
 use prost::Message;
 use sandbox::Place;
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::fleet::Fleet;

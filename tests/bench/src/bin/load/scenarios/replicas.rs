@@ -1,12 +1,12 @@
 //! Replicas stop and start while all proxies keep running.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use sandbox::Place;
 use tokio::fs::read_to_string;
+use tokio::time::Instant;
 
 use super::probe::Probe;
 use super::storm::Storm;

@@ -1,10 +1,10 @@
 //! A rolling deployment. A fixed number of Pods start on a schedule, however slow the control plane is.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::Result;
 use futures::future::try_join_all;
+use tokio::time::Instant;
 
 use super::changes::has_endpoint;
 use super::stopwatch::Stopwatch;

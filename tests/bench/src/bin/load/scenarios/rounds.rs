@@ -1,10 +1,10 @@
 //! Makes changes while the set of proxies stays the same.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::Result;
 use envoy_model::Type;
+use tokio::time::Instant;
 
 use super::changes::{self, Change};
 use super::stopwatch::{Stopwatch, check_streams};

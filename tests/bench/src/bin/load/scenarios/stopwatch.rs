@@ -1,9 +1,9 @@
 //! Measures everything that an event causes, until the control plane is idle again.
 
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
+use tokio::time::Instant;
 
 use crate::figures::{Figures, ms};
 use crate::fleet::{Fleet, to_instant};

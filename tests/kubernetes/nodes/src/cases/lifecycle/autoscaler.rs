@@ -1,10 +1,9 @@
 //! The chart's autoscaler adds and removes replicas of the control plane, under traffic.
 
-use tokio::time::Instant;
-
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use test_support::until;
+use tokio::time::Instant;
 
 use super::shop::Shop;
 use crate::harness::Cluster;

@@ -1,10 +1,9 @@
 //! What the client notices when Pods come and go.
 
-use tokio::time::Instant;
-
 use anyhow::Result;
 use serde_json::Value;
 use test_support::until;
+use tokio::time::Instant;
 
 use super::shop::Shop;
 use crate::cases::kubeconfig::ClusterUser;

@@ -1,8 +1,7 @@
 //! Who may call whom, and how they know each other.
 
-use tokio::time::Instant;
-
 use anyhow::{Context, Result, ensure};
+use tokio::time::Instant;
 
 use super::shop::Shop;
 

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use fleet::resources::{orders_anywhere, resource, to_mesh};
 use fleet::{CallKind, CallTraffic, Fleet, FleetMachine, STREAM_PATH, seconds, until, within};
 use serde_json::json;
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 
 use super::setup::{connect_networks, install_zone};
 use crate::cases::kubeconfig::ClusterUser;

@@ -1,13 +1,13 @@
 //! Machines join the zone of a cluster, and their service moves into Pods, with the commands of the manual.
 
 use std::path::Path;
-use tokio::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use fleet::{CallKind, Fleet, FleetMachine, until};
 use sandbox::manual::code_blocks;
 use serde_json::json;
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 
 use super::setup::connect_networks;
 use crate::cases::kubeconfig::ClusterUser;

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::time::Instant;
 
 use anyhow::{Result, ensure};
 use fleet::joining::{join, share_programs};
 use fleet::{CommandOutput, Fleet, seconds};
 use test_support::poll_blocking;
+use tokio::time::Instant;
 
 use super::page::{Command, Step};
 
