@@ -44,7 +44,8 @@ async fn dataplane(call: Call) -> Answer {
     let to = call.query.get("to").map(str::to_owned);
     let state = call.state().await?;
     call.mesh_or_hint(&state, TITLE)?;
-    let explanation = call.api.inspector.explain_dataplane(&state, call.param("mesh"), call.param("name"), to).await;
+    let explanation =
+        call.api.inspector.explainer.explain_dataplane(&state, call.param("mesh"), call.param("name"), to).await;
     json::bounded_response(&explanation.map_err(problem)?)
 }
 
@@ -59,9 +60,9 @@ async fn request(call: Call) -> Answer {
     let inspector = &call.api.inspector;
     call.mesh_or_hint(&state, TITLE)?;
     let mut explanation =
-        inspector.explain_request(&state, mesh, call.param("name"), to, request).await.map_err(problem)?;
+        inspector.explainer.explain_request(&state, mesh, call.param("name"), to, request).await.map_err(problem)?;
     if call.permissions.check_mesh(&AccessVerb::ViewStats, mesh).is_ok() {
-        explanation.observed = inspector.observe_calls(&state, mesh, &explanation).await;
+        explanation.observed = inspector.traffic.observe_calls(&state, mesh, &explanation).await;
     }
     json::bounded_response(&explanation)
 }

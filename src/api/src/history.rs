@@ -96,7 +96,7 @@ async fn newest_state(call: &Call) -> (Snapshot, Option<String>) {
 /// The parameter `zone`, unless it names this control plane.
 fn other_zone(call: &Call, state: &State) -> Result<Option<String>, Problem> {
     match call.query.non_empty("zone").map(str::to_owned).filter(|zone| call.settings().site.zone() != Some(zone)) {
-        Some(zone) if !call.api.status.zone_names(state).contains(&zone) => {
+        Some(zone) if !call.api.status.peers.zone_names(state).contains(&zone) => {
             Err(Problem::not_found_because(TITLE, format!("zone: this control plane has no zone {zone:?}")))
         }
         zone => Ok(zone),
@@ -110,12 +110,12 @@ async fn list(call: Call) -> Answer {
     let (state, stale) = newest_state(&call).await;
     let mut only_zone = other_zone(&call, &state)?;
     let unknown_name = filter.describe_unknown_name(&state);
-    if let Some((zone, name)) = filter.find_original(&state).filter(|_| call.api.status.zones.is_some()) {
+    if let Some((zone, name)) = filter.find_original(&state).filter(|_| call.api.status.peers.zones.is_some()) {
         (only_zone, filter.name) = (Some(zone), Some(name));
     }
     let (mut page, mut zones) = match only_zone {
         Some(zone) => (HistoryPage::default(), vec![zone]),
-        None => (call.api.inspector.history.page(&state, &filter), call.api.status.zone_names(&state)),
+        None => (call.api.inspector.history.page(&state, &filter), call.api.status.peers.zone_names(&state)),
     };
     if call.query.get("local") == Some("true") {
         zones.clear();
@@ -123,7 +123,7 @@ async fn list(call: Call) -> Answer {
     page.items.iter_mut().for_each(|entry| restrict(&call, &filter, entry));
     let questions =
         Vec::from_iter(zones.iter().map(|zone| (zone, HistoryQuestion(filter_for_zone(&call, &filter, zone)))));
-    let asked = join_all(questions.iter().map(|(zone, question)| call.api.status.ask_zone(zone, question)));
+    let asked = join_all(questions.iter().map(|(zone, question)| call.api.status.peers.ask_zone(zone, question)));
     for ((zone, HistoryQuestion(filter)), answer) in
         questions.iter().zip(with_timeout(call.query.duration("timeout")?, asked).await)
     {
@@ -155,7 +155,8 @@ async fn change(call: Call) -> Answer {
     let found = match &zone {
         None => call.api.inspector.history.change(&state, revision, &filter),
         Some(zone) => {
-            let answer = call.api.status.ask_zone(zone, &ChangeQuestion { revision, filter: filter.clone() }).await;
+            let answer =
+                call.api.status.peers.ask_zone(zone, &ChangeQuestion { revision, filter: filter.clone() }).await;
             answer.map_err(|why| Problem::unavailable(format!("zone {zone} does not answer: {why}")))?
         }
     };

@@ -12,7 +12,7 @@ use model::labels::Site;
 use rbac::{Permissions, StaticAccess};
 use serde_json::Value;
 use settings::{SettingsTree, keys};
-use status::StatusService;
+use status::StatusComponents;
 use store::{QuotaTracker, State, Store};
 
 use crate::local_token::LocalToken;
@@ -166,8 +166,8 @@ impl Settings {
         self.site.origin()
     }
 
-    /// The status service of a control plane with these settings. It has no components yet.
-    pub fn new_status(&self, store: Arc<dyn Store>) -> StatusService {
-        StatusService::new(store, self.store_type, self.site.clone(), self.instance_id.clone())
+    /// The components of a control plane with these settings that has nothing but a store yet.
+    pub fn new_components(&self, store: Arc<dyn Store>) -> StatusComponents {
+        StatusComponents::new(store, self.site.clone(), self.instance_id.clone())
     }
 }

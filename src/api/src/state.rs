@@ -6,7 +6,7 @@ mod subscriptions;
 
 use std::sync::Arc;
 
-use diagnostics::Inspector;
+use diagnostics::{Inspector, InspectorSettings};
 use history::HistoryReader;
 use join_server::JoinService;
 use status::StatusService;
@@ -25,7 +25,7 @@ pub struct ApiState {
     /// What is in effect, and the connections to replicas and zones.
     pub status: Arc<StatusService>,
     /// Explanations, configurations, traffic, previews and the history.
-    pub inspector: Inspector,
+    pub inspector: Arc<Inspector>,
     /// What previews need to repeat the work of other components.
     pub preview: PreviewSettings,
     /// Join tokens, and the machines and zones that have joined.
@@ -37,18 +37,25 @@ pub struct ApiState {
 impl ApiState {
     /// The API with nothing but a store.
     pub fn new(store: Arc<dyn Store>, settings: Settings) -> Self {
-        Self::with_status(Arc::new(settings.new_status(store)), settings)
+        Self::with_status(Arc::new(StatusService::new(settings.new_components(store))), settings)
     }
 
-    /// The API for the store and the components of `status`, which is from [`Settings::new_status`].
+    /// The API for the store and the components of `status`, which are from [`Settings::new_components`].
     pub fn with_status(status: Arc<StatusService>, settings: Settings) -> Self {
+        let inspection = InspectorSettings::new(&status.site);
+        Self::with_inspection(status, inspection, settings)
+    }
+
+    /// Like [`Self::with_status`], but inspections have these settings instead of the defaults.
+    pub fn with_inspection(status: Arc<StatusService>, inspection: InspectorSettings, settings: Settings) -> Self {
         let store = Arc::clone(&status.store);
+        let history = HistoryReader::new(Arc::clone(&store), settings.read_only);
         Self {
-            inspector: Inspector::new(Arc::clone(&status), HistoryReader::new(Arc::clone(&store), settings.read_only)),
+            inspector: Arc::new(Inspector::new(Arc::clone(&status), history, inspection)),
             joining: Arc::new(JoinService::new(
                 Arc::clone(&store),
                 settings.site.zone(),
-                Arc::clone(&status.refused_joins),
+                Arc::clone(&status.faults.refused_joins),
             )),
             store,
             settings,

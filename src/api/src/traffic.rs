@@ -50,7 +50,7 @@ pub(crate) fn add(routes: &mut Routes) {
 async fn permissions(call: Call) -> Answer {
     let state = call.state().await?;
     call.mesh_or_hint(&state, "Could not generate permissions")?;
-    json::bounded_response(&call.api.inspector.generate_permissions(&state, call.param("mesh")).await)
+    json::bounded_response(&call.api.inspector.callers.generate_permissions(&state, call.param("mesh")).await)
 }
 
 async fn services(call: Call) -> Answer {
@@ -62,14 +62,17 @@ async fn services(call: Call) -> Answer {
     let [name, namespace, zone] = ["name", "namespace", "zone"].map(|it| call.query.get(it).unwrap_or_default());
     let filter = TrafficFilter { name, namespace, zone, services: call.query.all("service").collect() };
     let page = offset..offset.saturating_add(size);
-    json::bounded_response(&call.api.inspector.list_traffic(&state, call.param("mesh"), &filter, page, options).await)
+    json::bounded_response(
+        &call.api.inspector.traffic.list_traffic(&state, call.param("mesh"), &filter, page, options).await,
+    )
 }
 
 async fn service(call: Call) -> Answer {
     let state = call.state().await?;
     let options = read_options(&call)?;
     call.mesh_or_hint(&state, TITLE)?;
-    let report = call.api.inspector.report_traffic(&state, call.param("mesh"), call.param("service"), options).await;
+    let report =
+        call.api.inspector.traffic.report_traffic(&state, call.param("mesh"), call.param("service"), options).await;
     json::bounded_response(&report.map_err(|error| Problem::not_found_because(TITLE, error.to_string()))?)
 }
 

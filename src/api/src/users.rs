@@ -138,7 +138,7 @@ fn plan_cleanup(call: &Call, state: &State, request: &RevokeUserRequest) -> Resu
     let report = UserRevocation {
         aborted_rollouts: aborts.ops.iter().map(|op| op.key().into()).collect(),
         resources_to_review: list_resources_to_review(call, state, &author),
-        zones: call.api.status.zone_names(state),
+        zones: call.api.status.peers.zone_names(state),
         has_global_control_plane: site.is_federated_zone(),
         ..report
     };

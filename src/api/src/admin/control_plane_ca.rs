@@ -1,6 +1,6 @@
 //! `/control-plane-ca`: the rotation of the CA. The client asks for each next stage, and every stage is safe to stay in.
 
-use api_types::{CaAdvance, CaRotationStatus};
+use api_types::{CaAdvance, CaRotationStatus, Unacknowledged};
 use identity::x509::{CaStage, ServerCa};
 use model::labels::Site;
 use model::registry::CONFIG;
@@ -22,7 +22,7 @@ const ATTEMPTS_MAX: usize = 10;
 pub(crate) async fn status(call: Call) -> Answer {
     let state = call.acknowledged_state().await?;
     let ca = in_use(&call.api, &state)?;
-    let waiting_for = list_unacknowledged(&call.api.status, &state, &ca).await;
+    let waiting_for = list_awaited(&call, &state, &ca).await;
     Ok(json::response(&CaRotationStatus { step: ca.step, update: ca.update(), waiting_for }))
 }
 
@@ -32,7 +32,7 @@ pub(crate) async fn advance(call: Call) -> Answer {
     let CaAdvance { from, force } = call.json_body()?;
     let state = call.acknowledged_state().await?;
     let ca = in_use(&call.api, &state)?;
-    if ca.step != from || !force && !list_unacknowledged(&call.api.status, &state, &ca).await.is_empty() {
+    if ca.step != from || !force && !list_awaited(&call, &state, &ca).await.is_empty() {
         return Ok(json::response(&ca.step));
     }
     let edit = |ca: &mut ServerCa| {
@@ -98,4 +98,10 @@ pub(super) async fn change(
             Err(error) => return Err(Problem::from_commit(TITLE, &secret_key(), &error)),
         }
     }
+}
+
+/// The replicas, proxies and zones that have not acknowledged the current stage.
+async fn list_awaited(call: &Call, state: &State, ca: &ServerCa) -> Vec<Unacknowledged> {
+    let status = &call.api.status;
+    list_unacknowledged(&status.peers, status.group.as_deref(), state, ca).await
 }

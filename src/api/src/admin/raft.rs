@@ -102,7 +102,7 @@ fn group(call: &Call) -> Result<Arc<dyn Group>, Problem> {
 
 async fn status(call: Call) -> Answer {
     let group = group(&call)?.status();
-    Ok(json::response(&RaftStatus { group, ingress_replicas: call.api.status.list_ingress_replicas().await }))
+    Ok(json::response(&RaftStatus { group, ingress_replicas: call.api.status.streams.list_ingress_replicas().await }))
 }
 
 async fn join_token(call: Call) -> Answer {

@@ -59,7 +59,7 @@ pub(super) async fn list(call: Call) -> Answer {
     // Any policy of its mesh can be the cause of such a rejection.
     let is_unexplained = |it: &&UnappliedStatus| it.reason == FaultReason::RejectedByEnvoy && it.origins.is_empty();
     let in_doubt: BTreeSet<&str> = unapplied.items.iter().filter(is_unexplained).map(|it| it.mesh.as_str()).collect();
-    let mut selection = SelectionCheck::new(&state, call.api.inspector.view_settings.trusts_producers);
+    let mut selection = SelectionCheck::new(&state, call.api.inspector.views.settings.trusts_producers);
     let mut counts = BTreeMap::new();
     let mut rows = Vec::new();
     for resource in kinds
@@ -118,8 +118,8 @@ fn item(call: &Call, resource: &Arc<Resource>, state: PolicyState, faults: &[&Un
 
 /// The top-level target, with the namespace and the zone that the policy is limited to.
 fn selected_proxies(call: &Call, policy: &Policy) -> String {
-    let is_limited =
-        policy.role != PolicyRole::Producer || policy.is_confined && !call.api.inspector.view_settings.trusts_producers;
+    let is_limited = policy.role != PolicyRole::Producer
+        || policy.is_confined && !call.api.inspector.views.settings.trusts_producers;
     let mut words = in_words(&policy.spec.target_ref, "all proxies");
     if let Some(namespace) =
         policy.resource.label(NAMESPACE).filter(|_| is_limited && policy.role != PolicyRole::System)

@@ -26,7 +26,7 @@ pub(crate) async fn ask(call: Call) -> Answer {
     };
     let state = call.state().await?;
     let key = Key::new(registry::DATAPLANE, call.param("mesh"), call.param("name"));
-    let answer = call.api.inspector.read_admin_page(&state, &key, request).await.map_err(to_problem)?;
+    let answer = call.api.inspector.admin_pages.read_admin_page(&state, &key, request).await.map_err(to_problem)?;
     let is_json = json || matches!(request, AdminRequest::ConfigDump { .. });
     let mut response = Response::new(answer.into());
     let media = HeaderValue::from_static(if is_json { "application/json" } else { "text/plain" });
@@ -38,7 +38,7 @@ pub(crate) async fn ask(call: Call) -> Answer {
 pub(crate) async fn count_connections(call: Call) -> Answer {
     let state = call.state().await?;
     let key = Key::new(registry::DATAPLANE, call.param("mesh"), call.param("name"));
-    Ok(json::response(&call.api.inspector.count_connections(&state, &key).await.map_err(to_problem)?))
+    Ok(json::response(&call.api.inspector.admin_pages.count_connections(&state, &key).await.map_err(to_problem)?))
 }
 
 fn to_problem(error: AdminPageError) -> Problem {

@@ -1,10 +1,10 @@
 //! `_config`: the configuration that a proxy should run, and the effect of shadow policies.
 
-use diagnostics::{ConfigOptions, ProxyConfigError, ProxyInZone};
+use diagnostics::{ConfigOptions, ProxyConfigError, ProxyInZone, generate_config};
 use model::go::boolean;
 use model::{Key, registry};
 use schemars::{Schema, SchemaGenerator, json_schema};
-use status::{ProxyConfigQuestion, StatusService};
+use status::{PeerClient, ProxyConfigQuestion};
 use store::State;
 
 use crate::request::call::Call;
@@ -17,7 +17,7 @@ const NOT_FOUND: &str = "Could not retrieve Dataplane";
 /// `GET …/dataplanes/{name}/_config`. A global control plane asks the zone of the proxy.
 pub(crate) async fn config(call: Call) -> Answer {
     let is_global = call.settings().site.zone().is_none();
-    if is_global && call.api.status.zones.is_none() {
+    if is_global && call.api.status.peers.zones.is_none() {
         return Err(Problem::read_only("Not allowed on global CP"));
     }
     let options = read_options(&call)?;
@@ -26,9 +26,9 @@ pub(crate) async fn config(call: Call) -> Answer {
     let key = Key::new(registry::DATAPLANE, call.param("mesh"), call.param("name"));
     let api = &call.api;
     let config = if is_global {
-        ask_zone(&api.status, &state, &key, options).await?
+        ask_zone(&api.status.peers, &state, &key, options).await?
     } else {
-        api.inspector.generate_config(&state, &key, options).map_err(to_problem)?
+        generate_config(&api.inspector.views, &state, &key, options).map_err(to_problem)?
     };
     Ok(json::document(&config))
 }
@@ -49,11 +49,11 @@ pub(super) fn schema(_: &mut SchemaGenerator) -> Schema {
     }})
 }
 
-async fn ask_zone(status: &StatusService, state: &State, key: &Key, options: ConfigOptions) -> Result<String, Problem> {
+async fn ask_zone(peers: &PeerClient, state: &State, key: &Key, options: ConfigOptions) -> Result<String, Problem> {
     let dataplane = state.get(key).ok_or_else(|| Problem::not_found(NOT_FOUND))?;
     let ProxyInZone { zone, mesh, dataplane } = ProxyInZone::find(state, dataplane);
     let ConfigOptions { shadow, diff } = options;
-    let answer = status.ask_zone(zone, &ProxyConfigQuestion { mesh, dataplane, shadow, diff }).await;
+    let answer = peers.ask_zone(zone, &ProxyConfigQuestion { mesh, dataplane, shadow, diff }).await;
     answer.map_err(|why| Problem::malformed(format!("zone {zone}: {why}")))
 }
 

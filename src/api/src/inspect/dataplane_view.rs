@@ -25,7 +25,7 @@ impl DataplaneView {
         if state.get(&key).is_none() {
             return Err(Problem::not_found(not_found));
         }
-        let view = call.api.inspector.dataplane_view(state, &key);
+        let view = call.api.inspector.views.dataplane_view(state, &key);
         let entry = view.dataplane(&key.name).cloned();
         let entry = entry.ok_or_else(|| Problem::internal(not_found, "the dataplane cannot be read"))?;
         Ok(Self { mesh: view, entry })

@@ -69,7 +69,7 @@ pub(crate) async fn list_for_policy(call: Call, kind: Kind) -> Answer {
     call.mesh(&state)?;
     let policy = find(&call, &state, kind)?;
     let policy = read_in_effect(&state, &policy).map_err(|e| Problem::internal("failed inspect", e))?;
-    page(&call, &state, |dataplane| selects(&policy, dataplane, call.api.inspector.view_settings.trusts_producers))
+    page(&call, &state, |dataplane| selects(&policy, dataplane, call.api.inspector.views.settings.trusts_producers))
 }
 
 /// `…/meshservices/{name}/_dataplanes`: the proxies of a service.

@@ -19,7 +19,7 @@ pub(super) async fn answer(call: Call) -> Answer {
     let state = call.state().await?;
     let service = Kri::from_resource(selection::find(&call, &state, call.param("name"))?);
     let CollectedNeighbors { participants, neighbors, unknown } =
-        call.api.inspector.collect_neighbors(&state, &service).await;
+        call.api.inspector.neighbors.collect_neighbors(&state, &service).await;
     let callers = page(&call, neighbors.callers)?;
     let callees = page(&call, neighbors.callees)?;
     json::bounded_response(&ServiceNeighbors { workloads: participants.own_workloads(), callers, callees, unknown })

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use analysis::explain::{find_dataplane, host_port};
 use analysis::namespaced_name;
 use api_types::{ProxyDetails, ProxyHealth, ProxyPort, ProxySummary, StatusPage, UnappliedStatus};
+use diagnostics::{ProxyReports, StoredProxy};
 use model::kinds::dataplane::{Dataplane, ListenerType, Networking, ProxyRole};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_gateway::MeshGateway;
@@ -12,7 +13,7 @@ use model::kri::display_name;
 use model::labels::{NAMESPACE, WORKLOAD, ZONE};
 use model::registry::{DATAPLANE, MESH_GATEWAY, MESH_SERVICE};
 use model::{Key, Kri, Resource};
-use status::{LiveInsights, ProxyReports, StatusFilter, StoredProxy, is_on_proxy};
+use status::{LiveInsights, StatusFilter, is_on_proxy};
 use store::State;
 use xds::view::find_gateway;
 
@@ -44,7 +45,7 @@ pub(super) async fn list(call: Call) -> Answer {
     }
     let filter = service.map(|_| StatusFilter::new(mesh, dataplanes.iter().copied()));
     let (total, problems) =
-        futures::join!(call.api.status.collect_propagation_for(filter), call_problems::list(&call, &state));
+        futures::join!(call.api.status.propagation.collect_propagation_for(filter), call_problems::list(&call, &state));
     let total = total?;
     let reports = ProxyReports::new(&total, mesh).with_call_problems(&problems);
     let mut all: Vec<_> = dataplanes.into_iter().map(|it| Proxy::new(&state, it)).collect();
@@ -62,7 +63,8 @@ pub(super) async fn list(call: Call) -> Answer {
 
 /// Describes proxies with the current state of their connections.
 async fn summarize(call: &Call, proxies: &[Proxy<'_>], reports: &ProxyReports<'_>) -> Vec<ProxySummary> {
-    let live = call.api.status.collect_live_insights(&Vec::from_iter(proxies.iter().filter_map(|it| it.insight))).await;
+    let insights = Vec::from_iter(proxies.iter().filter_map(|it| it.insight));
+    let live = call.api.status.streams.collect_live_insights(&insights).await;
     proxies.iter().map(|proxy| proxy.summary(reports, &live)).collect()
 }
 
@@ -75,8 +77,10 @@ pub(super) async fn one(call: Call) -> Answer {
     let found =
         stored.map_or_else(|| find_dataplane(&Vec::from_iter(state.in_mesh(DATAPLANE, mesh)), name, |_| true), Ok);
     let filter = StatusFilter::new(mesh, found.iter().map(|it| it.as_ref())).with_proxy(name);
-    let (total, problems) =
-        futures::join!(call.api.status.collect_propagation_for(Some(filter)), call_problems::list(&call, &state));
+    let (total, problems) = futures::join!(
+        call.api.status.propagation.collect_propagation_for(Some(filter)),
+        call_problems::list(&call, &state)
+    );
     let total = total?;
     let reports = ProxyReports::new(&total, mesh).with_call_problems(&problems);
     let proxy = match reports.faults.get(name).filter(|_| stored.is_none()) {
@@ -91,7 +95,7 @@ pub(super) async fn one(call: Call) -> Answer {
     let services = state.in_mesh(MESH_SERVICE, mesh).filter(|it| proxy.dataplane.is_some_and(selector_of(it)));
     let mut ports = proxy.stored.spec.and_then(|spec| spec.networking.as_ref()).map(ports).unwrap_or_default();
     ports.extend(proxy.dataplane.and_then(|it| list_gateway_ports(&state, it)).unwrap_or_default());
-    let live = call.api.status.collect_live_insights(proxy.insight.as_slice()).await;
+    let live = call.api.status.streams.collect_live_insights(proxy.insight.as_slice()).await;
     Ok(json::response(&ProxyDetails {
         summary: proxy.summary(&reports, &live),
         labels: proxy.dataplane.map(|it| it.meta.labels.clone()).unwrap_or_default(),
@@ -164,7 +168,7 @@ impl<'a> Proxy<'a> {
         let Self { stored, dataplane, insight } = self;
         let insight = insight.and_then(|it| live.complete(it).spec::<DataplaneInsight>());
         let (status, message) = reports.health(stored);
-        let outdated = insight.filter(|_| status == ProxyHealth::Online).and_then(status::describe_outdated);
+        let outdated = insight.filter(|_| status == ProxyHealth::Online).and_then(diagnostics::describe_outdated);
         let message = outdated.unwrap_or(message);
         let label = |name: &str| dataplane.and_then(|it| it.label(name)).unwrap_or_default().to_owned();
         let stream = insight.and_then(DataplaneInsight::last_subscription);

@@ -24,10 +24,11 @@ pub(super) async fn answer(call: Call) -> Answer {
     }
     let terms = SearchTerms::parse(text);
     let state = call.state().await?;
-    let zones = if terms.depends_on_zone() { api.status.zone_names(&state) } else { Vec::new() };
+    let zones = if terms.depends_on_zone() { api.status.peers.zone_names(&state) } else { Vec::new() };
     let Gathered { answers, unreachable: unknown } =
-        api.status.ask_zones(zones, &SearchQuestion(text.to_owned())).await;
-    let mut hits = api.inspector.search(text, &|it| call.permissions.may_read(it).then(|| it.key.name.to_string()));
+        api.status.peers.ask_zones(zones, &SearchQuestion(text.to_owned())).await;
+    let mut hits =
+        api.inspector.resources.search(text, &|it| call.permissions.may_read(it).then(|| it.key.name.to_string()));
     hits.extend(answers.into_values().flatten().filter(|hit| {
         let key = hit.resource.as_ref().and_then(|it| Some(Key::new(registry::by_name(&it.kind)?, &it.mesh, &it.name)));
         key.is_some_and(|key| call.check_read(&key).is_ok())

@@ -40,7 +40,7 @@ pub(crate) async fn generate(call: Call) -> Answer {
         ensure_own_key(&call, grant.mesh()).await?;
     }
     let state = state_with_key(&call, &join_server::key_ring(grant)).await?;
-    let replica_count = call.api.status.peers.as_ref().map_or(1, |peers| peers.members().len());
+    let replica_count = call.api.status.peers.replicas.as_ref().map_or(1, |peers| peers.members().len());
     let mut draft = call.api.joining.draft_token(&state, &request, replica_hosts(&call.api), replica_count).await?;
     if !draft.uncovered_hosts().is_empty() && add_names(&call, draft.uncovered_hosts()).await? {
         draft.mark_hosts_covered();

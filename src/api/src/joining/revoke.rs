@@ -50,7 +50,7 @@ async fn revoke_in_zone(call: &Call, zone: &str, machine: &MachineRevocation) ->
         token: call.credential.token_id().map(str::to_owned),
         address: call.address,
     };
-    match call.api.status.ask_zone(zone, &question).await {
+    match call.api.status.peers.ask_zone(zone, &question).await {
         Ok(RevokeMachineAnswer::Revoked(response)) => Ok(response),
         Ok(RevokeMachineAnswer::Refused(why)) => Err(Problem::invalid_because(REVOKE_TITLE, why)),
         Err(why) => Err(Problem::unavailable(format!(

@@ -34,7 +34,7 @@ impl Call {
         let puts = Vec::from_iter(
             txn.ops.iter().filter_map(|op| if let Op::Put(put) = op { Some((&put.key, &put.spec)) } else { None }),
         );
-        if let Some(Fault { key, message, .. }) = self.api.status.find_unsupported(&puts).await {
+        if let Some(Fault { key, message, .. }) = status::find_unsupported(&self.api.status.peers, &puts).await {
             return Err(Problem::invalid_because("Not all replicas are upgraded", format!("{key}: {message}")));
         }
         match history::commit(&*self.api.store, txn, subjects, origin).await {

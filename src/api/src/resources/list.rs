@@ -95,7 +95,7 @@ async fn page(call: Call, kind: Kind, form: ItemForm) -> Answer {
         ItemForm::Resource => Some(resource),
         ItemForm::Overview => insight_of(&state, resource),
     }));
-    let live = call.api.status.collect_live_insights(&insights).await;
+    let live = call.api.status.streams.collect_live_insights(&insights).await;
     let mut items = Vec::new();
     let mut len = 0;
     let mut next = page.next;

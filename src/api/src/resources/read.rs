@@ -20,7 +20,7 @@ pub(crate) const TITLE: &str = "Could not retrieve a resource";
 pub(crate) async fn read(call: Call, kind: Kind) -> Answer {
     let state = call.state_for(kind).await?;
     let resource = find(&call, &state, kind)?;
-    let live = call.api.status.collect_live_insights(&[&resource]).await;
+    let live = call.api.status.streams.collect_live_insights(&[&resource]).await;
     let response = answer(&call, live.complete(&resource), TITLE, call.query.get("namespace"))?;
     Ok(with_warnings(with_revision(response, Revision(resource.meta.version)), &live))
 }
@@ -30,7 +30,7 @@ pub(crate) async fn overview(call: Call, kind: Kind) -> Answer {
     let state = call.state_for(kind).await?;
     let base = find(&call, &state, kind)?;
     let insight = insight_of(&state, &base);
-    let live = call.api.status.collect_live_insights(insight.as_slice()).await;
+    let live = call.api.status.streams.collect_live_insights(insight.as_slice()).await;
     let overview = render_overview(&call, &base, insight.map(|it| live.complete(it)))?;
     Ok(with_warnings(json::document(&overview), &live))
 }

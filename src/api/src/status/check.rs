@@ -51,7 +51,7 @@ async fn answer(call: Call) -> Answer {
         limit,
         timeout,
     };
-    let mut report = Box::pin(call.api.inspector.check(request)).await?;
+    let mut report = Box::pin(call.api.inspector.checker.check(request)).await?;
     if let Some(items_max) = items_max {
         report.shorten(items_max);
     }
@@ -71,7 +71,7 @@ fn read_limit(call: &Call, state: &State) -> Result<Option<CheckLimit>, Problem>
         let nearest = model::input::hint(mesh, None, meshes);
         return Err(Problem::not_found_because(TITLE, format!("there is no mesh {mesh:?} that you may read{nearest}")));
     }
-    let limit = call.api.inspector.limit_check(state, mesh, service);
+    let limit = CheckLimit::new(&call.api.status.site, state, mesh, service);
     limit.map(Some).map_err(|error| Problem::not_found_because(TITLE, error.to_string()))
 }
 
@@ -81,7 +81,7 @@ fn select_meshes_with_calls(call: &Call) -> MeshFilter {
 
 async fn list_findings(call: Call) -> Answer {
     let with_ended = !call.query.flag("open")?;
-    let mut list = call.api.inspector.list_findings(&call.api.store.snapshot(), with_ended).await;
+    let mut list = call.api.inspector.findings.list_findings(&call.api.store.snapshot(), with_ended).await;
     let readable = call.readable_meshes();
     let with_calls = select_meshes_with_calls(&call);
     let may_see_control_plane = call.permissions.allows(&Right::new(AccessVerb::ViewControlPlane, ""));

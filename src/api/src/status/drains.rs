@@ -49,7 +49,7 @@ async fn assess(call: Call) -> Answer {
     let state = super::routes::state_with_zones(&call).await?;
     call.mesh_or_hint(&state, TITLE)?;
     let change = DrainChange { drain: read_drain(&call)?, is_undrain: call.query.flag("undrain")? };
-    let assessment = Box::pin(call.api.inspector.assess_drain(&state, call.param("mesh"), change)).await;
+    let assessment = Box::pin(call.api.inspector.failover.assess_drain(&state, call.param("mesh"), change)).await;
     json::bounded_response(&assessment.map_err(|error| Problem::not_found_because(TITLE, error.to_string()))?)
 }
 
@@ -57,7 +57,7 @@ async fn count_remaining(call: Call) -> Answer {
     let state = super::routes::state_with_zones(&call).await?;
     call.mesh_or_hint(&state, TITLE)?;
     json::bounded_response(
-        &call.api.inspector.collect_remaining_calls(&state, call.param("mesh"), read_drain(&call)?).await,
+        &call.api.inspector.failover.collect_remaining_calls(&state, call.param("mesh"), read_drain(&call)?).await,
     )
 }
 

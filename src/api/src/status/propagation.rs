@@ -40,7 +40,7 @@ pub(crate) async fn propagation(call: Call) -> Answer {
     let awaited = read_awaited(&call).await?;
     let timeout = call.query.duration("timeout")?;
     let meshes = call.readable_meshes();
-    let mut total = call.api.status.await_propagation(awaited.clone(), &meshes, deadline, timeout).await?;
+    let mut total = call.api.status.propagation.await_propagation(awaited.clone(), &meshes, deadline, timeout).await?;
     if awaited.reaches_beyond(&call.api.store.snapshot(), &meshes) {
         return Err(call.permissions.deny("the right READ on all resources of the meshes of this write").into());
     }

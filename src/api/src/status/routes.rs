@@ -40,7 +40,7 @@ pub(crate) fn add(routes: &mut Routes, kinds: impl Iterator<Item = Kind>) {
 
 /// The state that says which zones are asked. Only a global control plane reads it consistently on request.
 pub(super) async fn state_with_zones(call: &Call) -> Result<Snapshot, Problem> {
-    if call.api.status.zones.is_some() { call.state().await } else { Ok(call.api.store.snapshot()) }
+    if call.api.status.peers.zones.is_some() { call.state().await } else { Ok(call.api.store.snapshot()) }
 }
 
 /// The faults of all replicas, and of the zones that can know about `key`, as far as the user may see them.
@@ -55,7 +55,7 @@ pub(crate) async fn collect_filtered(
     filter: Option<&StatusFilter>,
 ) -> Result<UnappliedList, Problem> {
     let state = state_with_zones(call).await?;
-    let mut list = call.api.status.collect_faults(&state, key, filter).await?;
+    let mut list = call.api.status.faults.collect_faults(&state, key, filter).await?;
     restrict_faults(&mut list, &call.readable_meshes());
     Ok(list)
 }
@@ -80,18 +80,19 @@ async fn faults(call: Call, kind: Option<Kind>) -> Answer {
 }
 
 async fn replicas(call: Call) -> Answer {
-    Ok(json::response(&call.api.status.report_redundancy().await))
+    Ok(json::response(&status::report_redundancy(&call.api.status.faults, call.settings().store_type).await))
 }
 
 async fn identity(call: Call) -> Answer {
     call.mesh(&call.api.store.snapshot())?;
     let faults = collect(&call, None).await?;
-    Ok(json::response(&call.api.status.report_identity(call.param("mesh"), faults)))
+    let is_global = call.api.status.peers.zones.is_some();
+    Ok(json::response(&status::report_identity(&call.api.store.snapshot(), call.param("mesh"), is_global, faults)))
 }
 
 pub(crate) async fn zone_vitals(call: Call) -> Answer {
     let state = state_with_zones(&call).await?;
-    let mut zones = call.api.status.summarize_zones(&state).await?;
+    let mut zones = call.api.status.peers.summarize_zones(&state).await?;
     restrict_zones(&mut zones, &call.readable_meshes());
     Ok(json::response(&zones))
 }

@@ -77,13 +77,13 @@ async fn preview(call: Call) -> Answer {
     }
     let changes = draft.changes();
     let puts = Vec::from_iter(changes.iter().flat_map(|it| &it.after).map(|it| (&it.key, &it.spec)));
-    let unsupported = call.api.status.find_unsupported(&puts).await;
+    let unsupported = status::find_unsupported(&call.api.status.peers, &puts).await;
     let own = call.clone();
     let computed = call.compute(move || report(&own, draft, resources)).await?;
     let (mut report, own_effects, queries) =
         computed.map_err(|error| Problem::internal("Could not compute the preview", error))?;
-    report.effects = call.api.inspector.add_measurements(own_effects).await;
-    let answers = join_all(queries.iter().map(|(zone, query)| call.api.status.ask_zone(zone, query))).await;
+    report.effects = call.api.inspector.previewer.add_measurements(own_effects).await;
+    let answers = join_all(queries.iter().map(|(zone, query)| call.api.status.peers.ask_zone(zone, query))).await;
     for ((zone, _), answer) in queries.iter().zip(answers) {
         match answer {
             Ok(effects) => report.effects.add_zone(zone, effects),
@@ -139,7 +139,7 @@ fn report(
     mut draft: DraftState,
     resources: Vec<WriteOutcome>,
 ) -> Result<(PreviewReport, DraftEffects, ZoneQueries), EffectsError> {
-    let mut own = api.inspector.preview_draft(&mut draft)?;
+    let mut own = api.inspector.previewer.preview_draft(&mut draft)?;
     let effects = &mut own.effects;
     let skipped: BTreeSet<_> =
         resources.iter().filter(|it| it.action == WriteAction::Skipped).map(|it| &it.resource.kind).collect();
@@ -149,7 +149,7 @@ fn report(
     let changes = draft.changes();
     let mut queries = Vec::new();
     let mut withheld = BTreeSet::new();
-    for zone in api.status.zone_names(draft.state()) {
+    for zone in api.status.peers.zone_names(draft.state()) {
         let peer = api.preview.global.as_ref().map_or_else(|| ZonePeer::new(&zone), |global| global.peer(&zone));
         let (copies, secrets) = ProposedCopies::between(&peer, draft.base(), draft.state(), &changes);
         withheld.extend(secrets.into_iter().filter(|key| !is_for_tokens(&key.name)).map(|key| key.kind));

@@ -149,7 +149,7 @@ fn remove_values(value: &Value) -> Option<Value> {
 async fn check_calls(call: &Call, state: &State, mesh: &str, rollout: &MeshRollout) -> Result<(), Problem> {
     let (policies, _) =
         call.rollouts(state).resolve(mesh, rollout).map_err(|violations| Problem::invalid(TITLE, violations))?;
-    let zones = call.api.inspector.list_candidates(mesh, rollout, &policies).await;
+    let zones = call.api.inspector.rollouts.list_candidates(mesh, rollout, &policies).await;
     let Some((pair, why)) = zones.answers.values().find_map(|zone| zone.broken.first()) else { return Ok(()) };
     Err(Problem::conflict(format!(
         "{}. Fix that first, or run `kumactl rollout undo --force`",

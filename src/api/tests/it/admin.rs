@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use api::{ApiState, Connection, Settings};
 use axum::body::Body;
-use diagnostics::DirectAdmin;
+use diagnostics::{DirectAdmin, InspectorSettings};
 use http::Request;
 use http_body_util::BodyExt;
 use model::{Key, Labels, registry};
 use serde_json::{Value, json};
+use status::StatusService;
 use store::{MemoryStore, Store, Txn};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::UnixListener;
@@ -63,9 +64,11 @@ async fn control_plane_with_socket(name: &str, socket: &Path) -> axum::Router {
     put(&store, Key::new(registry::DATAPLANE, "default", name), dataplane).await;
     let insight = json!({ "metadata": { "dataplane.admin.socketPath": socket } });
     put(&store, Key::new(registry::DATAPLANE_INSIGHT, "default", name), insight).await;
-    let mut state = ApiState::new(Arc::clone(&store) as Arc<dyn Store>, Settings::default());
-    state.inspector.envoy_admin = Some(Arc::new(DirectAdmin::new(store, 9901)));
-    api::router(state)
+    let settings = Settings::default();
+    let status = StatusService::new(settings.new_components(Arc::clone(&store) as Arc<dyn Store>));
+    let mut inspection = InspectorSettings::new(&settings.site);
+    inspection.envoy_admin = Some(Arc::new(DirectAdmin::new(store, 9901)));
+    api::router(ApiState::with_inspection(Arc::new(status), inspection, settings))
 }
 
 #[tokio::test]

@@ -6,9 +6,11 @@ use std::sync::Arc;
 use analysis::permissions::{CallerIdentity, InboundAccess, identity_of};
 use api::{ApiState, Settings};
 use controllers::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_all};
+use diagnostics::InspectorSettings;
 use model::registry;
 use policy::Shadow;
 use serde_json::{Value, json};
+use status::StatusService;
 use store::{MemoryStore, Quota, QuotaTracker, Store};
 use xds::{ContentHash, MeshView, ProxyConfig};
 
@@ -18,8 +20,12 @@ const WORKLOADS: [&str; 3] = ["web", "orders", "db"];
 
 async fn start(settings: Settings) -> Server {
     let store = Arc::new(MemoryStore::new());
-    let mut state = ApiState::new(store.clone(), settings);
-    state.inspector.controllers = Some(ControllerSettings::default());
+    let status = StatusService::new(settings.new_components(store.clone()));
+    let inspection = InspectorSettings {
+        controllers: Some(ControllerSettings::default()),
+        ..InspectorSettings::new(&settings.site)
+    };
+    let state = ApiState::with_inspection(Arc::new(status), inspection, settings);
     let server = Server::with_state(store, state);
     server.mesh("default").await;
     server
@@ -121,7 +127,7 @@ struct Served {
 }
 
 fn served(server: &Server) -> Served {
-    let settings = ApiState::new(server.store.clone(), Settings::default()).inspector.view_settings;
+    let settings = Arc::clone(&ApiState::new(server.store.clone(), Settings::default()).inspector.views.settings);
     let view = MeshView::build("default", server.store.snapshot().iter(), &settings);
     let mut configs = BTreeMap::new();
     let mut allowed = BTreeMap::new();

@@ -198,9 +198,10 @@ async fn read_replicas_are_not_counted_as_voters() {
         (vec![NonVoting, NonVoting], "No. There is only one voting replica.", 1),
         (vec![Voter, NonVoting], "No. This replica has no majority, and cannot write.", 2),
     ] {
-        let mut status = Settings::default().new_status(Arc::new(store::MemoryStore::new()));
-        status.group = Some(Arc::new(Noted { roles, ..Noted::default() }));
-        assert_eq!(status.report_redundancy().await.summary, summary);
-        assert_eq!(status.own_faults().replicas[0].voters, voters, "what `check` counts");
+        let mut components = Settings::default().new_components(Arc::new(store::MemoryStore::new()));
+        components.group = Some(Arc::new(Noted { roles, ..Noted::default() }));
+        let status = StatusService::new(components);
+        assert_eq!(status::report_redundancy(&status.faults, Settings::default().store_type).await.summary, summary);
+        assert_eq!(status.faults.own_faults().replicas[0].voters, voters, "what `check` counts");
     }
 }

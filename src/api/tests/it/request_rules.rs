@@ -21,7 +21,7 @@ struct EarlierReplica(Arc<StatusService>, PeerSchema);
 impl ReplicaPeers for EarlierReplica {
     fn ask(&self, question: &Value, _: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>> {
         let Self(status, schema) = self;
-        let mut faults = status.own_faults();
+        let mut faults = status.faults.own_faults();
         faults.replicas[0].features = schema.list_names();
         let answer = Ok(match question.as_str() {
             Some("unapplied") => json!(faults),
@@ -53,9 +53,9 @@ fn prefix(value: &str) -> Value {
 async fn check_refusal(schema: PeerSchema, list: &str, [known, unknown]: [Value; 2], part: &str) {
     let store = Arc::new(MemoryStore::new());
     let replica = |peers: Option<Arc<dyn ReplicaPeers>>| {
-        let mut status = Settings::default().new_status(Arc::clone(&store) as Arc<dyn Store>);
-        status.peers = peers;
-        Arc::new(status)
+        let mut components = Settings::default().new_components(Arc::clone(&store) as Arc<dyn Store>);
+        components.peers = peers;
+        Arc::new(StatusService::new(components))
     };
     let groups = [
         replica(Some(Arc::new(EarlierReplica(replica(None), schema)))),
@@ -71,7 +71,10 @@ async fn check_refusal(schema: PeerSchema, list: &str, [known, unknown]: [Value;
     assert!(refused.status == 400 && refused.text.contains(&message), "{}", refused.text);
     assert_eq!(write(&upgraded, "unknown", &unknown).await.status, 201);
     for (status, expected) in groups.iter().zip([&[FaultReason::OutdatedReplica][..], &[]]) {
-        assert_eq!(Vec::from_iter(status.collect_replica_faults().await.items.iter().map(|it| it.reason)), expected);
+        assert_eq!(
+            Vec::from_iter(status.faults.collect_replica_faults().await.items.iter().map(|it| it.reason)),
+            expected
+        );
     }
 }
 

@@ -7,6 +7,7 @@ use axum::body::Body;
 use model::labels::Site;
 use model::{Key, registry};
 use serde_json::json;
+use status::StatusService;
 use store::{
     Atomicity, CommitError, Committed, KindFilter, Leadership, MemoryStore, ReadError, Revision, Snapshot, Store, Txn,
     Watch,
@@ -71,9 +72,9 @@ async fn a_replica_that_is_behind_gives_a_revoked_token_no_secret_and_no_write()
     leader.mesh("m").await;
     let behind =
         Behind { own: leader.store.snapshot(), group: Arc::clone(&leader.store), atomicity: Atomicity::Transaction };
-    let mut status = Settings::default().new_status(Arc::new(behind));
-    status.group = Some(Arc::new(Noted::default()));
-    let state = ApiState::with_status(Arc::new(status), Settings::default());
+    let mut components = Settings::default().new_components(Arc::new(behind));
+    components.group = Some(Arc::new(Noted::default()));
+    let state = ApiState::with_status(Arc::new(StatusService::new(components)), Settings::default());
     let replica = Server::with_state(Arc::clone(&leader.store), state);
     let headers = [("authorization", &*bearer)];
     assert_eq!(replica.remote("GET /global-secrets", None, &headers).await.status, 200);

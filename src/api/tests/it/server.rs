@@ -8,6 +8,7 @@ use axum::body::Body;
 use http::{HeaderMap, Request};
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
+use status::StatusService;
 use store::{MemoryStore, Store};
 use tower::ServiceExt;
 
@@ -66,9 +67,9 @@ impl Server {
     /// The API of a replica of this group.
     pub(crate) fn with_group(group: Arc<dyn status::Group>) -> Self {
         let store = Arc::new(MemoryStore::new());
-        let mut status = Settings::default().new_status(Arc::clone(&store) as Arc<dyn Store>);
-        status.group = Some(group);
-        let state = ApiState::with_status(Arc::new(status), Settings::default());
+        let mut components = Settings::default().new_components(Arc::clone(&store) as Arc<dyn Store>);
+        components.group = Some(group);
+        let state = ApiState::with_status(Arc::new(StatusService::new(components)), Settings::default());
         Self { store, router: api::router(state) }
     }
 

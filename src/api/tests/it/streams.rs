@@ -8,6 +8,7 @@ use axum::body::Body;
 use http_body_util::BodyExt;
 use model::{Key, Labels, Spec, registry};
 use serde_json::{Value, json};
+use status::StatusService;
 use store::{MemoryStore, Revision, State, Store, Txn};
 use tokio::time::Instant;
 use tower::ServiceExt;
@@ -79,8 +80,8 @@ async fn a_watch_follows_its_filter_and_resumes_between_revisions() {
 fn restart_with(state: State) -> Server {
     let store = Arc::new(MemoryStore::with_state(state));
     let settings = Settings::default();
-    let status = settings.new_status(Arc::clone(&store) as Arc<dyn Store>);
-    Server::with_state(store, ApiState::with_status(Arc::new(status), settings))
+    let components = settings.new_components(Arc::clone(&store) as Arc<dyn Store>);
+    Server::with_state(store, ApiState::with_status(Arc::new(StatusService::new(components)), settings))
 }
 
 #[tokio::test(start_paused = true)]

@@ -12,7 +12,8 @@ use model::registry::{DATAPLANE, MESH, MESH_TIMEOUT, ZONE, ZONE_INSIGHT};
 use model::{Key, Labels};
 use serde_json::{Value, json};
 use status::{
-    AdminPageQuestion, ProxyConfigQuestion, ZoneConnections, ZonePropagationQuestion, ZoneReply, ZoneRequest,
+    AdminPageQuestion, ProxyConfigQuestion, StatusService, ZoneConnections, ZonePropagationQuestion, ZoneReply,
+    ZoneRequest,
 };
 use store::{MemoryStore, Store, Txn};
 
@@ -94,14 +95,14 @@ async fn global() -> Server {
     put(&store, Key::global(ZONE_INSIGHT, "west"), &[], json!({"subscriptions": [left]})).await;
     let settings = Settings { site: Site::Global, ..Settings::default() };
     let replica = |zones: Vec<&'static str>| {
-        let mut status = settings.new_status(Arc::clone(&store) as Arc<dyn Store>);
-        status.zones = Some(Arc::new(Zones(zones)));
-        status
+        let mut components = settings.new_components(Arc::clone(&store) as Arc<dyn Store>);
+        components.zones = Some(Arc::new(Zones(zones)));
+        components
     };
-    let others = vec![Arc::new(replica(vec!["east"]))];
-    let mut status = replica(Vec::new());
-    status.peers = Some(Arc::new(Noted::with(others)));
-    Server::with_state(store, ApiState::with_status(Arc::new(status), settings))
+    let others = vec![Arc::new(StatusService::new(replica(vec!["east"])))];
+    let mut components = replica(Vec::new());
+    components.peers = Some(Arc::new(Noted::with(others)));
+    Server::with_state(store, ApiState::with_status(Arc::new(StatusService::new(components)), settings))
 }
 
 #[tokio::test]
@@ -189,9 +190,9 @@ async fn answers_of_a_zone_get_limited_memory() {
     let spec = json!({"networking": {"address": "10.0.0.1"}});
     put(&store, Key::new(DATAPLANE, "default", "large"), &labels, spec).await;
     let settings = Settings { site: Site::Global, ..Settings::default() };
-    let mut status = settings.new_status(Arc::clone(&store) as Arc<dyn Store>);
-    status.zones = Some(Arc::new(Zones(vec!["west"])));
-    let server = Server::with_state(store, ApiState::with_status(Arc::new(status), settings));
+    let mut components = settings.new_components(Arc::clone(&store) as Arc<dyn Store>);
+    components.zones = Some(Arc::new(Zones(vec!["west"])));
+    let server = Server::with_state(store, ApiState::with_status(Arc::new(StatusService::new(components)), settings));
     for path in ["/meshes/default/dataplanes/large/stats", "/propagation?revision=3"] {
         assert!(server.local(&format!("GET {path}"), None).await.text.contains("too many"), "{path}");
     }
@@ -234,14 +235,14 @@ async fn peers_filter_their_faults() {
     }
     let state = store.snapshot();
     let filter = status::StatusFilter::new("default", state.get(&keys[0]).map(Arc::as_ref));
-    let new_replica = || Settings::default().new_status(Arc::clone(&store) as Arc<dyn Store>);
+    let new_replica = || Settings::default().new_components(Arc::clone(&store) as Arc<dyn Store>);
     let faults = keys.map(|key| model::Fault::new(&key, model::FaultReason::InvalidResource, &*key.name));
     let mut other = new_replica();
     other.unapplied_sources.push(Arc::new(move || faults.to_vec()));
-    let mut status = new_replica();
-    status.peers = Some(Arc::new(Noted::with(vec![Arc::new(other)])));
-    status.zones = Some(Arc::new(Zones(vec!["east"])));
-    let list = status.collect_faults(&state, None, Some(&filter)).await.unwrap();
+    let mut components = new_replica();
+    components.peers = Some(Arc::new(Noted::with(vec![Arc::new(StatusService::new(other))])));
+    components.zones = Some(Arc::new(Zones(vec!["east"])));
+    let list = StatusService::new(components).faults.collect_faults(&state, None, Some(&filter)).await.unwrap();
     // The fault of the zone has the message "no".
     assert_eq!(Vec::from_iter(list.items.iter().map(|it| &*it.message)), ["web", "no"]);
     assert_eq!(list.unknown, []);

@@ -11,13 +11,13 @@ use instant_acme::{
 use model::kinds::mesh_gateway::MeshGatewayStatus;
 use model::kinds::references::ACME_ACCOUNT_PREFIX;
 use model::kinds::secret::Secret;
-use model::labels::{self, LabelSubject};
+use model::labels::{self, LabelSubject, Site};
 use model::registry::{MESH, SECRET};
 use model::{Key, Labels, Spec};
 use rbac::MeshFilter;
 use rustls_pki_types::PrivateKeyDer;
-use status::{Awaited, StatusService};
-use store::Txn;
+use status::{Awaited, PropagationCollector};
+use store::{Store, Txn};
 use tokio::time::{Instant, sleep};
 
 use crate::error::OrderError;
@@ -34,14 +34,16 @@ const TOKEN_LEN_MAX: usize = 1024;
 
 /// Places orders during one term of the leader.
 pub(crate) struct Orders<'a> {
-    pub(crate) status: &'a StatusService,
+    pub(crate) store: &'a dyn Store,
+    pub(crate) site: &'a Site,
+    pub(crate) propagation: &'a PropagationCollector,
     pub(crate) term: u64,
 }
 
 impl Orders<'_> {
     /// Leaves the challenges in the status of the gateway.
     pub(crate) async fn obtain(&self, wanted: &WantedCertificate<'_>) -> Result<(), OrderError> {
-        let state = self.status.store.snapshot();
+        let state = self.store.snapshot();
         if wanted.is_taken(&state) {
             return Err(OrderError::ForeignSecret);
         }
@@ -71,13 +73,13 @@ impl Orders<'_> {
         gateway: &Key,
         edit: impl FnOnce(&mut MeshGatewayStatus),
     ) -> Result<(), OrderError> {
-        let Some(stored) = self.status.store.snapshot().get(gateway).cloned() else { return Ok(()) };
+        let Some(stored) = self.store.snapshot().get(gateway).cloned() else { return Ok(()) };
         let previous = stored.status::<MeshGatewayStatus>().cloned().unwrap_or_default();
         let mut next = previous.clone();
         edit(&mut next);
         if next != previous {
             let txn = Txn::new().require_term(self.term).put_status(gateway.clone(), Spec::from_typed(next)?);
-            self.status.store.commit(txn).await?;
+            self.store.commit(txn).await?;
         }
         Ok(())
     }
@@ -90,7 +92,7 @@ impl Orders<'_> {
         let id = short_hash([issuer.directory(), contact.as_deref().unwrap_or_default()].join(" "));
         let key = Key::new(SECRET, &secret.mesh, &format!("{ACME_ACCOUNT_PREFIX}{id}"));
         let builder = Account::builder_with_http(Box::new(AcmeTransport::new(issuer)?));
-        let stored = self.status.store.snapshot().spec::<Secret>(&key).cloned();
+        let stored = self.store.snapshot().spec::<Secret>(&key).cloned();
         // Only the key is stored. The CA answers with its account, and creates one if it has lost it.
         let der = match stored {
             Some(secret) => secret.bytes().to_vec(),
@@ -112,7 +114,8 @@ impl Orders<'_> {
     async fn publish(&self, gateway: &Key, challenges: BTreeMap<String, String>) -> Result<(), OrderError> {
         self.update_status(gateway, |status| status.acme_challenges = challenges).await?;
         let deadline = Instant::now() + PROPAGATION_TIMEOUT;
-        if let Err(error) = self.status.await_propagation(Awaited::Newest, &MeshFilter::All, deadline, None).await {
+        if let Err(error) = self.propagation.await_propagation(Awaited::Newest, &MeshFilter::All, deadline, None).await
+        {
             tracing::warn!(%gateway, %error, "the CA is asked before all instances can answer its challenge");
         }
         sleep(WORKER_DELAY).await;
@@ -121,10 +124,10 @@ impl Orders<'_> {
 
     async fn store_secret(&self, txn: Txn, key: &Key, own: Labels, value: Vec<u8>) -> Result<(), OrderError> {
         let spec = Spec::from_typed(Secret::new(value))?;
-        let labels = labels::compute(&own, &LabelSubject::new(SECRET, &spec, &key.mesh, &key.name), &self.status.site)
-            .unwrap_or(own);
+        let labels =
+            labels::compute(&own, &LabelSubject::new(SECRET, &spec, &key.mesh, &key.name), self.site).unwrap_or(own);
         let txn = txn.require_term(self.term).put_owned(key.clone(), labels, spec, Key::global(MESH, &key.mesh));
-        self.status.store.commit(txn).await?;
+        self.store.commit(txn).await?;
         Ok(())
     }
 }

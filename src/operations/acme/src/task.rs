@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::kinds::mesh_gateway::MeshGatewayStatus;
+use model::labels::Site;
 use model::registry::{MESH_GATEWAY, ROUTES, SECRET};
 use model::{Key, Resource};
-use status::StatusService;
-use store::KindFilter;
+use status::PropagationCollector;
+use store::{KindFilter, Store};
 use tokio::time::{Instant, timeout};
 
 use crate::order::Orders;
@@ -32,15 +33,15 @@ struct Failure {
 }
 
 /// Runs during one term of the leader. Returns when the store stops.
-pub async fn run(status: &StatusService, term: u64) {
-    let orders = Orders { status, term };
+pub async fn run(store: &dyn Store, site: &Site, propagation: &PropagationCollector, term: u64) {
+    let orders = Orders { store, site, propagation, term };
     let mut failures = BTreeMap::<Key, Failures>::new();
     loop {
-        let state = status.store.snapshot();
-        let own = state.list_kind(MESH_GATEWAY).filter(|it| status.site.is_origin_of(&it.meta.labels));
+        let state = store.snapshot();
+        let own = state.list_kind(MESH_GATEWAY).filter(|it| site.is_origin_of(&it.meta.labels));
         let gateways = Vec::from_iter(own.map(|gateway| (Arc::clone(gateway), list_route_hostnames(gateway, &state))));
         let kinds = KindFilter::Only([MESH_GATEWAY, SECRET].into_iter().chain(ROUTES).collect());
-        let mut changes = status.store.watch(Some(state.revision()), kinds);
+        let mut changes = store.watch(Some(state.revision()), kinds);
         failures.retain(|key, _| state.get(key).is_some());
         drop(state);
         let mut pause = PAUSE_MAX;
@@ -67,7 +68,7 @@ pub async fn run(status: &StatusService, term: u64) {
 
 /// Returns the time until it must be called again.
 async fn renew_if_due(orders: &Orders<'_>, wanted: &WantedCertificate<'_>, failures: &mut Failures) -> Duration {
-    let store = &orders.status.store;
+    let store = orders.store;
     let secret = &*wanted.secret.name;
     if let Ok(left) = wanted.find_due_time(&store.snapshot()).duration_since(clock::now()).try_into() {
         failures.remove(secret);

@@ -11,9 +11,9 @@ use store::State;
 use xds::bootstrap::ProxyMetadata;
 use xds::inspect::{self, ConfigDocument};
 
-use crate::inspector::Inspector;
+use crate::views::MeshViews;
 
-/// What to show of shadow policies.
+/// The options for shadow policies.
 #[derive(Clone, Copy, Debug)]
 pub struct ConfigOptions {
     /// Whether to apply them.
@@ -39,37 +39,35 @@ pub enum ProxyConfigError {
     TooLong(serde_json::Error),
 }
 
-impl Inspector {
-    /// The configuration of a proxy of this zone, as JSON.
-    ///
-    /// # Errors
-    /// If the proxy is unknown or has never connected, or the result is too long.
-    pub fn generate_config(
-        &self,
-        state: &State,
-        key: &Key,
-        options: ConfigOptions,
-    ) -> Result<String, ProxyConfigError> {
-        state.get(key).ok_or(ProxyConfigError::UnknownDataplane)?;
-        let view = self.dataplane_view(state, key);
-        view.dataplane(&key.name).ok_or(ProxyConfigError::UnreadableDataplane)?;
-        let metadata = read_metadata(state, key)?;
-        let secrets = view.redactor();
-        let generate =
-            |shadow| inspect::config(&view, &key.name, &metadata, shadow).ok_or(ProxyConfigError::UnknownDataplane);
-        let shown = generate(if options.shadow { Shadow::Included } else { Shadow::Excluded })?;
-        let without_shadow = (options.diff && options.shadow).then(|| generate(Shadow::Excluded)).transpose()?;
-        let former = options.diff.then(|| without_shadow.as_deref().unwrap_or(&shown));
-        let mask = &|resource: &mut Value| {
-            secrets.mask(resource);
-            mask(resource);
-        };
-        let malformed = &OnceCell::new();
-        let text = model::to_bounded_json(&ConfigDocument { shown: &shown, former, mask, malformed });
-        malformed
-            .get()
-            .map_or(text.map_err(ProxyConfigError::TooLong), |error| Err(ProxyConfigError::Failed(error.to_string())))
-    }
+/// The configuration of a proxy of this zone, as JSON.
+///
+/// # Errors
+/// If the proxy is unknown or has never connected, or the result is too long.
+pub fn generate_config(
+    views: &MeshViews,
+    state: &State,
+    key: &Key,
+    options: ConfigOptions,
+) -> Result<String, ProxyConfigError> {
+    state.get(key).ok_or(ProxyConfigError::UnknownDataplane)?;
+    let view = views.dataplane_view(state, key);
+    view.dataplane(&key.name).ok_or(ProxyConfigError::UnreadableDataplane)?;
+    let metadata = read_metadata(state, key)?;
+    let secrets = view.redactor();
+    let generate =
+        |shadow| inspect::config(&view, &key.name, &metadata, shadow).ok_or(ProxyConfigError::UnknownDataplane);
+    let shown = generate(if options.shadow { Shadow::Included } else { Shadow::Excluded })?;
+    let without_shadow = (options.diff && options.shadow).then(|| generate(Shadow::Excluded)).transpose()?;
+    let former = options.diff.then(|| without_shadow.as_deref().unwrap_or(&shown));
+    let mask = &|resource: &mut Value| {
+        secrets.mask(resource);
+        mask(resource);
+    };
+    let malformed = &OnceCell::new();
+    let text = model::to_bounded_json(&ConfigDocument { shown: &shown, former, mask, malformed });
+    malformed
+        .get()
+        .map_or(text.map_err(ProxyConfigError::TooLong), |error| Err(ProxyConfigError::Failed(error.to_string())))
 }
 
 /// The node metadata that the proxy of a Dataplane has last reported.

@@ -1,5 +1,6 @@
 //! Explanations: which zones are asked, and the part that each of them computes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use analysis::explain::{self, ArrivingCall, CallerSide, ExplainError, MeshFacts, SampleRequest, ServerSide};
@@ -8,16 +9,17 @@ use api_types::{
     ANY_GATEWAY, Caveat, CaveatReason, DataplaneExplanation, RequestExplanation, UnappliedList, UnappliedStatus,
 };
 use futures::future::join_all;
+use model::labels::Site;
 use model::registry::DATAPLANE;
 use model::{FaultReason, Key};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use status::{NoAnswer, Question, StatusFilter, is_on_proxy};
-use store::State;
+use status::{FaultCollector, NoAnswer, ONLY_GLOBAL, PeerClient, Question, StatusFilter, is_on_proxy};
+use store::{State, Store};
 
 use crate::config::read_metadata;
-use crate::inspector::{Inspector, ONLY_GLOBAL};
 use crate::proxy_in_zone::ProxyInZone;
+use crate::views::MeshViews;
 
 /// Asks a zone to explain a topic in a mesh. Dataplanes have their names in the zone.
 #[derive(Debug, Serialize, Deserialize)]
@@ -34,7 +36,7 @@ impl<T: ExplainTopic> Question for ExplainQuestion<T> {
     const TIMEOUT: Duration = Duration::from_secs(20);
 }
 
-/// What can be explained. Each topic is an enum with one variant, whose name identifies it in the question.
+/// The subject of an explanation. Each topic is an enum with one variant, whose name identifies it in the question.
 pub(crate) trait ExplainTopic: Serialize + DeserializeOwned + Send + Sync + 'static {
     type Explanation: Serialize + DeserializeOwned + Send + 'static;
 
@@ -116,7 +118,17 @@ pub enum ExplainFailure {
     Unreachable { zone: String, why: NoAnswer },
 }
 
-impl Inspector {
+/// Explains the configuration of a proxy, or a request, in the zone that knows it.
+#[derive(Clone)]
+pub struct Explainer {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+    pub(crate) peers: PeerClient,
+    pub(crate) faults: Arc<FaultCollector>,
+    pub(crate) views: MeshViews,
+}
+
+impl Explainer {
     /// Explains the values of the Dataplane or workload `name`.
     ///
     /// # Errors
@@ -170,20 +182,20 @@ impl Inspector {
         let all: Vec<_> = state.in_mesh(DATAPLANE, mesh).collect();
         let found = explain::find_dataplane(&all, name, |it| state.is_proxy_online(&it.key))?;
         let question = |name| ExplainQuestion { mesh: mesh.to_owned(), topic: topic(name) };
-        if self.status.site.zone().is_some() {
+        if self.site.zone().is_some() {
             return Ok(self.explain(question(found.key.name.to_string())).await?);
         }
         let ProxyInZone { zone, dataplane, .. } = ProxyInZone::find(state, found);
-        let answer = self.status.ask_zone(zone, &question(dataplane)).await;
+        let answer = self.peers.ask_zone(zone, &question(dataplane)).await;
         Ok(answer.map_err(|why| ExplainFailure::Unreachable { zone: zone.to_owned(), why })??)
     }
 
     async fn explain_arrival(&self, mesh: &str, zone: &str, arriving: ArrivingCall) -> Result<ServerSide, NoAnswer> {
-        if self.status.site.zone().is_some() {
+        if self.site.zone().is_some() {
             return Err(NoAnswer::Offline(ONLY_GLOBAL.to_owned()));
         }
         let question = ExplainQuestion { mesh: mesh.to_owned(), topic: ArrivalTopic::Arrival(arriving) };
-        self.status.ask_zone(zone, &question).await?.map_err(|error| NoAnswer::Failed(error.to_string()))
+        self.peers.ask_zone(zone, &question).await?.map_err(|error| NoAnswer::Failed(error.to_string()))
     }
 
     /// Answers a question in this zone.
@@ -195,14 +207,14 @@ impl Inspector {
         question: ExplainQuestion<T>,
     ) -> Result<T::Explanation, ExplainError> {
         let filter = question.topic.only_proxy().map(|name| StatusFilter::new(&question.mesh, []).with_proxy(name));
-        let mut unapplied = self.status.collect_replica_faults_for(filter.as_ref()).await;
+        let mut unapplied = self.faults.collect_replica_faults_for(filter.as_ref()).await;
         if T::IS_CALL {
-            // It does not concern calls inside the mesh. If a call does bypass the proxy, its route says so.
+            // This fault does not concern calls inside the mesh. If a call does bypass the proxy, its route says so.
             unapplied.items.retain(|item| item.reason != FaultReason::PassthroughBypassed);
         }
-        let state = self.status.store.snapshot();
+        let state = self.store.snapshot();
         question.topic.explain(MeshFacts {
-            view: &self.mesh_view(&state, &question.mesh),
+            view: &self.views.mesh_view(&state, &question.mesh),
             metadata: &|key| read_metadata(&state, key).unwrap_or_default(),
             caveats: &|key| list_caveats(&state, &unapplied, key),
         })

@@ -4,31 +4,29 @@
 //! The computations are the pure functions of `analysis`. This crate gives them their input, and knows neither HTTP nor
 //! permissions.
 //!
-//! | module | what it contains |
-//! |---|---|
-//! | `check` | the checks that `kumactl check` runs, the catalog of their codes, and their continuous evaluation for findings |
-//! | `inspector` | [`Inspector`], and the views of meshes that the other modules use |
-//! | `zone_answers` | the list of questions that a zone answers, each with its handler |
-//! | `envoy_admin` | the client for Envoy's own admin API, and the masking of secrets in its dumps |
-//! | `admin_pages` | the pages of that API, from a proxy of this zone or through its zone |
-//! | `connections` | the open inbound connections of a proxy |
-//! | `config` | the configuration that a proxy should run |
-//! | `explain` | which policy set a value, and what happens to a request |
-//! | `failover` | whether standbys work, whether a zone can be drained, and the calls that a drain has left |
-//! | `neighbors` | who may call a service, and which services it may call |
-//! | `search` | finds the resources that a search text refers to |
-//! | `traffic` | the calls that proxies have reported: their rates, their problems, and the permissions that they need |
-//! | `preview` | the effects of writes before they are made |
-//! | `rollouts` | the proxies that a rollout would change, and the state of the proxies in its stages |
-//! | `history_questions` | the questions about the writes that users made in a zone |
-//! | `machine_revocation` | the only request of a global control plane that writes: it revokes a machine |
-//! | `proxy_clocks` | the certificates that are invalid by the clocks of a sample of proxies |
-//! | `proxy_in_zone` | the zone of a proxy, and its name there |
+//! Each job has a type that holds only the parts that it needs, and [`Inspector`] builds them.
+//!
+//! | module | type | what it contains |
+//! |---|---|---|
+//! | `check` | [`Checker`], [`FindingReader`] | the checks that `kumactl check` runs, the catalog of their codes, and their continuous evaluation for findings |
+//! | `views` | [`MeshViews`] | the views of meshes that the other modules use |
+//! | `zone_answers` | [`ZoneResponder`] | the list of questions that a zone answers, each with its handler |
+//! | `envoy_admin` | [`AdminPages`] | Envoy's own admin API: its client, its pages with masked secrets, and the open connections and the clock of a proxy |
+//! | `config` | | the configuration that a proxy should run |
+//! | `explain` | [`Explainer`] | which policy set a value, and what happens to a request |
+//! | `failover` | [`FailoverExaminer`] | whether standbys work, whether a zone can be drained, and the calls that a drain has left |
+//! | `neighbors` | [`NeighborFinder`] | who may call a service, and which services it may call |
+//! | `search` | [`ResourceSearch`] | finds the resources that a search text refers to |
+//! | `traffic` | [`TrafficInspector`], [`CallerReviewer`] | the calls that proxies have reported: their rates, their problems, and the permissions that they need |
+//! | `preview` | [`Previewer`] | the effects of writes before they are made |
+//! | `rollouts` | [`RolloutObserver`] | the proxies that a rollout would change, and the state of the proxies in its stages |
+//! | `proxy_health` | [`ProxyReports`] | the status of a proxy in lists |
+//! | `history_questions` | | the questions about the writes that users made in a zone |
+//! | `machine_revocation` | `MachineRevoker` | the only request of a global control plane that writes: it revokes a machine |
+//! | `proxy_in_zone` | [`ProxyInZone`] | the zone of a proxy, and its name there |
 
-mod admin_pages;
 mod check;
 mod config;
-mod connections;
 mod envoy_admin;
 mod explain;
 mod failover;
@@ -37,28 +35,37 @@ mod inspector;
 mod machine_revocation;
 mod neighbors;
 mod preview;
-mod proxy_clocks;
+mod proxy_health;
 mod proxy_in_zone;
 mod rollouts;
 mod search;
 mod traffic;
+mod views;
 mod zone_answers;
 
-pub use admin_pages::AdminPageError;
+pub use self::failover::FailoverExaminer;
+pub use self::rollouts::RolloutObserver;
 pub use check::catalog::needs_stats_right;
 pub use check::limit::CheckLimit;
 pub use check::monitoring::OwnChecks;
-pub use check::run::CheckRequest;
-pub use config::{ConfigOptions, ProxyConfigError};
+pub use check::recorded::FindingReader;
+pub use check::run::{CheckRequest, Checker};
+pub use check::versions::describe_outdated;
+pub use config::{ConfigOptions, ProxyConfigError, generate_config};
 pub use envoy_admin::client::{AdminAnswer, EnvoyAdmin, EnvoyAdminError};
 pub use envoy_admin::direct_admin::DirectAdmin;
-pub use explain::ExplainFailure;
+pub use envoy_admin::pages::{AdminPageError, AdminPages};
+pub use explain::{ExplainFailure, Explainer};
 pub use history_questions::{ChangeQuestion, HistoryQuestion};
-pub use inspector::{Inspector, ONLY_GLOBAL};
+pub use inspector::{Inspector, InspectorSettings};
 pub use machine_revocation::{RevokeMachineAnswer, RevokeMachineQuestion};
-pub use neighbors::CollectedNeighbors;
-pub use preview::{DraftEffects, EffectsError, PreviewQuestion};
+pub use neighbors::{CollectedNeighbors, NeighborFinder};
+pub use preview::{DraftEffects, EffectsError, PreviewQuestion, Previewer};
+pub use proxy_health::{ProxyReports, StoredProxy};
 pub use proxy_in_zone::ProxyInZone;
-pub use search::{HITS_MAX, SearchQuestion, keep_best};
+pub use search::{HITS_MAX, ResourceSearch, SearchQuestion, keep_best};
+pub use traffic::callers::CallerReviewer;
+pub use traffic::collect::TrafficInspector;
 pub use traffic::report::TrafficOptions;
+pub use views::MeshViews;
 pub use zone_answers::ZoneResponder;

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::{MachineRevocation, RevokeRequest, RevokeResponse};
 use history::{RecordedCommitError, WriteOrigin};
+use model::labels::Site;
 use serde::{Deserialize, Serialize};
 use status::Question;
-use store::CommitError;
+use store::{CommitError, Store};
 use zones::zone::ZoneAnswerError;
-
-use crate::inspector::Inspector;
 
 /// How often a revocation is tried while others write the same resources.
 const ATTEMPTS_MAX: usize = 5;
@@ -43,19 +43,25 @@ impl Question for RevokeMachineQuestion {
     const TIMEOUT: Duration = Duration::from_secs(15);
 }
 
-impl Inspector {
+/// Revokes the machines of this zone.
+pub(crate) struct MachineRevoker {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+}
+
+impl MachineRevoker {
     /// Fails if the store does, in which case the machine may be revoked or not.
     pub(crate) async fn revoke_machine(
         &self,
         RevokeMachineQuestion { machine, author, token, address }: RevokeMachineQuestion,
     ) -> Result<RevokeMachineAnswer, ZoneAnswerError> {
-        let store = &*self.status.store;
+        let store = &*self.store;
         let request = RevokeRequest::Machine(machine);
         let origin = WriteOrigin { author: &author, token: token.as_deref(), address, via: Some("/tokens/revoke") };
         let mut retries = 1..ATTEMPTS_MAX;
         loop {
             let state = store.consistent().await?;
-            let (response, txn) = match join_server::plan_revocation(&state, &request, &self.status.site, |_| false) {
+            let (response, txn) = match join_server::plan_revocation(&state, &request, &self.site, |_| false) {
                 Ok(planned) => planned,
                 Err(refusal) => return Ok(RevokeMachineAnswer::Refused(refusal.to_string())),
             };

@@ -2,17 +2,19 @@
 //! and for their decisions.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use analysis::neighbors::{Neighbors, Participants, decide, participants};
 use api_types::UnreachablePeer;
 use model::Kri;
+use model::labels::Site;
 use serde::{Deserialize, Serialize};
-use status::{Gathered, NoAnswer, Question};
-use store::State;
+use status::{Gathered, NoAnswer, ONLY_GLOBAL, PeerClient, Question};
+use store::{State, Store};
 use zones::zone::ZoneAnswerError;
 
-use crate::inspector::{Inspector, ONLY_GLOBAL};
+use crate::views::MeshViews;
 
 /// Asks a zone for its participants in the calls of a service.
 #[derive(Debug, Serialize, Deserialize)]
@@ -50,27 +52,35 @@ pub struct CollectedNeighbors {
     pub unknown: Vec<UnreachablePeer>,
 }
 
-impl Inspector {
+/// Finds the services that may call a service, and those that it may call.
+pub struct NeighborFinder {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+    pub(crate) peers: PeerClient,
+    pub(crate) views: MeshViews,
+}
+
+impl NeighborFinder {
     /// The neighbors in this zone, or in all zones of a global control plane.
     pub async fn collect_neighbors(&self, state: &State, service: &Kri) -> CollectedNeighbors {
-        if self.status.site.zone().is_some() {
+        if self.site.zone().is_some() {
             return self.find_own_neighbors(state, service);
         }
         let question = ParticipantsQuestion { service: service.to_string(), participants: () };
         let Gathered { answers, unreachable: mut unknown } =
-            self.status.ask_zones(self.status.zone_names(state), &question).await;
+            self.peers.ask_zones(self.peers.zone_names(state), &question).await;
         let zones = answers.keys().cloned().collect();
         let mut all = Participants::default();
         answers.into_iter().for_each(|(zone, participants)| all.append(&zone, participants));
         let question = DecisionsQuestion { service: question.service, participants: all };
-        let Gathered { answers, unreachable } = self.status.ask_zones(zones, &question).await;
+        let Gathered { answers, unreachable } = self.peers.ask_zones(zones, &question).await;
         unknown.extend(unreachable);
         let decisions: Vec<_> = answers.into_iter().map(|(zone, it)| Neighbors::confined_to(it, &zone)).collect();
         CollectedNeighbors { participants: question.participants, neighbors: Neighbors::sum(decisions), unknown }
     }
 
     fn find_own_neighbors(&self, state: &State, service: &Kri) -> CollectedNeighbors {
-        let view = self.mesh_view(state, &service.mesh);
+        let view = self.views.mesh_view(state, &service.mesh);
         let all = participants(&view, service);
         let others: BTreeSet<_> = view.destinations().filter(|it| !it.is_local).map(|it| &*it.kri.zone).collect();
         let not_asked = NoAnswer::Offline(ONLY_GLOBAL.to_owned());
@@ -80,11 +90,11 @@ impl Inspector {
 
     pub(crate) fn list_participants(&self, question: &ParticipantsQuestion) -> Result<Participants, ZoneAnswerError> {
         let service: Kri = question.service.parse()?;
-        Ok(participants(&self.mesh_view(&self.status.store.snapshot(), &service.mesh), &service))
+        Ok(participants(&self.views.mesh_view(&self.store.snapshot(), &service.mesh), &service))
     }
 
     pub(crate) fn decide_calls(&self, question: &DecisionsQuestion) -> Result<Neighbors, ZoneAnswerError> {
         let service: Kri = question.service.parse()?;
-        Ok(decide(&self.mesh_view(&self.status.store.snapshot(), &service.mesh), &service, &question.participants))
+        Ok(decide(&self.views.mesh_view(&self.store.snapshot(), &service.mesh), &service, &question.participants))
     }
 }

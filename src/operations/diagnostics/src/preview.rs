@@ -11,17 +11,20 @@ use analysis::preview::{
     LIMITING_KINDS, MeasuredTraffic, MeshComparison, compare, list_exceeded_limits, omit_active_callers, rank_by_rate,
 };
 use api_types::{MeshEffect, MeshPreview, NamedResource, UnappliedStatus, ZoneEffects};
+use controllers::{ControllerSettings, IndexCache};
+use model::labels::Site;
 use model::registry::{DATAPLANE, MESH, MESH_TRUST};
 use model::{Change, FaultReason, KdsFlags, Key, Resource};
 use serde::{Deserialize, Serialize};
-use status::{GlobalNames, Question, run_blocking};
-use store::{DraftState, GuardFailure, State};
+use status::{CallReader, GlobalNames, Question, run_blocking};
+use store::{DraftState, GuardFailure, State, Store};
 use xds::MeshView;
 use zones::flow::{ZoneIdentity, ZonePeer, to_global, to_zone};
 use zones::link::{ProposedCopies, RefusedResource};
 
 use crate::config::read_metadata;
-use crate::inspector::Inspector;
+use crate::traffic::collect::TrafficInspector;
+use crate::views::MeshViews;
 
 /// `kumactl apply` waits five seconds for a preview, and a warning without rates is better than none.
 const RATES_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -46,7 +49,7 @@ pub enum EffectsError {
     Decode(#[from] xds::json::JsonError),
 }
 
-/// The effects of a draft that follow from the resources alone. Complete them with [`Inspector::add_measurements`].
+/// The effects of a draft that follow from the resources alone. Complete them with [`Previewer::add_measurements`].
 #[derive(Default)]
 pub struct DraftEffects {
     pub effects: ZoneEffects,
@@ -54,7 +57,21 @@ pub struct DraftEffects {
     limited: Vec<[Arc<MeshView>; 2]>,
 }
 
-impl Inspector {
+/// Computes the effects of writes in this zone before they are made.
+#[derive(Clone)]
+pub struct Previewer {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+    pub(crate) calls: CallReader,
+    pub(crate) views: MeshViews,
+    pub(crate) traffic: TrafficInspector,
+    /// The settings of the leader's controllers. Without them, previews lack derived resources.
+    pub(crate) controllers: Option<ControllerSettings>,
+    /// Shared with the controllers while this replica leads.
+    pub controller_index: IndexCache,
+}
+
+impl Previewer {
     /// Adds the writes of the controllers to a draft, and compares the proxies of this zone.
     ///
     /// # Errors
@@ -66,9 +83,9 @@ impl Inspector {
         {
             effects.not_covered.push("some derived resources: preview fewer MeshIdentities at a time".to_owned());
         }
-        let Some(zone) = self.status.site.zone() else { return Ok(DraftEffects { effects, limited }) };
+        let Some(zone) = self.site.zone() else { return Ok(DraftEffects { effects, limited }) };
         let mut changes = draft.changes();
-        if self.status.site.is_federated_zone() {
+        if self.site.is_federated_zone() {
             let kinds: BTreeSet<_> =
                 changes.iter().filter(|it| reaches_other_zones(it, zone)).map(|it| it.key.kind).collect();
             effects
@@ -95,7 +112,7 @@ impl Inspector {
     pub async fn add_measurements(&self, DraftEffects { mut effects, limited }: DraftEffects) -> ZoneEffects {
         for views in limited {
             let mesh = Arc::clone(views[0].mesh());
-            let Ok(traffic) = tokio::time::timeout(RATES_TIMEOUT, self.measure_traffic(&mesh)).await else {
+            let Ok(traffic) = tokio::time::timeout(RATES_TIMEOUT, self.traffic.measure_traffic(&mesh)).await else {
                 effects
                     .not_covered
                     .push("whether calls exceed the new limits: a replica answers too slowly".to_owned());
@@ -109,7 +126,7 @@ impl Inspector {
         for MeshPreview { mesh, effect, .. } in effects.meshes.iter_mut().filter(|it| it.effect.broken_calls.total > 0)
         {
             let services = effect.broken_calls.items.iter().map(|calls| calls.service_kri.clone()).collect();
-            let rates = tokio::time::timeout_at(deadline, self.collect_call_rates(mesh, services)).await;
+            let rates = tokio::time::timeout_at(deadline, self.traffic.collect_call_rates(mesh, services)).await;
             rank_by_rate(&mut effect.broken_calls, rates.ok().flatten().as_ref());
         }
         effects.meshes.iter_mut().for_each(|preview| omit_active_callers(&mut preview.effect));
@@ -128,7 +145,7 @@ impl Inspector {
         let mut comparison =
             compare(view, changes, metadata, |name| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name)))?;
         if comparison.effect.denied_calls.total > 0 {
-            let read_callers = |is_wanted: &dyn Fn(&_) -> bool| self.status.read_callers(mesh, is_wanted);
+            let read_callers = |is_wanted: &dyn Fn(&_) -> bool| self.calls.read_callers(mesh, is_wanted);
             comparison.effect.denied_callers =
                 list_newly_denied([view, &comparison.after], &comparison.servers, read_callers);
         }
@@ -144,7 +161,7 @@ impl Inspector {
         effects: &mut ZoneEffects,
     ) -> Result<[Arc<MeshView>; 2], EffectsError> {
         let is_connected = |name: &str| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name));
-        let view = self.mesh_view(state, mesh);
+        let view = self.views.mesh_view(state, mesh);
         let MeshComparison { effect, unapplied, distrusted, after, .. } = self.compare_mesh(state, &view, changes)?;
         for (item, proxy) in unapplied {
             let status = UnappliedStatus::from(&item);
@@ -161,11 +178,11 @@ impl Inspector {
 
     /// The effects in this zone of writes at its global control plane.
     pub(crate) async fn preview_copies(&self, copies: ProposedCopies) -> Result<ZoneEffects, EffectsError> {
-        let mut draft = DraftState::new(self.status.store.snapshot(), clock::now());
-        let (txn, refused) = copies.receive(draft.base(), self.status.store.namespace_of_copies());
+        let mut draft = DraftState::new(self.store.snapshot(), clock::now());
+        let (txn, refused) = copies.receive(draft.base(), self.store.namespace_of_copies());
         draft.apply(&txn)?;
         let mut effects = self.add_measurements(self.preview_draft(&mut draft)?).await;
-        let names = GlobalNames { state: draft.state(), status: &self.status };
+        let names = GlobalNames { state: draft.state(), site: &self.site };
         for item in effects.unapplied.iter_mut().chain(&mut effects.warnings) {
             *item = names.replace_item(std::mem::take(item));
         }

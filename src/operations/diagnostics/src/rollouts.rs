@@ -14,21 +14,23 @@ use model::kinds::mesh_rollout::{
 };
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::kri::display_name;
-use model::labels::ZONE;
+use model::labels::{Site, ZONE};
 use model::registry::{DATAPLANE, MESH_ROLLOUT, MESH_ZONE_ADDRESS};
 use model::{Change, Key};
 use rollouts::{
     DrainStage, RolloutZones, StageFacts, StageObservation, StageRequest, ZoneCandidates, ZoneResults, rate_candidates,
 };
 use serde::{Deserialize, Serialize};
-use status::{Question, StageReport, StatusError, run_blocking};
+use status::{CallReader, PeerClient, Question, StageReport, StatusError, run_blocking};
+use store::Store;
 use xds::MeshView;
 use xds::generators::dataplane::{inbounds, zone_listeners};
 use xds::view::{DataplaneEntry, Details, PolicyReach, name_workload};
 use zones::flow::{ZonePeer, copy_staged_policies};
 
-use crate::inspector::Inspector;
-use crate::preview::{PreviewQuestion, add_exceeded_limits, changes_limits};
+use crate::preview::{PreviewQuestion, Previewer, add_exceeded_limits, changes_limits};
+use crate::traffic::collect::TrafficInspector;
+use crate::views::MeshViews;
 
 /// Asks a zone which of its proxies these policies would change, and which calls they would break.
 #[derive(Debug, Serialize, Deserialize)]
@@ -78,14 +80,26 @@ pub(crate) enum StageError {
     Decode(#[from] xds::json::JsonError),
 }
 
-impl RolloutZones for Inspector {
+/// Collects the evidence on which the controller of rollouts decides.
+#[derive(Clone)]
+pub struct RolloutObserver {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+    pub(crate) peers: PeerClient,
+    pub(crate) calls: CallReader,
+    pub(crate) views: MeshViews,
+    pub(crate) traffic: TrafficInspector,
+    pub(crate) previewer: Previewer,
+}
+
+impl RolloutZones for RolloutObserver {
     async fn list_candidates(
         &self,
         mesh: &str,
         spec: &MeshRollout,
         policies: &[StagedPolicy],
     ) -> ZoneResults<ZoneCandidates> {
-        let copies = self.status.site.zone().is_none();
+        let copies = self.site.zone().is_none();
         let staged = if copies { copy_staged_policies(mesh, policies, &ZonePeer::new("")) } else { policies.to_vec() };
         let policies = spec.policies.iter().cloned().zip(staged).collect();
         self.ask_all(CandidatesQuestion { mesh: mesh.to_owned(), policies, copies }, |it| self.list_own_candidates(it))
@@ -97,14 +111,14 @@ impl RolloutZones for Inspector {
     }
 }
 
-impl Inspector {
+impl RolloutObserver {
     /// Asks all zones of a global control plane. A zone asks only itself.
     async fn ask_all<Q: Question, F>(&self, question: Q, answer: impl FnOnce(Q) -> F) -> ZoneResults<Q::Answer>
     where
         F: Future<Output = Result<Q::Answer, StageError>>,
     {
-        let Some(zone) = self.status.site.zone().map(str::to_owned) else {
-            let all = self.status.ask_zones(self.status.zone_names(&self.status.store.snapshot()), &question).await;
+        let Some(zone) = self.site.zone().map(str::to_owned) else {
+            let all = self.peers.ask_zones(self.peers.zone_names(&self.store.snapshot()), &question).await;
             let missing = all.unreachable.iter().map(|peer| (peer.zone().to_owned(), peer.why().to_owned()));
             return ZoneResults { missing: missing.collect(), answers: all.answers };
         };
@@ -115,14 +129,14 @@ impl Inspector {
     }
 
     pub(crate) async fn list_own_candidates(&self, question: CandidatesQuestion) -> Result<ZoneCandidates, StageError> {
-        let zone = self.clone();
+        let observer = self.clone();
         let RolloutPreview { views, changes, mut effect } =
-            run_blocking(move || zone.preview_policies(question)).await?;
+            run_blocking(move || observer.preview_policies(question)).await?;
         let changed = effect.changed_proxies.iter().filter_map(|name| views[0].dataplane(name));
         let proxies = changed.map(|entry| with_workload(entry)).collect();
         let query = StageQuery { mesh: views[0].mesh().to_string(), proxies, ..StageQuery::default() };
         let (report, traffic) =
-            futures::join!(self.status.collect_stage(query.clone(), None), self.measure_traffic(&query.mesh));
+            futures::join!(self.calls.collect_stage(query.clone(), None), self.traffic.measure_traffic(&query.mesh));
         let report = report?;
         let traffic = Arc::new(traffic);
         if changes_limits(&changes) {
@@ -140,19 +154,19 @@ impl Inspector {
 
     fn preview_policies(&self, question: CandidatesQuestion) -> Result<RolloutPreview, StageError> {
         let CandidatesQuestion { mesh, policies, copies } = question;
-        let state = self.status.store.snapshot();
-        let view = self.mesh_view(&state, &mesh);
-        let namespace = self.status.store.namespace_of_copies().filter(|_| copies);
+        let state = self.store.snapshot();
+        let view = self.views.mesh_view(&state, &mesh);
+        let namespace = self.store.namespace_of_copies().filter(|_| copies);
         let changes = list_changes(&mesh, policies.iter().map(|(new, staged)| (new, staged)), namespace, |key| {
             view.resource(key)
         })?;
-        let comparison = self.compare_mesh(&state, &view, &changes)?;
+        let comparison = self.previewer.compare_mesh(&state, &view, &changes)?;
         Ok(RolloutPreview { views: [view, Arc::new(comparison.after)], changes, effect: comparison.effect })
     }
 
     pub(crate) async fn observe_own_stage(&self, request: StageRequest) -> Result<StageObservation, StageError> {
-        let state = self.status.store.snapshot();
-        let view = self.mesh_view(&state, &request.mesh);
+        let state = self.store.snapshot();
+        let view = self.views.mesh_view(&state, &request.mesh);
         let named = view.list_kind(MESH_ROLLOUT).filter(|it| display_name(it) == request.rollout);
         if let Some(stop) = named.filter_map(|copy| find_stop(copy, view.list_kind(MESH_ROLLOUT))).last() {
             return Ok(StageObservation::from_stop(&RolloutStatus::from_rollout(stop)));
@@ -167,7 +181,7 @@ impl Inspector {
             (Some(_), _) => return Err(StageError::NotReceived),
         };
         let members = members.unwrap_or_default();
-        let thresholds = self.traffic_thresholds;
+        let thresholds = self.traffic.thresholds;
         let compared = (Arc::clone(&view), staged.clone());
         let reach = run_blocking(move || compared.1.map(|it| list_reach([&compared.0, &it.view], &it.changes)))
             .await
@@ -182,7 +196,7 @@ impl Inspector {
             query.served.clone_from(&served);
         }
         let drain = staged.as_ref().and_then(|it| DrainStage::from_changes(&it.changes, &view.settings().zone));
-        let report = self.status.collect_stage(query.clone(), staged.as_ref().map(|it| &it.rollout.key)).await?;
+        let report = self.calls.collect_stage(query.clone(), staged.as_ref().map(|it| &it.rollout.key)).await?;
         let observe = move || {
             let StageReport { traffic, answered, rejections } = report;
             let facts = StageFacts {

@@ -1,5 +1,6 @@
 //! Asks the other replicas, and zones through whichever replica they are connected to.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
@@ -8,13 +9,15 @@ use futures::{FutureExt, StreamExt};
 use model::kinds::zone_insight::ZoneInsight;
 use model::registry::ZONE;
 use serde::{Deserialize, Serialize};
-use store::State;
+use store::{State, Store};
 
-use crate::questions::peers::{ReplicaAddress, ReplicaReply};
+use crate::questions::peers::{ReplicaAddress, ReplicaPeers, ReplicaReply, ZoneConnections};
 use crate::questions::question::{Gathered, NoAnswer, Question};
 use crate::questions::timeout;
 use crate::questions::wire::{self, ZoneReply, ZoneRequest};
-use crate::service::StatusService;
+
+/// Why the answer of a zone lacks the other zones.
+pub const ONLY_GLOBAL: &str = "only the global control plane can ask other zones; use it for the whole answer";
 
 /// Asks a replica to pass a request on to a zone, if that is connected there.
 #[derive(Debug, Serialize, Deserialize)]
@@ -36,7 +39,17 @@ impl Question for ForwardToZone {
     }
 }
 
-impl StatusService {
+/// Sends questions to the other replicas and to zones.
+#[derive(Clone)]
+pub struct PeerClient {
+    pub(crate) store: Arc<dyn Store>,
+    /// The other replicas of this control plane; `None` if the store cannot be shared.
+    pub replicas: Option<Arc<dyn ReplicaPeers>>,
+    /// The zones that are connected to this replica; `None` if this is not a global control plane.
+    pub zones: Option<Arc<dyn ZoneConnections>>,
+}
+
+impl PeerClient {
     /// Asks all other replicas at the same time.
     pub async fn ask_replicas<Q: Question>(&self, question: &Q) -> Gathered<Q::Answer, ReplicaAddress> {
         let mut gathered = Gathered::default();
@@ -54,7 +67,7 @@ impl StatusService {
         &self,
         question: &Q,
     ) -> Vec<BoxFuture<'static, ReplicaReply<Q::Answer>>> {
-        let Some(peers) = &self.peers else { return Vec::new() };
+        let Some(peers) = &self.replicas else { return Vec::new() };
         let message = wire::encode(question).and_then(|message| serde_json::from_str(&message));
         // The replicas do not understand `null`, so they are listed as unreachable.
         let message =
@@ -88,7 +101,7 @@ impl StatusService {
     /// Asks one zone.
     ///
     /// # Errors
-    /// Why it did not answer.
+    /// If the zone does not answer.
     pub async fn ask_zone<Q: Question>(&self, zone: &str, question: &Q) -> Result<Q::Answer, NoAnswer> {
         let request = ZoneRequest::encode(question)?;
         let timeout = time_limit(question);

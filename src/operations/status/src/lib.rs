@@ -1,7 +1,7 @@
 //! Reports whether resources are in effect: on the proxies of this replica, on the other replicas, and in the zones.
 //!
-//! [`StatusService`] holds the components that have this information. Nearly every report is built on two collectors: one for
-//! faults (resources that could not be applied), and one for propagation (which proxies run a revision). Each asks this
+//! Each job has a type of its own, and [`StatusService`] builds them all. Nearly every report is built on two: [`FaultCollector`]
+//! (resources that could not be applied), and [`PropagationCollector`] (which proxies run a revision). Each asks this
 //! replica, the other replicas and, on a global control plane, the zones. Those that do not answer are listed in `unknown`.
 //!
 //! ```text
@@ -25,27 +25,28 @@
 //! `/zones/_vitals`, `/raft` and `/control-plane-ca` read the connections of zones and the Raft group instead.
 //!
 //! To add a question, implement [`Question`] for a new type, and add its handler to the list in `replica_answers.rs`, or for
-//! zones to that in the crate `diagnostics`. Ask it with [`StatusService::ask_replicas`] or [`StatusService::ask_zones`].
+//! zones to that in the crate `diagnostics`. Ask it with [`PeerClient::ask_replicas`] or [`PeerClient::ask_zones`].
 //!
 //! | directory | what it contains |
 //! |---|---|
-//! | `components` | what the service needs from the actors of proxies and from the Raft group |
+//! | `components` | what the jobs need from the actors of proxies and from the Raft group |
 //! | `questions` | typed questions, their wire formats, and their dispatch to handlers |
-//! | `connections` | the current streams of proxies, the load of replicas, and the leader's search for proxies that no replica has |
-//! | `faults` | the first collector: the resources that are not in effect |
+//! | `connections` | the current streams of proxies ([`StreamFinder`]), the load of replicas ([`ReplicaLoad`]), and the leader's search for proxies that no replica has |
+//! | `faults` | the first collector: the resources that are not in effect, including denied routes ([`DenialFinder`]) |
 //! | `propagation` | the second collector: which proxies run a revision; the leader's loop that admits new endpoints |
-//! | `check` | the problems of replicas, zones, proxies and resources, by code |
-//! | `reports` | traffic, the stored callers, redundancy, credentials, the health of a proxy, and the `Ready` condition of policies |
+//! | `reports` | calls and callers ([`CallReader`]), redundancy, credentials, and the `Ready` condition of policies |
 //! | `visibility` | removes the meshes that a user may not see from these reports |
 //! | `mesh_ca` | the leader's loop that waits until proxies have acknowledged the stages of a new CA |
 //! | `control_plane_ca` | the CA of the server certificates of a group, and the progress of its rotation |
 
 mod ask;
-mod check;
+mod blocking;
 mod components;
 mod connections;
 pub mod control_plane_ca;
+mod error;
 mod faults;
+mod global_names;
 mod mesh_ca;
 mod propagation;
 mod questions;
@@ -54,23 +55,30 @@ mod reports;
 mod service;
 mod store_probe;
 mod visibility;
+mod written;
 mod zone_answers;
 mod zone_vitals;
 
 pub use actors::read_traffic_clock;
-pub use check::versions::describe_outdated;
+pub use ask::{ONLY_GLOBAL, PeerClient};
+pub use blocking::run_blocking;
+pub use components::all::{ExpirySource, StatusComponents, UnappliedSource};
 pub use components::group::{Group, GroupChange, GroupError};
 pub use components::running::RunningControlPlane;
-pub use connections::live_insights::{FoundStreams, LiveInsights, ReplicaLookup, ZoneStreamsQuestion};
-pub use connections::load::MoveTarget;
+pub use connections::live_insights::{FoundStreams, LiveInsights, ReplicaLookup, StreamFinder, ZoneStreamsQuestion};
+pub use connections::load::{MoveTarget, ReplicaLoad};
 pub use connections::lost_proxies::disconnect_lost_proxies;
+pub use error::StatusError;
 pub use faults::collect::{FilteredZoneFaultsQuestion, is_on_proxy};
 pub use faults::credentials::{is_invalid_at, list_gateway_expiries, read_workload_certificate};
-pub use faults::gateway_denials::{GatewayCallsQuestion, GatewayDenialsQuestion};
+pub use faults::gateway_denials::{DenialFinder, GatewayCallsQuestion, GatewayDenialsQuestion};
+pub use faults::outdated_replicas::find_unsupported;
+pub use faults::own::FaultCollector;
+pub use global_names::{GlobalNames, name_at_global};
 pub use mesh_ca::acknowledger::acknowledge_trusts;
 pub use propagation::joining_endpoints::admit_joining_endpoints;
 pub use propagation::outages::{has_instances, is_unavailable};
-pub use propagation::own::{Awaited, WAIT_MAX};
+pub use propagation::own::{Awaited, PropagationCollector, WAIT_MAX};
 pub use questions::dispatch::Dispatcher;
 pub use questions::filter::StatusFilter;
 pub use questions::peers::{PeerReplica, ReplicaAddress, ReplicaPeers, ReplicaReply, ZoneConnections};
@@ -81,12 +89,12 @@ pub use questions::zone_link::{ZoneLinks, answer_global, to_text};
 pub use questions::zone_questions::{
     AdminPageQuestion, AdminRequest, ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion,
 };
+pub use reports::identity::report_identity;
 pub use reports::monitors::{MonitorQuestion, MonitorRole};
-pub use reports::proxy_health::{ProxyReports, StoredProxy};
 pub use reports::readiness::{PolicyGeneration, ReadinessTracker};
+pub use reports::redundancy::report_redundancy;
 pub use reports::stage::StageReport;
-pub use reports::traffic::ZoneTrafficQuestion;
-pub use service::{ExpirySource, StatusError, StatusService, UnappliedSource, run_blocking};
+pub use reports::traffic::{CallReader, ZoneTrafficQuestion};
+pub use service::StatusService;
 pub use store_probe::{Reachability, StoreProbe};
-pub use visibility::{restrict_faults, restrict_zones};
-pub use zone_answers::GlobalNames;
+pub use visibility::{restrict_faults, restrict_propagation, restrict_zones};

@@ -9,36 +9,39 @@ use crate::ask::ForwardToZone;
 use crate::connections::live_insights::ReplicaStreamsQuestion;
 use crate::connections::load::LoadQuestion;
 use crate::connections::lost_proxies::ConnectedProxiesQuestion;
+use crate::error::StatusError;
 use crate::faults::collect::{FilteredReplicaFaultsQuestion, ReplicaFaultsQuestion};
 use crate::faults::outdated_replicas::SchemaQuestion;
 use crate::propagation::own::ReplicaPropagationQuestion;
 use crate::questions::dispatch::Dispatcher;
 use crate::questions::wire::{ReplicaRefusal, ZoneReply};
 use crate::reports::callers::ReplicaCallersQuestion;
-use crate::reports::monitors::MonitorQuestion;
+use crate::reports::monitors::{MonitorQuestion, MonitorRole};
 use crate::reports::stage::ReplicaStageQuestion;
 use crate::reports::traffic::ReplicaTrafficQuestion;
-use crate::service::{StatusError, StatusService};
+use crate::service::StatusService;
 use crate::zone_vitals::ConnectedZonesQuestion;
 
 impl StatusService {
     /// Answers a message of another replica, or says why there is no answer.
     pub async fn answer_replica(&self, message: &Value) -> Value {
         let running = self.running.as_deref();
-        let zones = self.zones.as_deref();
+        let zones = self.peers.zones.as_deref();
         let dispatcher = Dispatcher::new(message.to_string())
-            .on(|_: ReplicaFaultsQuestion| ready(self.own_faults()))
-            .on(|FilteredReplicaFaultsQuestion(filter)| ready(self.list_own_faults(Some(&filter))))
+            .on(|_: ReplicaFaultsQuestion| ready(self.faults.own_faults()))
+            .on(|FilteredReplicaFaultsQuestion(filter)| ready(self.faults.list_own_faults(Some(&filter))))
             .on(|_: SchemaQuestion| ready(PeerSchema::Current.list_names()))
-            .on(|ReplicaStreamsQuestion(proxies)| ready(self.find_own_streams(&proxies)))
-            .on(|_: ConnectedProxiesQuestion| ready(self.list_own_proxies()))
-            .on(|_: LoadQuestion| ready(self.read_own_load()))
-            .on(|_: MonitorQuestion| ready(self.read_monitor_role()))
-            .on(|ReplicaTrafficQuestion(query)| self.read_own_traffic(query))
-            .on(|ReplicaCallersQuestion(mesh)| ready(self.read_recent_callers(&mesh, &|_| true)))
-            .try_on(|question: ReplicaStageQuestion| self.read_own_stage(question))
+            .on(|ReplicaStreamsQuestion(proxies)| ready(self.streams.find_own_streams(&proxies)))
+            .on(|_: ConnectedProxiesQuestion| ready(self.streams.list_own_proxies()))
+            .on(|_: LoadQuestion| ready(self.load.read_own_load()))
+            .on(|_: MonitorQuestion| {
+                ready(MonitorRole { leads: self.store.leadership().borrow().leads, has_receivers: self.has_receivers })
+            })
+            .on(|ReplicaTrafficQuestion(query)| self.calls.read_own_traffic(query))
+            .on(|ReplicaCallersQuestion(mesh)| ready(self.calls.read_recent_callers(&mesh, &|_| true)))
+            .try_on(|question: ReplicaStageQuestion| self.calls.read_own_stage(question))
             .try_on(|question: ReplicaPropagationQuestion| async move {
-                Ok::<_, StatusError>(question.answer(self, running.ok_or(StatusError::NoProxies)?).await)
+                Ok::<_, StatusError>(question.answer(&self.faults, running.ok_or(StatusError::NoProxies)?).await)
             })
             .try_on(|_: ConnectedZonesQuestion| ready(zones.map(|zones| zones.vitals()).ok_or(StatusError::NoZones)))
             .on(|forwarded: ForwardToZone| async move {

@@ -22,7 +22,7 @@ pub fn restrict_zones(zones: &mut ZoneSummaries, meshes: &MeshFilter) {
 }
 
 /// Keeps the proxies and faults of these meshes. The caller decides again whether the report is complete.
-pub(crate) fn restrict_propagation(total: &mut PropagationTotal, meshes: &MeshFilter, state: &State) {
+pub fn restrict_propagation(total: &mut PropagationTotal, meshes: &MeshFilter, state: &State) {
     let MeshFilter::Only(names) = meshes else { return };
     let PropagationTotal { propagation, impact, refused_by_zones, .. } = total;
     let hidden = propagation.acknowledged_by.extract_if(.., |it| !names.contains(&it.mesh));

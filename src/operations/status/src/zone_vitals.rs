@@ -10,8 +10,9 @@ use model::registry;
 use serde::{Deserialize, Serialize};
 use store::State;
 
+use crate::ask::PeerClient;
+use crate::error::StatusError;
 use crate::questions::question::{Gathered, Question};
-use crate::service::{StatusError, StatusService};
 
 /// Asks a replica for the zones that are connected to it.
 #[derive(Debug, Serialize, Deserialize)]
@@ -23,7 +24,7 @@ impl Question for ConnectedZonesQuestion {
     const TIMEOUT: Duration = Duration::from_secs(1);
 }
 
-impl StatusService {
+impl PeerClient {
     /// The zones that are connected to any replica. Further ones may be connected to the unreachable replicas.
     pub(crate) async fn collect_zone_vitals(&self) -> Gathered<ZoneVitals> {
         let Gathered { answers, unreachable } = self.ask_replicas(&ConnectedZonesQuestion).await;

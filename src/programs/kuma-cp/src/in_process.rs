@@ -4,8 +4,6 @@ use std::sync::{Arc, OnceLock};
 
 use actors::ControlPlane;
 use anyhow::Result;
-use tokio::sync::watch;
-use zones::zone::GlobalStatus;
 
 use crate::defaults::Keys;
 use crate::replica::store;
@@ -33,23 +31,17 @@ pub async fn start_in_process() -> Result<InProcessControlPlane> {
     let mut context = ServerContext::new("in-process".to_owned(), limits, None);
     let proxies =
         ControlPlane::start_local(Arc::clone(&open.store), open.settings.proxies(&context.instance_id, None)?);
-    let (global_status, global) = watch::channel(GlobalStatus::default());
-    let (vault_health, vault) = watch::channel(vault::VaultHealth::default());
     let (local_token, _) = api::LocalToken::generate(None);
-    let api = Arc::new(services::connect(&open, Some(&proxies), &mut context, global, vault, local_token)?);
+    let services = services::connect(&open, Some(&proxies), &mut context, local_token)?;
+    let api = Arc::clone(&services.api);
     let default_resources = context.readiness.register("default resources");
     let inputs = TaskInputs {
-        status: Arc::clone(&api.status),
-        inspector: Arc::new(api.inspector.clone()),
-        oidc: Arc::clone(&api.settings.oidc),
-        joining: Arc::clone(&api.joining),
+        services,
         proxies: Some(proxies.clone()),
         mover: None,
         readiness: Arc::new(std::mem::take(&mut context.readiness)),
         default_resources,
         keys: Keys::default(),
-        global_status,
-        vault_health,
         admitted_writes: None,
     };
     tasks::start(&open, context, inputs)?;

@@ -11,8 +11,6 @@ use metric_catalog::{MetricRegistry, MetricSource};
 use model::version::VERSION;
 use settings::keys;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::watch;
-use zones::zone::GlobalStatus;
 
 use crate::diagnostics::MetricsService;
 use crate::kubernetes::OtherReplicas;
@@ -71,11 +69,10 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
         signals.interrupt(restored_state::detect_outage(&*open.store, idle_timeout)).await?;
     }
     let proxies = start_proxies(&settings, &open, &context.instance_id)?;
-    let (global_status, global) = watch::channel(GlobalStatus::default());
-    let (vault_health, vault) = watch::channel(vault::VaultHealth::default());
     let (local_token, token_text) = api::LocalToken::generate(find_localhost_port(&settings));
-    let api = Arc::new(services::connect(&open, proxies.as_ref(), &mut context, global, vault, local_token)?);
-    replica_support.get_or_init(|| Box::new(OtherReplicas(Arc::clone(&api.status))));
+    let services = services::connect(&open, proxies.as_ref(), &mut context, local_token)?;
+    let api = Arc::clone(&services.api);
+    replica_support.get_or_init(|| Box::new(OtherReplicas(api.status.peers.clone())));
     signals.interrupt(Box::pin(context.issue_group_certificate(&api.status, &settings))).await?;
     let metrics = MetricsService::new(recorder, settings.zone_of_metrics(), Arc::clone(&api));
     server::bind::all(&settings, &api, proxies.as_ref(), metrics.clone(), &mut context).await?;
@@ -86,19 +83,14 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
         replica_admin::respond(&replica, Arc::clone(&api.status));
     }
     let connections = context.proxy_connections.clone();
-    let mover = proxies.clone().map(|it| ProxyMover::new(&settings, Arc::clone(&api.status), it, connections));
+    let mover = proxies.clone().map(|it| ProxyMover::new(&settings, api.status.load.clone(), it, connections));
     let inputs = TaskInputs {
-        status: Arc::clone(&api.status),
-        inspector: Arc::new(api.inspector.clone()),
-        oidc: Arc::clone(&api.settings.oidc),
-        joining: Arc::clone(&api.joining),
+        services,
         proxies: proxies.clone(),
         mover: mover.clone(),
         readiness,
         default_resources,
         keys,
-        global_status,
-        vault_health,
         admitted_writes,
     };
     let drain = context.drain.clone();

@@ -6,8 +6,9 @@ use actors::ControlPlane;
 use anyhow::Result;
 use api::ApiState;
 use controllers::identities::ca_expiry;
-use diagnostics::DirectAdmin;
-use status::{StatusService, ZoneLinks};
+use diagnostics::{DirectAdmin, EnvoyAdmin, InspectorSettings};
+use findings::Notifier;
+use status::{StatusComponents, StatusService, ZoneLinks};
 use tokio::sync::watch;
 use vault::VaultHealth;
 use zones::zone::GlobalStatus;
@@ -19,65 +20,80 @@ use crate::settings::Settings;
 use crate::zones::zone_connection;
 use crate::{kubernetes, peers};
 
+/// The services of this process, and the channels through which background tasks report to them.
+pub(crate) struct Services {
+    pub(crate) api: Arc<ApiState>,
+    pub(crate) notifier: Notifier,
+    pub(crate) global_status: watch::Sender<GlobalStatus>,
+    pub(crate) vault_health: watch::Sender<VaultHealth>,
+}
+
 /// Creates the services that the API, the metrics and the background tasks use. With a store other than Raft, it also adds the
 /// server for other replicas to `context`.
 ///
 /// # Errors
-/// If the settings of the controllers or of the webhooks are invalid.
+/// If the settings of the controllers, the notifications or the webhooks are invalid.
 pub(crate) fn connect(
     open: &OpenStore,
     proxies: Option<&ControlPlane>,
     context: &mut ServerContext,
-    global_status: watch::Receiver<GlobalStatus>,
-    vault_health: watch::Receiver<VaultHealth>,
     local_token: api::LocalToken,
-) -> Result<ApiState> {
+) -> Result<Services> {
     let settings = &open.settings;
     let store = &open.store;
     let api_settings =
         api::Settings { local_token: Some(local_token), ..settings.api(&context.instance_id, &hostname()) };
-    let mut status = api_settings.new_status(Arc::clone(store));
-    status.has_receivers = settings.notifier(&hostname())?.has_receivers();
-    report_store(open, &mut status);
-    report_zones(settings, context, global_status, &mut status);
-    context.certificate_status.report_to(&mut status);
+    let notifier = settings.notifier(&hostname())?;
+    let global_status = watch::Sender::<GlobalStatus>::default();
+    let vault_health = watch::Sender::<VaultHealth>::default();
+
+    let mut components = api_settings.new_components(Arc::clone(store));
+    components.has_receivers = notifier.has_receivers();
+    report_store(open, &mut components);
+    report_zones(settings, context, global_status.subscribe(), &mut components);
+    context.certificate_status.report_to(&mut components);
     if let Some(proxies) = proxies {
-        report_proxies(proxies, &mut status);
-        report_mesh_cas(vault_health, &mut status);
+        report_proxies(proxies, &mut components);
+        report_mesh_cas(vault_health.subscribe(), &mut components);
     }
     let has_catalog = open.cluster.is_some() || open.postgres.is_some();
-    let status = if has_catalog { peers::start(settings, status, context) } else { Arc::new(status) };
+    let status = if has_catalog {
+        peers::start(settings, components, context)
+    } else {
+        Arc::new(StatusService::new(components))
+    };
     if let Some(proxies) = proxies {
-        proxies.set_replicas(status::ReplicaLookup(Arc::downgrade(&status)));
+        proxies.set_replicas(status::ReplicaLookup(Arc::downgrade(&status.streams)));
     }
 
-    let mut api = ApiState::with_status(status, api_settings);
-    api.inspector.controllers = Some(settings.controllers()?);
-    api.inspector.traffic_thresholds = settings.traffic_thresholds();
-    api.inspector.tolerated_services = settings.tolerated_services();
-    api.inspector.view_settings = Arc::new(settings.view(&api.inspector.view_settings));
-    if proxies.is_some() {
-        api.inspector.envoy_admin = Some(Arc::new(DirectAdmin::new(Arc::clone(store), settings.admin_port())));
-    }
+    let inspection = InspectorSettings {
+        view: settings.view(&InspectorSettings::new(&status.site).view),
+        envoy_admin: proxies
+            .map(|_| Arc::new(DirectAdmin::new(Arc::clone(store), settings.admin_port())) as Arc<dyn EnvoyAdmin>),
+        controllers: Some(settings.controllers()?),
+        traffic_thresholds: settings.traffic_thresholds(),
+        tolerated_services: settings.tolerated_services(),
+    };
+    let mut api = ApiState::with_inspection(status, inspection, api_settings);
     if open.cluster.is_some() {
         api.preview.objects = Some(Arc::new(kubernetes::DraftAdmission::new(settings)?));
     }
     if settings.zone_server.is_some() {
         api.preview.global = Some(Arc::new(settings.global(&context.instance_id)));
     }
-    Ok(api)
+    Ok(Services { api: Arc::new(api), notifier, global_status, vault_health })
 }
 
-fn report_store(open: &OpenStore, status: &mut StatusService) {
+fn report_store(open: &OpenStore, components: &mut StatusComponents) {
     if let Some(cluster) = &open.cluster {
-        cluster.report_to(status);
+        cluster.report_to(components);
     }
     if let Some(postgres) = &open.postgres {
-        crate::replica::postgres::report_to(Arc::clone(postgres), status);
+        crate::replica::postgres::report_to(Arc::clone(postgres), components);
     }
     if let Some(group) = &open.group {
-        status.group = Some(group.clone());
-        status.peers = Some(group.clone());
+        components.group = Some(group.clone());
+        components.peers = Some(group.clone());
     }
 }
 
@@ -86,40 +102,40 @@ fn report_zones(
     settings: &Settings,
     context: &ServerContext,
     global_status: watch::Receiver<GlobalStatus>,
-    status: &mut StatusService,
+    components: &mut StatusComponents,
 ) {
-    if let Some(zone) = status.site.zone().filter(|_| settings.site().is_federated_zone()) {
-        let link = zone_connection::unapplied(zone, Arc::clone(&status.store), global_status.clone());
-        status.unapplied_sources.push(link);
-        status.expiry_sources.push(Arc::new(move || Vec::from_iter(global_status.borrow().token.clone())));
+    if let Some(zone) = components.site.zone().filter(|_| settings.site().is_federated_zone()) {
+        let link = zone_connection::unapplied(zone, Arc::clone(&components.store), global_status.clone());
+        components.unapplied_sources.push(link);
+        components.expiry_sources.push(Arc::new(move || Vec::from_iter(global_status.borrow().token.clone())));
     }
     if settings.zone_server.is_some() {
         let zones = context.zones.clone();
-        let links = Arc::new(ZoneLinks { store: Arc::clone(&status.store), zones: zones.clone() });
-        status.zones = Some(links.clone());
-        status.unapplied_sources.push(Arc::new(move || links.zones.lockouts(&links.store.snapshot())));
-        status
+        let links = Arc::new(ZoneLinks { store: Arc::clone(&components.store), zones: zones.clone() });
+        components.zones = Some(links.clone());
+        components.unapplied_sources.push(Arc::new(move || links.zones.lockouts(&links.store.snapshot())));
+        components
             .expiry_sources
             .push(Arc::new(move || zones.status().into_values().filter_map(|zone| zone.token).collect()));
     }
 }
 
-fn report_proxies(proxies: &ControlPlane, status: &mut StatusService) {
+fn report_proxies(proxies: &ControlPlane, components: &mut StatusComponents) {
     let refusing = proxies.clone();
     let serving = proxies.clone();
-    status.unapplied_sources.push(Arc::new(move || refusing.lockouts()));
-    status.expiry_sources.push(Arc::new(move || serving.token_expiries()));
-    let store = Arc::clone(&status.store);
-    status.expiry_sources.push(Arc::new(move || status::list_gateway_expiries(&store.snapshot())));
-    status.running = Some(Arc::new(proxies.clone()));
+    components.unapplied_sources.push(Arc::new(move || refusing.lockouts()));
+    components.expiry_sources.push(Arc::new(move || serving.token_expiries()));
+    let store = Arc::clone(&components.store);
+    components.expiry_sources.push(Arc::new(move || status::list_gateway_expiries(&store.snapshot())));
+    components.running = Some(Arc::new(proxies.clone()));
 }
 
-fn report_mesh_cas(vault: watch::Receiver<VaultHealth>, status: &mut StatusService) {
-    let store = Arc::clone(&status.store);
+fn report_mesh_cas(vault: watch::Receiver<VaultHealth>, components: &mut StatusComponents) {
+    let store = Arc::clone(&components.store);
     let health = vault.clone();
-    status.expiry_sources.push(Arc::new(move || ca_expiry::list_expiries(&store.snapshot())));
-    status.expiry_sources.push(Arc::new(move || health.borrow().tokens.clone()));
-    let store = Arc::clone(&status.store);
-    status.unapplied_sources.push(Arc::new(move || ca_expiry::list_critical(&store.snapshot(), clock::now())));
-    status.unapplied_sources.push(Arc::new(move || vault.borrow().failures.clone()));
+    components.expiry_sources.push(Arc::new(move || ca_expiry::list_expiries(&store.snapshot())));
+    components.expiry_sources.push(Arc::new(move || health.borrow().tokens.clone()));
+    let store = Arc::clone(&components.store);
+    components.unapplied_sources.push(Arc::new(move || ca_expiry::list_critical(&store.snapshot(), clock::now())));
+    components.unapplied_sources.push(Arc::new(move || vault.borrow().failures.clone()));
 }

@@ -2,9 +2,8 @@
 
 use api_types::checks::{CheckCode, client, codes, settings};
 use model::FaultReason;
-use status::StatusService;
 
-use super::sign_in;
+use super::{connections, proxies, replicas, resources, sign_in, unreachable, versions};
 use crate::failover::standbys;
 use crate::traffic::reporting;
 
@@ -17,10 +16,16 @@ const DECLARED: &[&[CheckCode]] = &[
     reporting::CODES,
     sign_in::CODES,
     standbys::CODES,
+    replicas::CODES,
+    unreachable::CODES,
+    connections::CODES,
+    resources::CODES,
+    proxies::CODES,
+    versions::CODES,
 ];
 
 fn list_codes() -> impl Iterator<Item = CheckCode> {
-    let declared = DECLARED.iter().chain(StatusService::CHECK_CODES).flat_map(|codes| codes.iter().copied());
+    let declared = DECLARED.iter().flat_map(|codes| codes.iter().copied());
     declared.chain(FaultReason::ALL.iter().copied().map(CheckCode::from))
 }
 

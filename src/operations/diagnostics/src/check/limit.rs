@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use analysis::explain::ExplainError;
 use api_types::NamedResource;
 use api_types::checks::Finding;
+use model::labels::Site;
 use model::registry::{DATAPLANE, MESH};
 use store::State;
 
-use crate::inspector::Inspector;
+use crate::traffic::collect::read_directory;
 use crate::traffic::report::select_with_root_causes;
 
 /// The part of a check that somebody wants to know.
@@ -23,25 +24,23 @@ struct ServiceLimit {
     resources: BTreeSet<NamedResource>,
 }
 
-impl Inspector {
+impl CheckLimit {
     /// `service` is a name as for `kumactl top service`.
     ///
     /// # Errors
     /// If the mesh has no such service.
-    pub fn limit_check(&self, state: &State, mesh: &str, service: Option<&str>) -> Result<CheckLimit, ExplainError> {
+    pub fn new(site: &Site, state: &State, mesh: &str, service: Option<&str>) -> Result<Self, ExplainError> {
         let find = |name| {
-            let directory = self.read_directory(state, mesh);
+            let directory = read_directory(site, state, mesh);
             let selected = directory.find_services(name)?;
             Ok(ServiceLimit {
                 identifiers: directory.add_related(&selected),
                 resources: directory.list_resources(&selected),
             })
         };
-        Ok(CheckLimit { mesh: mesh.to_owned(), service: service.map(find).transpose()? })
+        Ok(Self { mesh: mesh.to_owned(), service: service.map(find).transpose()? })
     }
-}
 
-impl CheckLimit {
     pub(super) fn has_service(&self) -> bool {
         self.service.is_some()
     }

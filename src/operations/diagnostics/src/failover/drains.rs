@@ -8,11 +8,10 @@ use call_stats::{PENDING_INTERVAL_S, SeriesFilter, TrafficQuery, window_start};
 use model::kinds::mesh_drain::DrainConf;
 use model::registry::{DATAPLANE, MESH_DRAIN, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
 use serde::{Deserialize, Serialize};
-use status::{Question, read_traffic_clock};
+use status::{ONLY_GLOBAL, Question, read_traffic_clock};
 use store::State;
 
-use super::paths::{ExaminedPaths, PathsQuestion};
-use crate::inspector::{Inspector, ONLY_GLOBAL};
+use super::paths::{ExaminedPaths, FailoverExaminer, PathsQuestion};
 
 /// Each open connection is reported at least once in this time, also when proxies report at their longest interval.
 const REMAINING_WINDOW_S: u32 = 2 * PENDING_INTERVAL_S;
@@ -30,7 +29,7 @@ impl Question for RemainingCallsQuestion {
     const TIMEOUT: Duration = Duration::from_secs(5);
 }
 
-impl Inspector {
+impl FailoverExaminer {
     /// Predicts the effect of a drain, or of its end, on the calls of all zones. A zone answers for its own callers.
     ///
     /// # Errors
@@ -48,9 +47,7 @@ impl Inspector {
             .flat_map(|kind| state.in_mesh(kind, mesh));
         let facts = DrainFacts { change: &change, resources: resources.collect(), answers, broken, silent };
         let mut assessment = facts.assess()?;
-        if let Some(zone) =
-            self.status.site.zone().filter(|_| state.in_mesh(MESH_SERVICE, mesh).any(|it| !it.is_local()))
-        {
+        if let Some(zone) = self.site.zone().filter(|_| state.in_mesh(MESH_SERVICE, mesh).any(|it| !it.is_local())) {
             assessment.notes.push(format!(
                 "This covers only the callers of zone {zone}, and no permissions of other zones: {ONLY_GLOBAL}."
             ));
@@ -62,7 +59,7 @@ impl Inspector {
     pub async fn collect_remaining_calls(&self, state: &State, mesh: &str, drain: DrainConf) -> RemainingCalls {
         let question = RemainingCallsQuestion { mesh: mesh.to_owned(), drain };
         let drained = question.drain.zone.as_deref();
-        match (self.status.site.zone(), drained) {
+        match (self.site.zone(), drained) {
             (Some(own), Some(zone)) if own != zone => {
                 let note = format!("The calls that zone {zone} gets are unknown: {ONLY_GLOBAL}.");
                 return RemainingCalls { items: Vec::new(), notes: vec![note] };
@@ -70,8 +67,8 @@ impl Inspector {
             (Some(_), _) => return self.count_own_remaining_calls(question).await,
             (None, _) => {}
         }
-        let zones = drained.map_or_else(|| self.status.zone_names(state), |zone| vec![zone.to_owned()]);
-        let gathered = self.status.ask_zones(zones, &question).await;
+        let zones = drained.map_or_else(|| self.peers.zone_names(state), |zone| vec![zone.to_owned()]);
+        let gathered = self.peers.ask_zones(zones, &question).await;
         let silent = gathered
             .unreachable
             .iter()
@@ -89,8 +86,8 @@ impl Inspector {
         let now = read_traffic_clock();
         let query = TrafficQuery::new(SeriesFilter::Instances { window_s: REMAINING_WINDOW_S }, now);
         let (snapshot, silent) =
-            self.status.collect_zone_traffic(TrafficQuery { mesh: Some(mesh.clone()), ..query }).await;
-        let view = self.mesh_view(&self.status.store.snapshot(), &mesh);
+            self.calls.collect_zone_traffic(TrafficQuery { mesh: Some(mesh.clone()), ..query }).await;
+        let view = self.views.mesh_view(&self.store.snapshot(), &mesh);
         let start = window_start(now, REMAINING_WINDOW_S);
         let zone = &view.settings().zone;
         let mut notes =

@@ -6,4 +6,5 @@ mod probes;
 pub(crate) mod standbys;
 
 pub(crate) use drains::RemainingCallsQuestion;
+pub use paths::FailoverExaminer;
 pub(crate) use paths::{PathsQuestion, RefusalsQuestion};

@@ -10,13 +10,14 @@ use analysis::failover::{
 };
 use call_stats::{RETENTION_S, SeriesFilter, TrafficQuery, window_start};
 use futures::future::join_all;
+use model::labels::Site;
 use model::registry::MESH_MULTI_ZONE_SERVICE;
 use serde::{Deserialize, Serialize};
-use status::{Question, read_traffic_clock, run_blocking};
-use store::State;
+use status::{CallReader, PeerClient, Question, read_traffic_clock, run_blocking};
+use store::{State, Store};
 
 use super::probes::{FailedProbes, probe_zones};
-use crate::inspector::Inspector;
+use crate::views::MeshViews;
 
 /// Rates are averaged over these times. The short one shows a load that has just risen.
 const RATE_WINDOWS_S: [u32; 2] = [60, 10];
@@ -59,14 +60,24 @@ pub(super) struct ExaminedPaths {
     pub(super) silent: BTreeMap<String, String>,
 }
 
-impl Inspector {
+/// Examines what a failover or a drain would do to calls.
+#[derive(Clone)]
+pub struct FailoverExaminer {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+    pub(crate) peers: PeerClient,
+    pub(crate) calls: CallReader,
+    pub(crate) views: MeshViews,
+}
+
+impl FailoverExaminer {
     /// Examines the paths of all zones of a global control plane. A zone examines its own, and cannot ask other zones about them.
     pub(super) async fn examine_paths(&self, state: &State, question: PathsQuestion) -> ExaminedPaths {
         // Waiting for a lost zone would delay its drain.
         let lost = question.change.as_ref().filter(|it| it.drain.lost).and_then(|it| it.drain.whole_zone());
-        let zones = self.status.zone_names(state).into_iter().filter(|zone| Some(zone.as_str()) != lost);
-        let mut gathered = self.status.ask_zones(zones.collect(), &question).await;
-        if let Some(zone) = self.status.site.zone() {
+        let zones = self.peers.zone_names(state).into_iter().filter(|zone| Some(zone.as_str()) != lost);
+        let mut gathered = self.peers.ask_zones(zones.collect(), &question).await;
+        if let Some(zone) = self.site.zone() {
             gathered.answers.insert(zone.to_owned(), self.list_own_paths(question.clone()).await);
         }
         let silent = gathered.unreachable.iter().map(|peer| (peer.zone().to_owned(), peer.why().to_owned()));
@@ -86,9 +97,9 @@ impl Inspector {
         let decisions = by_server.iter().map(async |(zone, paths)| {
             let calls = paths.iter().map(|(_, path)| path.call.clone()).collect();
             let question = RefusalsQuestion { mesh: question.mesh.clone(), calls };
-            match self.status.site.zone() {
+            match self.site.zone() {
                 Some(_) => Ok(self.list_own_refusals(question).await),
-                None => self.status.ask_zone(zone, &question).await.map_err(|why| why.for_zone(zone)),
+                None => self.peers.ask_zone(zone, &question).await.map_err(|why| why.for_zone(zone)),
             }
         });
         let decisions = join_all(decisions).await;
@@ -107,7 +118,7 @@ impl Inspector {
 
     pub(crate) async fn list_own_paths(&self, question: PathsQuestion) -> <PathsQuestion as Question>::Answer {
         let PathsQuestion { mesh, change } = question;
-        let view = self.mesh_view(&self.status.store.snapshot(), &mesh);
+        let view = self.views.mesh_view(&self.store.snapshot(), &mesh);
         let multi_zone =
             view.destinations().filter(|it| it.key.kind == MESH_MULTI_ZONE_SERVICE).map(|it| it.kri.to_string());
         let services = change.is_none().then(|| multi_zone.collect());
@@ -115,7 +126,7 @@ impl Inspector {
         let read_sums = async |window_s| {
             let query = TrafficQuery::new(SeriesFilter::Sums { window_s, with_callers: true }, now);
             let query = TrafficQuery { mesh: Some(mesh.clone()), services: services.clone(), ..query };
-            self.status.collect_zone_traffic(query).await.0.ports
+            self.calls.collect_zone_traffic(query).await.0.ports
         };
         let mut seen = SeenCalls::default();
         seen.add(&read_sums(RETENTION_S).await, None);
@@ -136,7 +147,7 @@ impl Inspector {
         &self,
         RefusalsQuestion { mesh, calls }: RefusalsQuestion,
     ) -> Vec<Option<String>> {
-        let view = self.mesh_view(&self.status.store.snapshot(), &mesh);
+        let view = self.views.mesh_view(&self.store.snapshot(), &mesh);
         run_blocking(move || list_refusals(&view, &calls)).await
     }
 }

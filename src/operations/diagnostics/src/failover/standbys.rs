@@ -10,8 +10,7 @@ use model::registry::{MESH_MULTI_ZONE_SERVICE, ZONE};
 use rbac::MeshFilter;
 use store::State;
 
-use super::paths::{ExaminedPaths, PathsQuestion};
-use crate::inspector::Inspector;
+use super::paths::{ExaminedPaths, FailoverExaminer, PathsQuestion};
 
 api_types::declare_codes! {
     pub(crate) const CODES;
@@ -32,7 +31,7 @@ api_types::declare_codes! {
 /// A message names this many callers.
 const CALLERS_MAX: usize = 3;
 
-impl Inspector {
+impl FailoverExaminer {
     /// The zones that are disabled, and the standbys that are unreachable or would refuse a caller. Zones that do not answer are left
     /// to the other checks.
     pub(crate) async fn check_standbys(&self, state: &State, meshes: &MeshFilter) -> Vec<Finding> {
@@ -41,7 +40,7 @@ impl Inspector {
             let examined = self.examine_paths(state, PathsQuestion { mesh: mesh.clone(), change: None }).await;
             check_paths(&mesh, &examined)
         });
-        let zones = state.list_kind(ZONE).filter(|_| self.status.site.zone().is_none());
+        let zones = state.list_kind(ZONE).filter(|_| self.site.zone().is_none());
         let disabled = zones.filter(|zone| zone.spec::<Zone>().is_some_and(|it| !it.is_enabled())).map(|zone| {
             let message = "it is disabled, so calls from other zones to its services fail or go elsewhere";
             Finding::new(ZONE_DISABLED, message).about(ZONE, "", &zone.key.name)

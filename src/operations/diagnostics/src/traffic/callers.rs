@@ -1,6 +1,7 @@
 //! Collects the callers that servers have accepted, for generated permissions and for audit mode.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use analysis::observed::{
@@ -10,14 +11,15 @@ use analysis::observed::{
 use api_types::{Excerpt, ObservedPermissions, SeenCall, TrafficReport, UnreachablePeer};
 use call_stats::CallerHistory;
 use model::Key;
+use model::labels::Site;
 use model::registry::{DATAPLANE, MESH_TRAFFIC_PERMISSION};
 use serde::{Deserialize, Serialize};
-use status::{Gathered, Question, run_blocking};
-use store::State;
+use status::{CallReader, Gathered, ONLY_GLOBAL, PeerClient, Question, run_blocking};
+use store::{State, Store};
 use xds::MeshView;
 
 use crate::config::read_metadata;
-use crate::inspector::{Inspector, ONLY_GLOBAL};
+use crate::views::MeshViews;
 
 /// Asks a zone for the callers in a mesh.
 #[derive(Debug, Serialize, Deserialize)]
@@ -48,16 +50,26 @@ impl Question for AuditQuestion {
     const TIMEOUT: Duration = Duration::from_secs(5);
 }
 
-impl Inspector {
+/// Compares the callers that servers have accepted with the permissions and the TLS mode of their ports.
+#[derive(Clone)]
+pub struct CallerReviewer {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+    pub(crate) peers: PeerClient,
+    pub(crate) calls: CallReader,
+    pub(crate) views: MeshViews,
+}
+
+impl CallerReviewer {
     /// The permissions for the calls that were seen in a mesh, in this zone or in all.
     pub async fn generate_permissions(&self, state: &State, mesh: &str) -> ObservedPermissions {
-        let site = &self.status.site;
+        let site = &self.site;
         let mut question = CallersQuestion { mesh: mesh.to_owned(), failover: FailoverCallers::default() };
         let Gathered { mut answers, mut unreachable } =
-            self.status.ask_zones(self.status.zone_names(state), &question).await;
+            self.peers.ask_zones(self.peers.zone_names(state), &question).await;
         if let Some(failover) = FailoverCallers::collect(answers.values()) {
             question.failover = failover;
-            let second = self.status.ask_zones(Vec::from_iter(answers.into_keys()), &question).await;
+            let second = self.peers.ask_zones(Vec::from_iter(answers.into_keys()), &question).await;
             answers = second.answers;
             unreachable.extend(second.unreachable);
         }
@@ -71,7 +83,7 @@ impl Inspector {
     }
 
     pub(crate) async fn review_own_callers(&self, CallersQuestion { mesh, failover }: CallersQuestion) -> ZoneCallers {
-        let lag = self.status.store.caught_up().await.err();
+        let lag = self.store.caught_up().await.err();
         let review = move |state: &State, view: &MeshView, history| {
             review_callers(view, history, &failover, |name| {
                 let key = Key::new(DATAPLANE, view.mesh(), name);
@@ -100,11 +112,11 @@ impl Inspector {
             return report;
         }
         let question = AuditQuestion { mesh: mesh.to_owned(), services };
-        let mut zones = self.status.zone_names(state);
+        let mut zones = self.peers.zone_names(state);
         // The report already names these, and they would only delay it.
         zones.retain(|zone| !report.unknown.iter().any(|peer| peer.is_cut_off(zone)));
-        let Gathered { mut answers, mut unreachable } = self.status.ask_zones(zones, &question).await;
-        if self.status.site.zone().is_some() {
+        let Gathered { mut answers, mut unreachable } = self.peers.ask_zones(zones, &question).await;
+        if self.site.zone().is_some() {
             answers.insert(String::new(), self.audit_own_callers(question).await);
         }
         report.would_be_denied = Some(sort_recent_first(answers.into_iter().map(|(zone, (calls, replicas))| {
@@ -119,7 +131,7 @@ impl Inspector {
     }
 
     pub(crate) async fn audit_own_callers(&self, AuditQuestion { mesh, services }: AuditQuestion) -> AuditAnswer {
-        let zone = self.status.site.zone().filter(|_| self.status.site.is_federated_zone()).map(str::to_owned);
+        let zone = self.site.zone().filter(|_| self.site.is_federated_zone()).map(str::to_owned);
         self.examine_callers(mesh, move |_, view, history| {
             list_audited(view, history, services.as_ref(), zone.as_deref())
         })
@@ -132,12 +144,12 @@ impl Inspector {
         mesh: String,
         compute: impl FnOnce(&State, &MeshView, CallerHistory) -> T + Send + 'static,
     ) -> (T, Vec<UnreachablePeer>) {
-        let (mut history, unreachable) = self.status.ask_for_recent_callers(&mesh).await;
-        let inspector = self.clone();
+        let (mut history, unreachable) = self.calls.ask_for_recent_callers(&mesh).await;
+        let reviewer = self.clone();
         let result = run_blocking(move || {
-            let state = inspector.status.store.snapshot();
-            history.merge(inspector.status.read_callers(&mesh, &|_| true));
-            compute(&state, &inspector.mesh_view(&state, &mesh), history)
+            let state = reviewer.store.snapshot();
+            history.merge(reviewer.calls.read_callers(&mesh, &|_| true));
+            compute(&state, &reviewer.views.mesh_view(&state, &mesh), history)
         });
         (result.await, unreachable)
     }

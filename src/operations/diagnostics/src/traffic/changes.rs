@@ -8,19 +8,28 @@ use std::time::Duration;
 use analysis::traffic::TrafficClock;
 use api_types::{HistoryAction, HistoryEntry, NamedResource, RecentChange};
 use call_stats::{RETENTION_S, STOP_REPORTED_S, UnixSeconds};
-use history::HistoryFilter;
+use history::{HistoryFilter, HistoryReader};
 use model::kinds::mesh_rollout::{MeshRollout, RolloutPhase, RolloutPolicy, RolloutStatus};
-use model::labels::{ORIGIN, ORIGIN_GLOBAL};
+use model::labels::{ORIGIN, ORIGIN_GLOBAL, Site};
 use model::{Meta, Resource, Timestamp, registry};
-use store::State;
+use status::PeerClient;
+use store::{State, Store};
 
 use crate::history_questions::HistoryQuestion;
-use crate::inspector::Inspector;
 
 /// The newest writes of each control plane.
 const CHANGES_MAX: usize = 100;
 
-impl Inspector {
+/// Lists the recent writes in this control plane and its zones.
+#[derive(Clone)]
+pub(crate) struct ChangeFinder {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+    pub(crate) peers: PeerClient,
+    pub(crate) history: HistoryReader,
+}
+
+impl ChangeFinder {
     /// The writes in a mesh during the last hour, newest first. They name no author, and no Secret.
     pub(super) async fn list_changes(&self, state: &State, mesh: &str) -> Vec<RecentChange> {
         let oldest = subtract_seconds(clock::now(), RETENTION_S);
@@ -33,12 +42,11 @@ impl Inspector {
         let mut changes = Vec::from_iter(own.filter(|it| it.resource.kind != registry::MESH_ROLLOUT.name));
         let rollouts = state.in_mesh(registry::MESH_ROLLOUT, mesh);
         changes.extend(rollouts.filter_map(|rollout| self.list_staged(state, rollout)).flatten());
-        for (zone, page) in self.status.ask_zones(self.status.zone_names(state), &HistoryQuestion(filter)).await.answers
-        {
+        for (zone, page) in self.peers.ask_zones(self.peers.zone_names(state), &HistoryQuestion(filter)).await.answers {
             changes.extend(page.items.into_iter().take(CHANGES_MAX).map(|entry| to_change(entry, Some(&zone))));
         }
         // The history of a zone lacks the writes at its global control plane.
-        let kinds = registry::KINDS.iter().filter(|kind| kind.is_policy && self.status.site.is_federated_zone());
+        let kinds = registry::KINDS.iter().filter(|kind| kind.is_policy && self.site.is_federated_zone());
         let copies =
             kinds.flat_map(|kind| state.in_mesh(*kind, mesh)).filter(|it| it.label(ORIGIN) == Some(ORIGIN_GLOBAL));
         changes.extend(copies.map(|copy| {
@@ -102,7 +110,7 @@ impl Inspector {
         rollout: &Resource,
         policy: &RolloutPolicy,
     ) -> Option<Vec<Arc<Resource>>> {
-        let key = policy.key(&rollout.key.mesh, self.status.store.namespace_of_copies())?;
+        let key = policy.key(&rollout.key.mesh, self.store.namespace_of_copies())?;
         let mut versions = Vec::from_iter(state.get_in_effect(&key).cloned());
         if let Some(spec) = &policy.spec {
             let spec = key.kind.codec.admit(spec.clone()).ok()?;

@@ -11,8 +11,8 @@ use model::registry::{self, MESH};
 use rbac::MeshFilter;
 use store::State;
 
+use super::collect::{TrafficInspector, read_directory};
 use super::reporting::TRAFFIC_UNKNOWN;
-use crate::inspector::Inspector;
 
 /// So many services fit into one answer.
 const SERVICES_PER_QUERY: usize = 50;
@@ -32,7 +32,7 @@ impl TrafficVerdict {
     }
 }
 
-impl Inspector {
+impl TrafficInspector {
     /// The findings about the calls in some meshes, and the sum of their rates.
     pub(crate) async fn check_traffic(&self, state: &State, meshes: &MeshFilter) -> (Vec<Finding>, CheckedTraffic) {
         let selections = match meshes {
@@ -76,10 +76,10 @@ impl Inspector {
     /// The one evaluation of calls, in a mesh or in all.
     async fn evaluate_traffic(&self, state: &State, mesh: Option<&str>) -> TrafficVerdict {
         let mut collector = self.start_collecting();
-        collector.change_times = self.list_change_times(state, mesh, collector.clock);
+        collector.change_times = self.changes.list_change_times(state, mesh, collector.clock);
         let mut suspects = BTreeMap::<_, BTreeSet<_>>::new();
         let [mut sent, mut received, mut at_gateways] = <[CallTally; 3]>::default();
-        for (_, found) in collector.query(mesh, None, SeriesFilter::Suspects(self.traffic_thresholds)).await {
+        for (_, found) in collector.query(mesh, None, SeriesFilter::Suspects(self.thresholds)).await {
             if found.is_suspect && state.get(&model::Key::new(MESH, "", &found.port.mesh)).is_some() {
                 suspects.entry(found.port.mesh.clone()).or_default().insert(found.port.service.clone());
             }
@@ -96,7 +96,7 @@ impl Inspector {
         let seconds = f64::from(collector.clock.now - collector.clock.start_of(CURRENT_S));
         let mut problems = Vec::new();
         for (mesh, services) in &suspects {
-            let directory = self.read_directory(state, mesh);
+            let directory = read_directory(&self.site, state, mesh);
             let mut ports = Vec::new();
             for chunk in Vec::from_iter(directory.add_related(services)).chunks(SERVICES_PER_QUERY) {
                 let chunk = BTreeSet::from_iter(chunk.to_vec());

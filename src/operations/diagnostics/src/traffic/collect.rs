@@ -7,18 +7,23 @@ use analysis::traffic::{MeshDirectory, TrafficClock, TrafficFacts};
 use api_types::{ProxyCoverage, UnreachablePeer};
 use call_stats::{
     MeshCoverage, PASSTHROUGH, PortSnapshot, ReportedPort, SeriesFilter, TrafficGap, TrafficQuery, TrafficSnapshot,
-    UnixSeconds,
+    TrafficThresholds, UnixSeconds,
 };
+use findings::LedgerReader;
 use model::Kri;
+use model::labels::Site;
 use model::registry::DATAPLANE;
-use status::Gathered;
-use store::State;
+use status::{CallReader, Gathered};
+use store::{State, Store};
 
+use super::cache::ProblemCache;
+use super::callers::CallerReviewer;
+use super::changes::ChangeFinder;
 use super::reporting::ProxyEvents;
-use crate::inspector::Inspector;
+use crate::explain::Explainer;
 
 pub(super) struct TrafficCollector<'a> {
-    inspector: &'a Inspector,
+    inspector: &'a TrafficInspector,
     /// The times of the changes that may have stopped calls.
     pub(super) change_times: Vec<UnixSeconds>,
     pub(super) clock: TrafficClock,
@@ -30,7 +35,25 @@ pub(super) struct TrafficCollector<'a> {
     pub(super) unreachable: Vec<UnreachablePeer>,
 }
 
-impl Inspector {
+/// Reports the rates of calls, and finds their problems. Clones share the cached problems.
+#[derive(Clone)]
+pub struct TrafficInspector {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+    pub(crate) calls: CallReader,
+    /// The open findings have the baselines of their calls.
+    pub(crate) ledger: LedgerReader,
+    pub(crate) changes: ChangeFinder,
+    pub(crate) callers: CallerReviewer,
+    pub(crate) explainer: Explainer,
+    /// When calls count as failing or slow.
+    pub(crate) thresholds: TrafficThresholds,
+    /// The names of services whose failed calls are only warnings.
+    pub(crate) tolerated_services: Vec<String>,
+    pub(crate) problem_cache: ProblemCache,
+}
+
+impl TrafficInspector {
     pub(super) fn start_collecting(&self) -> TrafficCollector<'_> {
         TrafficCollector {
             inspector: self,
@@ -45,14 +68,7 @@ impl Inspector {
 
     /// Adds the baselines of the open findings of this zone. A global control plane gets them with the answers of its zones.
     pub(crate) fn attach_baselines(&self, snapshot: &mut TrafficSnapshot) {
-        self.ledger.read(&self.status.store.snapshot()).attach_baselines(&mut snapshot.ports, clock::now());
-    }
-
-    pub(crate) fn read_directory(&self, state: &State, mesh: &str) -> MeshDirectory {
-        MeshDirectory::new(
-            self.status.site.zone(),
-            MeshDirectory::KINDS.into_iter().flat_map(|kind| state.in_mesh(kind, mesh)),
-        )
+        self.ledger.read(&self.store.snapshot()).attach_baselines(&mut snapshot.ports, clock::now());
     }
 }
 
@@ -71,7 +87,7 @@ impl TrafficCollector<'_> {
             changes: self.change_times.clone(),
             ..TrafficQuery::new(series, self.clock.now)
         };
-        let Gathered { answers, mut unreachable } = self.inspector.status.collect_traffic(query).await;
+        let Gathered { answers, mut unreachable } = self.inspector.calls.collect_traffic(query).await;
         unreachable.retain(|peer| !self.unreachable.contains(peer));
         self.unreachable.extend(unreachable);
         let mut ports = Vec::new();
@@ -102,7 +118,7 @@ impl TrafficCollector<'_> {
         directory: &'a MeshDirectory,
         ports: Vec<(Arc<str>, PortSnapshot)>,
     ) -> TrafficFacts<'a> {
-        TrafficFacts::new(directory, self.inspector.traffic_thresholds, self.clock, ports)
+        TrafficFacts::new(directory, self.inspector.thresholds, self.clock, ports)
     }
 
     /// The proxies of a mesh, or of all.
@@ -123,7 +139,7 @@ impl TrafficCollector<'_> {
     /// Why calls of the last `window_s` seconds are missing, as sentences.
     pub(super) fn describe_gaps(&self, window_s: u32, proxies: ProxyCoverage) -> Vec<String> {
         let of_zone = |zone: &str| {
-            if self.inspector.status.site.zone().is_some() { String::new() } else { format!(" of zone {zone}") }
+            if self.inspector.site.zone().is_some() { String::new() } else { format!(" of zone {zone}") }
         };
         let mut notes = Vec::from_iter(self.unreachable.iter().map(|peer| match peer {
             UnreachablePeer::Zone { zone, why, .. } => format!("The calls of zone {zone} are missing: {why}."),
@@ -153,6 +169,11 @@ impl TrafficCollector<'_> {
         }
         notes
     }
+}
+
+/// The services and instances of a mesh, which give names to its calls.
+pub(crate) fn read_directory(site: &Site, state: &State, mesh: &str) -> MeshDirectory {
+    MeshDirectory::new(site.zone(), MeshDirectory::KINDS.into_iter().flat_map(|kind| state.in_mesh(kind, mesh)))
 }
 
 fn read_clock() -> TrafficClock {

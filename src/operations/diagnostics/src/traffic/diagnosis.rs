@@ -9,14 +9,14 @@ use futures::stream::{self, StreamExt};
 use store::State;
 use tokio::time::{Instant, timeout_at};
 
-use crate::inspector::Inspector;
+use super::collect::TrafficInspector;
 
 /// Each explanation generates the configuration of a proxy. Further problems, and those that take longer, name no policy.
 /// New denials have only the time limit, because they are errors unless their explanation shows a `deny`.
 const EXPLAINED_MAX: usize = 20;
 const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
-impl Inspector {
+impl TrafficInspector {
     /// The problems of some calls in a mesh.
     pub(super) async fn diagnose(
         &self,
@@ -24,7 +24,7 @@ impl Inspector {
         mesh: &str,
         facts: &TrafficFacts<'_>,
     ) -> Vec<(CheckCode, TrafficProblem)> {
-        let changes = self.list_changes(state, mesh).await;
+        let changes = self.changes.list_changes(state, mesh).await;
         let mut problems = facts.find_problems(&changes);
         let mut requests = Vec::new();
         for (index, problem) in problems.iter().enumerate() {
@@ -37,8 +37,8 @@ impl Inspector {
             if asked.len() < EXPLAINED_MAX || problems[index].code == codes::CALLS_NEWLY_DENIED {
                 asked.push(async move {
                     // No timeout interrupts an explanation that this process computes.
-                    let explaining =
-                        (Instant::now() < deadline).then(|| self.explain_request(state, mesh, &from, to, request))?;
+                    let explaining = (Instant::now() < deadline)
+                        .then(|| self.explainer.explain_request(state, mesh, &from, to, request))?;
                     Some((index, timeout_at(deadline, explaining).await.ok()?.ok()?))
                 });
             }

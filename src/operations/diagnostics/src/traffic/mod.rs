@@ -1,9 +1,10 @@
 //! Answers about the calls that proxies have reported, for one zone or for all.
 
+pub(crate) mod cache;
 pub(crate) mod callers;
-mod changes;
+pub(crate) mod changes;
 mod check;
-mod collect;
+pub(crate) mod collect;
 mod diagnosis;
 pub(crate) mod plaintext;
 pub(crate) mod report;

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use status::{Question, read_traffic_clock};
 use store::State;
 
-use crate::inspector::Inspector;
+use super::callers::CallerReviewer;
 
 /// Asks a zone for the callers that strict mTLS would refuse in these meshes.
 #[derive(Debug, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ impl Question for PlaintextCallersQuestion {
     const TIMEOUT: Duration = Duration::from_secs(5);
 }
 
-impl Inspector {
+impl CallerReviewer {
     /// A finding for each permissive port with recent callers without mTLS, in this zone or in all. Zones and replicas that do not
     /// answer are left to the other checks.
     pub(crate) async fn check_plaintext_callers(&self, state: &State, meshes: &MeshFilter) -> Vec<Finding> {
@@ -45,7 +45,7 @@ impl Inspector {
             return Vec::new();
         }
         let question = PlaintextCallersQuestion { meshes };
-        let mut answers = self.status.ask_zones(self.status.zone_names(state), &question).await.answers;
+        let mut answers = self.peers.ask_zones(self.peers.zone_names(state), &question).await.answers;
         answers.insert(String::new(), self.list_plaintext_ports(question).await);
         let findings = answers.into_iter().flat_map(|(zone, ports)| {
             ports.into_iter().map(move |PlaintextPort { mesh, message }| {
@@ -60,10 +60,10 @@ impl Inspector {
     /// Empty except in Universal zones. On Kubernetes, ports are permissive for good, for probes, load balancers and webhooks.
     pub(crate) async fn list_plaintext_ports(&self, question: PlaintextCallersQuestion) -> Vec<PlaintextPort> {
         let mut ports = Vec::new();
-        if !matches!(self.status.site, Site::Zone { kubernetes: false, .. }) {
+        if !matches!(self.site, Site::Zone { kubernetes: false, .. }) {
             return ports;
         }
-        let state = self.status.store.snapshot();
+        let state = self.store.snapshot();
         for mesh in question.meshes.iter().filter(|mesh| state.in_mesh(MESH_IDENTITY, mesh).next().is_some()) {
             let examined = self.examine_callers(mesh.clone(), |_, view, history| {
                 describe_plaintext_callers(view, history, read_traffic_clock())

@@ -12,13 +12,12 @@ use model::Kri;
 use model::registry::DATAPLANE;
 use store::State;
 
-use super::collect::TrafficCollector;
-use crate::inspector::Inspector;
+use super::collect::{TrafficCollector, TrafficInspector, read_directory};
 
 /// The window of the rates in previews.
 const PREVIEW_WINDOW_S: u32 = 300;
 
-/// What a report about traffic contains.
+/// The contents of a report about traffic.
 #[derive(Clone, Copy, Debug)]
 pub struct TrafficOptions {
     /// At most [`Self::WINDOW_MAX_S`].
@@ -33,7 +32,7 @@ impl TrafficOptions {
     pub const WINDOW_MAX_S: u32 = RETENTION_S;
 }
 
-impl Inspector {
+impl TrafficInspector {
     /// One page of the services that match, the worst first.
     pub async fn list_traffic(
         &self,
@@ -43,7 +42,7 @@ impl Inspector {
         page: Range<usize>,
         options: TrafficOptions,
     ) -> TrafficReport {
-        let directory = self.read_directory(state, mesh);
+        let directory = read_directory(&self.site, state, mesh);
         let mut collector = self.start_collecting();
         let selected = directory.select(filter);
         let window_s = options.window_s;
@@ -69,7 +68,7 @@ impl Inspector {
             problems,
             ..self.describe_limits(state, mesh, collector, options)
         };
-        self.add_audit(state, mesh, (*filter != TrafficFilter::default()).then_some(selected), report).await
+        self.callers.add_audit(state, mesh, (*filter != TrafficFilter::default()).then_some(selected), report).await
     }
 
     /// Everything about the calls of the services with this name.
@@ -83,7 +82,7 @@ impl Inspector {
         name: &str,
         options: TrafficOptions,
     ) -> Result<TrafficReport, ExplainError> {
-        let directory = self.read_directory(state, mesh);
+        let directory = read_directory(&self.site, state, mesh);
         let mut collector = self.start_collecting();
         let selected = directory.find_services(name)?;
         let window_s = options.window_s;
@@ -95,7 +94,7 @@ impl Inspector {
         let mut services = facts.list_services(&selected, window_s);
         let mut changes = Vec::new();
         if options.with_history {
-            changes = self.list_changes(state, mesh).await;
+            changes = self.changes.list_changes(state, mesh).await;
             services.iter_mut().for_each(|row| row.history = facts.list_minutes(&row.service.kri));
             changes.extend(selected.iter().flat_map(|service| facts.list_new_instances(service)));
             changes.sort_by_key(|change| std::cmp::Reverse(change.time));
@@ -113,7 +112,7 @@ impl Inspector {
             changes,
             ..self.describe_limits(state, mesh, collector, options)
         };
-        Ok(self.add_audit(state, mesh, Some(selected), report).await)
+        Ok(self.callers.add_audit(state, mesh, Some(selected), report).await)
     }
 
     /// A report without traffic.
@@ -127,7 +126,7 @@ impl Inspector {
         let proxies = collector.count_proxies(state, Some(mesh));
         let mut notes =
             collector.describe_gaps(if options.with_history { RETENTION_S } else { options.window_s }, proxies);
-        if self.status.site.is_federated_zone() {
+        if self.site.is_federated_zone() {
             notes.push(
                 "Only the proxies of this zone are included. Ask the global control plane for all zones.".to_owned(),
             );
@@ -144,7 +143,7 @@ impl Inspector {
         }
     }
 
-    /// What happened to the calls of the workload in an explanation; `None` if it calls no service.
+    /// The outcomes of the calls of the workload in an explanation; `None` if it calls no service.
     pub async fn observe_calls(
         &self,
         state: &State,
@@ -165,7 +164,7 @@ impl Inspector {
         let dataplane = find_dataplane(&all, &from.kri, |_| true).ok()?;
         let caller = xds::view::name_workload(&dataplane.meta.labels, &from.name);
 
-        let directory = self.read_directory(state, mesh);
+        let directory = read_directory(&self.site, state, mesh);
         let mut collector = self.start_collecting();
         let related = directory.add_related(&ports.iter().map(|port| port.service.clone()).collect());
         let details = SeriesFilter::Details { with_outgoing: true };
@@ -202,7 +201,7 @@ impl Inspector {
     /// without calls is left out. `None` if calls are missing.
     pub(crate) async fn collect_call_rates(&self, mesh: &str, services: BTreeSet<String>) -> Option<CallRates> {
         // The resources of the mesh only add names and outcomes to the calls.
-        let directory = MeshDirectory::new(self.status.site.zone(), std::iter::empty());
+        let directory = MeshDirectory::new(self.site.zone(), std::iter::empty());
         let mut collector = self.start_collecting();
         let mut rates = CallRates::new();
         // The current rate replaces the average, where there is one.
@@ -216,7 +215,7 @@ impl Inspector {
             }
             rates.extend(of_window);
         }
-        collector.is_complete(&self.status.store.snapshot(), mesh, PREVIEW_WINDOW_S).then_some(rates)
+        collector.is_complete(&self.store.snapshot(), mesh, PREVIEW_WINDOW_S).then_some(rates)
     }
 }
 

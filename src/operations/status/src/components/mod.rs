@@ -1,5 +1,6 @@
-//! What the service needs from the other components of a control plane.
+//! The other components of a control plane, as far as the reports need them.
 
+pub(crate) mod all;
 pub(crate) mod group;
 pub(crate) mod reports;
 pub(crate) mod running;

@@ -10,14 +10,17 @@ use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use model::kinds::dataplane_insight::DataplaneInsight;
-use model::labels::ZONE;
+use model::labels::{Site, ZONE};
 use model::registry::DATAPLANE;
 use model::{Key, Resource, Spec};
 use serde::{Deserialize, Serialize};
+use store::Store;
 
+use crate::ask::PeerClient;
+use crate::components::running::RunningControlPlane;
+use crate::global_names::name_at_global;
 use crate::questions::peers::ReplicaReply;
 use crate::questions::question::{NoAnswer, Question};
-use crate::service::StatusService;
 
 /// Each replica that did not answer becomes a response header, so a zone can name only this many.
 const UNKNOWN_PER_ZONE_MAX: usize = 5;
@@ -82,12 +85,22 @@ fn to_node_id(key: &Key) -> String {
     format!("{}.{}", key.mesh, key.name)
 }
 
-impl StatusService {
+/// Finds the streams of proxies, at whichever replica or zone has them.
+pub struct StreamFinder {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+    /// `None` if this process serves no proxies.
+    pub(crate) running: Option<Arc<dyn RunningControlPlane>>,
+    pub(crate) peers: PeerClient,
+    pub(crate) is_raft_group: bool,
+}
+
+impl StreamFinder {
     /// Completes the insights of connected proxies among `resources`. Other resources are ignored.
     pub async fn collect_live_insights(&self, resources: &[&Arc<Resource>]) -> LiveInsights {
         let mut by_zone = BTreeMap::<_, BTreeSet<_>>::new();
         for stored in resources.iter().filter(|it| it.spec().is_some_and(DataplaneInsight::is_online)) {
-            let zone = stored.label(ZONE).filter(|_| self.zones.is_some()).map(str::to_owned);
+            let zone = stored.label(ZONE).filter(|_| self.peers.zones.is_some()).map(str::to_owned);
             by_zone.entry(zone).or_default().insert(to_node_id(&stored.key));
         }
         let mut live = LiveInsights::default();
@@ -111,7 +124,7 @@ impl StatusService {
     async fn find_streams_in(&self, zone: Option<String>, proxies: BTreeSet<String>) -> FoundStreams {
         let Some(zone) = zone else { return self.find_streams(proxies).await };
         let question = ZoneStreamsQuestion(proxies);
-        match self.ask_zone(&zone, &question).await {
+        match self.peers.ask_zone(&zone, &question).await {
             Ok(found) => found.confine(&zone, &question.0),
             // Kuma stores the counts of its streams.
             Err(NoAnswer::Unsupported(_)) => FoundStreams::default(),
@@ -123,7 +136,7 @@ impl StatusService {
     pub async fn report_streams_to_global(&self, ZoneStreamsQuestion(wanted): ZoneStreamsQuestion) -> FoundStreams {
         let state = self.store.snapshot();
         let global_ids: BTreeMap<String, String> = (state.list_kind(DATAPLANE))
-            .map(|it| (to_node_id(&it.key), format!("{}.{}", it.key.mesh, self.name_at_global(it))))
+            .map(|it| (to_node_id(&it.key), format!("{}.{}", it.key.mesh, name_at_global(&self.site, it))))
             .filter(|(_, global_id)| wanted.contains(global_id))
             .collect();
         let FoundStreams { streams, unknown } = self.find_streams(global_ids.keys().cloned().collect()).await;
@@ -144,7 +157,8 @@ impl StatusService {
         if missing.is_empty() {
             return found;
         }
-        let mut replies = FuturesUnordered::from_iter(self.send_to_replicas(&ReplicaStreamsQuestion(missing.clone())));
+        let mut replies =
+            FuturesUnordered::from_iter(self.peers.send_to_replicas(&ReplicaStreamsQuestion(missing.clone())));
         while let Some(ReplicaReply { id, address, answer }) = replies.next().await {
             match answer {
                 Ok(streams) => found.streams.extend(streams.into_iter().filter(|(id, _)| missing.remove(id))),
@@ -159,20 +173,20 @@ impl StatusService {
     }
 }
 
-/// Lets the actors of proxies ask the other replicas. The reference is weak, because the status service owns the actors.
+/// Lets the actors of proxies ask the other replicas. The reference is weak, because the finder owns the actors.
 #[derive(Debug)]
-pub struct ReplicaLookup(pub std::sync::Weak<StatusService>);
+pub struct ReplicaLookup(pub std::sync::Weak<StreamFinder>);
 
 impl OtherReplicas for ReplicaLookup {
     fn exist(&self) -> bool {
-        let peers = self.0.upgrade().and_then(|status| status.peers.clone());
+        let peers = self.0.upgrade().and_then(|finder| finder.peers.replicas.clone());
         peers.is_some_and(|peers| peers.members().iter().any(|member| !member.is_own))
     }
 
     fn find_connected(&self, proxies: Vec<ProxyId>) -> BoxFuture<'_, BTreeSet<ProxyId>> {
         async move {
-            let Some(status) = self.0.upgrade() else { return BTreeSet::new() };
-            let found = status.find_streams(proxies.iter().map(ToString::to_string).collect()).await;
+            let Some(finder) = self.0.upgrade() else { return BTreeSet::new() };
+            let found = finder.find_streams(proxies.iter().map(ToString::to_string).collect()).await;
             proxies.into_iter().filter(|id| found.streams.contains_key(&id.to_string())).collect()
         }
         .boxed()

@@ -1,12 +1,15 @@
 //! How many proxies each replica has, and where it takes more.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
+use crate::ask::PeerClient;
+use crate::components::running::RunningControlPlane;
 use crate::questions::question::Question;
-use crate::service::StatusService;
 
 /// Asks a replica for its load.
 #[derive(Debug, Serialize, Deserialize)]
@@ -33,16 +36,26 @@ pub struct MoveTarget {
     pub proxies: usize,
 }
 
-impl StatusService {
+/// Tells the other replicas how many proxies this one has, and asks for theirs.
+#[derive(Clone)]
+pub struct ReplicaLoad {
+    /// `None` if this process serves no proxies.
+    pub(crate) running: Option<Arc<dyn RunningControlPlane>>,
+    pub(crate) peers: PeerClient,
+    /// Where other replicas may send proxies; `None` while this one is unhealthy or stops.
+    pub listener: watch::Sender<Option<SocketAddr>>,
+}
+
+impl ReplicaLoad {
     /// Answers [`LoadQuestion`].
     pub(crate) fn read_own_load(&self) -> LoadAnswer {
         let proxies = self.running.as_ref().map_or(0, |running| running.proxy_count());
-        LoadAnswer { proxies, listener: *self.proxy_listener.borrow() }
+        LoadAnswer { proxies, listener: *self.listener.borrow() }
     }
 
     /// The other replicas that answer, and are neither unhealthy nor stopping.
     pub async fn collect_move_targets(&self) -> Vec<MoveTarget> {
-        let answers = self.ask_replicas(&LoadQuestion).await.answers;
+        let answers = self.peers.ask_replicas(&LoadQuestion).await.answers;
         let targets = answers.into_iter().filter_map(|((_, peer), LoadAnswer { proxies, listener })| {
             Some(MoveTarget { address: find_address(&peer, listener?)?, proxies })
         });

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use store::{State, Txn};
 use tokio::time::{Instant, sleep};
 
+use super::live_insights::StreamFinder;
 use crate::questions::question::{NoAnswer, Question};
-use crate::service::StatusService;
 
 /// The most insights in one transaction.
 const BATCH_LEN_MAX: usize = 128;
@@ -62,7 +62,7 @@ impl Unclaimed {
     }
 }
 
-impl StatusService {
+impl StreamFinder {
     /// Answers [`ConnectedProxiesQuestion`].
     pub(crate) fn list_own_proxies(&self) -> ProxyNames {
         let mut names = ProxyNames::new();
@@ -77,9 +77,9 @@ impl StatusService {
     /// A member of a Raft group that is unreachable counts as having none: it stays a member when it has crashed. With other
     /// stores, a replica that has crashed leaves the list of replicas.
     async fn collect_connected(&self) -> Option<Vec<ProxyNames>> {
-        let replies = join_all(self.send_to_replicas(&ConnectedProxiesQuestion)).await;
+        let replies = join_all(self.peers.send_to_replicas(&ConnectedProxiesQuestion)).await;
         let of_others = replies.into_iter().map(|reply| match reply.answer {
-            Err(NoAnswer::Offline(_)) if self.group.is_some() => Some(ProxyNames::new()),
+            Err(NoAnswer::Offline(_)) if self.is_raft_group => Some(ProxyNames::new()),
             answer => answer.ok(),
         });
         of_others.chain([Some(self.list_own_proxies())]).collect()
@@ -87,18 +87,18 @@ impl StatusService {
 }
 
 /// Stores the disconnect of each proxy that no replica has had for `timeout`. Runs on the leader of a term, and never returns.
-pub async fn disconnect_lost_proxies(status: &StatusService, term: u64, timeout: Duration) {
+pub async fn disconnect_lost_proxies(streams: &StreamFinder, term: u64, timeout: Duration) {
     let mut unclaimed = Unclaimed::new(Instant::now());
     loop {
         sleep(timeout / 3).await;
         // The state is read first, so that the insight of a proxy that connects meanwhile fails the transaction.
-        let state = status.store.snapshot();
-        let Some(connected) = status.collect_connected().await else {
+        let state = streams.store.snapshot();
+        let Some(connected) = streams.collect_connected().await else {
             unclaimed = Unclaimed::new(Instant::now());
             continue;
         };
         for batch in unclaimed.update(&state, &connected, Instant::now(), timeout).chunks(BATCH_LEN_MAX) {
-            match status.store.commit(close_insights(&state, batch).require_term(term)).await {
+            match streams.store.commit(close_insights(&state, batch).require_term(term)).await {
                 Ok(_) => {
                     tracing::info!(count = batch.len(), "stored proxies as disconnected, because no replica has them")
                 }

@@ -15,7 +15,8 @@ use store::State;
 use xds::bootstrap::Feature;
 
 use super::stored::CaAcknowledgement;
-use crate::service::StatusService;
+use crate::ask::PeerClient;
+use crate::components::group::Group;
 
 /// Why a replica, proxy or zone cannot acknowledge a stage.
 #[derive(Debug, PartialEq, thiserror::Error)]
@@ -30,7 +31,7 @@ enum Obstacle {
     MemoryStore,
     #[error("it trusts the CAs of its system: set multizone.zone.kds.rootCaFile")]
     SystemTrust,
-    /// What a proxy has reported.
+    /// The error that a proxy has reported.
     #[error("{0}")]
     Reported(String),
 }
@@ -39,22 +40,28 @@ enum Obstacle {
 type Outcome = Result<bool, Obstacle>;
 
 /// All who have not acknowledged the current stage.
-pub async fn list_unacknowledged(status: &StatusService, state: &State, ca: &ServerCa) -> Vec<Unacknowledged> {
+pub async fn list_unacknowledged(
+    peers: &PeerClient,
+    group: Option<&dyn Group>,
+    state: &State,
+    ca: &ServerCa,
+) -> Vec<Unacknowledged> {
     let clients = match ca.step.stage {
         CaStage::Done => return Vec::new(),
         CaStage::Switch => Vec::new(),
-        CaStage::Publish | CaStage::Retire if status.zones.is_some() => check_zones(status, state).await,
+        CaStage::Publish | CaStage::Retire if peers.zones.is_some() => check_zones(peers, state).await,
         CaStage::Publish | CaStage::Retire => check_proxies(state, ca.update().version),
     };
-    let open = check_replicas(status, ca).await.into_iter().chain(clients).filter(|(_, outcome)| *outcome != Ok(true));
+    let open =
+        check_replicas(peers, group, ca).await.into_iter().chain(clients).filter(|(_, outcome)| *outcome != Ok(true));
     open.map(|(name, outcome)| Unacknowledged { name, error: outcome.err().map(|why| why.to_string()) }).collect()
 }
 
-async fn check_replicas(status: &StatusService, ca: &ServerCa) -> Vec<(String, Outcome)> {
-    let replicas: Vec<_> = match &status.group {
+async fn check_replicas(peers: &PeerClient, group: Option<&dyn Group>, ca: &ServerCa) -> Vec<(String, Outcome)> {
+    let replicas: Vec<_> = match group {
         Some(group) => group.vitals().await.into_iter().map(|it| (it.id, it.address, it.unreachable)).collect(),
         // Without Raft, a replica that is offline stops being a member.
-        None => status.peers.iter().flat_map(|peers| peers.members()).map(|it| (it.id, it.address, None)).collect(),
+        None => peers.replicas.iter().flat_map(|all| all.members()).map(|it| (it.id, it.address, None)).collect(),
     };
     let outcomes = replicas.into_iter().map(|(id, address, unreachable)| {
         let outcome = match (ca.replicas.get(&id), unreachable) {
@@ -86,8 +93,8 @@ fn check_proxy(state: &State, key: &Key, version: u64) -> Outcome {
     if insight.has_feature(Feature::CaUpdates.flag()) { Ok(false) } else { Err(Obstacle::Unsupported) }
 }
 
-async fn check_zones(status: &StatusService, state: &State) -> Vec<(String, Outcome)> {
-    let vitals = status.collect_zone_vitals().await.answers;
+async fn check_zones(peers: &PeerClient, state: &State) -> Vec<(String, Outcome)> {
+    let vitals = peers.collect_zone_vitals().await.answers;
     let names = state.list_kind(ZONE).map(|zone| &*zone.key.name);
     names.map(|name| (format!("zone {name}"), check_zone(state, name, vitals.get(name)))).collect()
 }

@@ -14,13 +14,14 @@ use serde::{Deserialize, Serialize};
 use store::State;
 
 use super::outdated_replicas::list_ignored;
+use super::own::FaultCollector;
+use crate::error::StatusError;
 use crate::questions::filter::StatusFilter;
 use crate::questions::peers::ReplicaAddress;
 use crate::questions::question::{Gathered, NoAnswer, Question};
 use crate::questions::zone_questions::ZoneFaultsQuestion;
-use crate::service::{StatusError, StatusService};
 
-/// Asks a replica for [`StatusService::own_faults`].
+/// Asks a replica for [`FaultCollector::own_faults`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ReplicaFaultsQuestion;
 
@@ -50,13 +51,13 @@ impl Question for FilteredZoneFaultsQuestion {
     const TIMEOUT: Duration = ZoneFaultsQuestion::TIMEOUT;
 }
 
-impl StatusService {
-    /// What the replicas of this control plane know.
+impl FaultCollector {
+    /// The faults that the replicas of this control plane know.
     pub async fn collect_replica_faults(&self) -> UnappliedList {
         self.collect_replica_faults_for(None).await
     }
 
-    /// The same, but it may lack what does not match the filter.
+    /// Like [`Self::collect_replica_faults`], but the list may lack the faults that do not match the filter.
     pub async fn collect_replica_faults_for(&self, filter: Option<&StatusFilter>) -> UnappliedList {
         let Gathered { answers, unreachable } = self.ask_replicas_for_faults(filter).await;
         let mut list = UnappliedList { unknown: unreachable, ..self.list_own_faults(filter) };
@@ -66,7 +67,7 @@ impl StatusService {
         }
         list.items.extend(list_ignored(&self.store.snapshot(), &list.replicas).iter().map(UnappliedStatus::from));
         if filter.is_none_or(|filter| !filter.proxies.is_empty()) {
-            list.items.extend(self.list_denied_routes(&self.store.snapshot(), &[]));
+            list.items.extend(self.denials.list_denied_routes(&self.store.snapshot(), &[]));
         }
         // Every replica reports the stored resources.
         for items in [&mut list.items, &mut list.warnings] {
@@ -76,7 +77,7 @@ impl StatusService {
         UnappliedList { total: list.items.len(), ..list }
     }
 
-    /// What all replicas and the zones in `state` know. If `key` is a Dataplane, only its zone is asked.
+    /// The faults that all replicas and the zones in `state` know. If `key` is a Dataplane, only its zone is asked.
     ///
     /// # Errors
     /// If this process has neither proxies nor zones.
@@ -86,13 +87,13 @@ impl StatusService {
         key: Option<&Key>,
         filter: Option<&StatusFilter>,
     ) -> Result<UnappliedList, StatusError> {
-        if self.running.is_none() && self.zones.is_none() {
+        if self.running.is_none() && self.peers.zones.is_none() {
             return Err(StatusError::NoProxies);
         }
-        let dataplane = key.filter(|key| key.kind == DATAPLANE && self.zones.is_some());
+        let dataplane = key.filter(|key| key.kind == DATAPLANE && self.peers.zones.is_some());
         let zones = match dataplane.and_then(|key| state.get(key)?.label(ZONE)) {
             Some(zone) => vec![zone.to_owned()],
-            None => self.zone_names(state),
+            None => self.peers.zone_names(state),
         };
         let asked = join_all(zones.iter().map(|zone| self.ask_zone_for_faults(zone, filter)));
         let (mut list, answers) = futures::join!(self.collect_replica_faults_for(filter), asked);
@@ -104,7 +105,7 @@ impl StatusService {
         }
         let is_gateway = |key: &Key| state.get(key).is_some_and(|it| it.label(GATEWAY).is_some());
         if dataplane.map_or(filter.is_none(), is_gateway) {
-            let mut denied = self.collect_denied_routes(state, &[], &list.unknown).await;
+            let mut denied = self.denials.collect_denied_routes(state, &[], &list.unknown).await;
             // Zones have reported the denials of their own backends, and several zones can serve one backend.
             let mut known = BTreeSet::from_iter(&list.items);
             denied.items = denied.items.iter().filter(|item| known.insert(item)).cloned().collect();
@@ -116,15 +117,15 @@ impl StatusService {
 
     async fn ask_replicas_for_faults(&self, filter: Option<&StatusFilter>) -> Gathered<UnappliedList, ReplicaAddress> {
         match filter {
-            Some(filter) => self.ask_replicas(&FilteredReplicaFaultsQuestion(filter.clone())).await,
-            None => self.ask_replicas(&ReplicaFaultsQuestion).await,
+            Some(filter) => self.peers.ask_replicas(&FilteredReplicaFaultsQuestion(filter.clone())).await,
+            None => self.peers.ask_replicas(&ReplicaFaultsQuestion).await,
         }
     }
 
     async fn ask_zone_for_faults(&self, zone: &str, filter: Option<&StatusFilter>) -> Result<UnappliedList, NoAnswer> {
         match filter {
-            Some(filter) => self.ask_zone(zone, &FilteredZoneFaultsQuestion(filter.clone())).await,
-            None => self.ask_zone(zone, &ZoneFaultsQuestion).await,
+            Some(filter) => self.peers.ask_zone(zone, &FilteredZoneFaultsQuestion(filter.clone())).await,
+            None => self.peers.ask_zone(zone, &ZoneFaultsQuestion).await,
         }
     }
 }

@@ -4,23 +4,24 @@
 //! zones of the backends for a decision.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use analysis::gateways::{GatewayCall, GatewayDenial, decide_gateway_calls, list_gateway_calls};
 use api_types::{NamedResource, UnappliedList, UnappliedStatus, UnreachablePeer};
 use futures::future::join_all;
 use model::FaultReason::UnresolvedReference;
-use model::labels::{GATEWAY, ZONE};
+use model::labels::{GATEWAY, Site, ZONE};
 use model::registry::{DATAPLANE, MESH_GATEWAY, MESH_IDENTITY, MESH_TLS, MESH_TRAFFIC_PERMISSION, ROUTES};
 use model::{Fault, Key, Kind};
 use serde::{Deserialize, Serialize};
-use store::State;
+use store::{State, Store};
 
-use crate::propagation::impact::undo_later_permissions;
-use crate::propagation::written::undo_last_changes;
+use crate::ask::PeerClient;
+use crate::components::running::RunningControlPlane;
+use crate::global_names::{GlobalNames, name_at_global};
 use crate::questions::question::Question;
-use crate::service::StatusService;
-use crate::zone_answers::GlobalNames;
+use crate::written::{undo_last_changes, undo_later_permissions};
 
 /// A write of these can make any backend deny a gateway.
 const DECIDING_KINDS: [Kind; 3] = [MESH_TRAFFIC_PERMISSION, MESH_TLS, MESH_IDENTITY];
@@ -34,7 +35,7 @@ struct DenialFilter {
 }
 
 impl DenialFilter {
-    /// One for each mesh with a gateway that the written resources can cut off.
+    /// A filter for each mesh with a gateway that the written resources can cut off.
     fn list(state: &State, written: &[Key]) -> Vec<Self> {
         let is_relevant = |key: &&Key| DECIDING_KINDS.contains(&key.kind) || ROUTES.contains(&key.kind);
         let filters = state.first_in_each_mesh(MESH_GATEWAY).map(|first| Self {
@@ -81,7 +82,17 @@ impl Question for GatewayDenialsQuestion {
     const TIMEOUT: Duration = Duration::from_secs(4);
 }
 
-impl StatusService {
+/// Finds the routes of gateways that their backends deny.
+#[derive(Clone)]
+pub struct DenialFinder {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+    /// `None` if this process serves no proxies.
+    pub(crate) running: Option<Arc<dyn RunningControlPlane>>,
+    pub(crate) peers: PeerClient,
+}
+
+impl DenialFinder {
     /// The denials within this zone that concern the written resources; without any, all. They are the same on all replicas.
     pub(crate) fn list_denied_routes(&self, state: &State, written: &[Key]) -> Vec<UnappliedStatus> {
         let mut found = Vec::new();
@@ -104,7 +115,7 @@ impl StatusService {
         written: &[Key],
         unreachable: &[UnreachablePeer],
     ) -> UnappliedList {
-        let mut zones = self.zone_names(state);
+        let mut zones = self.peers.zone_names(state);
         let mut list = UnappliedList::default();
         zones.retain(|name| {
             !unreachable.iter().any(|it| matches!(it, UnreachablePeer::Zone { zone, .. } if zone == name))
@@ -122,7 +133,7 @@ impl StatusService {
         let with_gateway: BTreeSet<_> =
             state.in_mesh(DATAPLANE, &filter.mesh).filter_map(|it| it.label(GATEWAY).and(it.label(ZONE))).collect();
         let calling = zones.iter().filter(|zone| with_gateway.contains(zone.as_str())).cloned().collect();
-        let gathered = self.ask_zones(calling, &GatewayCallsQuestion(filter.clone())).await;
+        let gathered = self.peers.ask_zones(calling, &GatewayCallsQuestion(filter.clone())).await;
         let mut by_called = BTreeMap::<_, (Vec<_>, Vec<_>)>::new();
         for (from, answer) in gathered.answers {
             for (call, routes) in answer.into_iter().filter(|(call, _)| zones.contains(&call.zone)) {
@@ -130,7 +141,7 @@ impl StatusService {
             }
         }
         let asked = by_called.into_iter().map(|(zone, (calls, origins))| async move {
-            let answer = self.ask_zone(&zone, &GatewayDenialsQuestion { filter: filter.clone(), calls }).await;
+            let answer = self.peers.ask_zone(&zone, &GatewayDenialsQuestion { filter: filter.clone(), calls }).await;
             answer.map(|denials| (denials, origins)).map_err(|why| why.for_zone(&zone))
         });
         let mut list = UnappliedList { unknown: gathered.unreachable, ..UnappliedList::default() };
@@ -150,7 +161,7 @@ impl StatusService {
         GatewayCallsQuestion(filter): &GatewayCallsQuestion,
     ) -> Vec<(GatewayCall, Vec<NamedResource>)> {
         let Some((view, _)) = self.running.as_ref().and_then(|it| it.view(&filter.mesh)) else { return Vec::new() };
-        let rename = |key: &Key| Some(Key::new(key.kind, &key.mesh, &self.name_at_global(view.resource(key)?)));
+        let rename = |key: &Key| Some(Key::new(key.kind, &key.mesh, &name_at_global(&self.site, view.resource(key)?)));
         let wants_all = !filter.list_deciding().is_empty();
         let calls =
             list_gateway_calls(&view, |route| wants_all || rename(route).is_some_and(|it| filter.includes_route(&it)));
@@ -164,7 +175,7 @@ impl StatusService {
         GatewayDenialsQuestion { filter, calls }: &GatewayDenialsQuestion,
     ) -> Vec<Option<GatewayDenial>> {
         let Some((view, _)) = self.running.as_ref().and_then(|it| it.view(&filter.mesh)) else { return Vec::new() };
-        let names = GlobalNames { state: &self.store.snapshot(), status: self };
+        let names = GlobalNames { state: &self.store.snapshot(), site: &self.site };
         let copies = Vec::from_iter(filter.list_deciding().iter().filter_map(|key| names.find_copy(key)));
         let undo = undo_later_permissions(names.state, &view, &undo_last_changes(names.state, &copies));
         decide_gateway_calls(&view, calls, &undo)

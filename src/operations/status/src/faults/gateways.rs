@@ -13,8 +13,6 @@ use policy::Policy;
 use policy::warnings::explain_unattached;
 use store::State;
 
-use crate::service::StatusService;
-
 /// The own MeshGateways of a control plane, and in a zone also those of the global one that should run there.
 pub(super) fn list_offline(state: &State, site: &Site) -> Vec<Fault> {
     let mut found = Vec::new();
@@ -50,20 +48,18 @@ fn suggest_start(state: &State, gateway: &Resource, dataplane: Option<&Resource>
     })
 }
 
-impl StatusService {
-    /// The policies of a global control plane that apply to no listener in any zone. The view of a zone reports its own.
-    pub(crate) fn list_unattached_policies(&self, state: &State, is_wanted: impl Fn(&Key) -> bool) -> Vec<Fault> {
-        let kinds = KINDS.iter().filter(|kind| kind.is_policy && self.site.zone().is_none());
-        let own = kinds
-            .flat_map(|kind| state.list_kind(*kind))
-            .filter(|it| is_wanted(&it.key) && self.site.is_origin_of(&it.meta.labels));
-        let found = own.filter(|it| it.spec.json().contains(MESH_GATEWAY.name)).filter_map(|resource| {
-            let policy = Arc::new(Policy::read(resource).ok().filter(|it| !it.shadow)?);
-            let why = explain_unattached(&policy, state.in_mesh(MESH_GATEWAY, &resource.key.mesh))?;
-            Some(Fault::new(&resource.key, UnresolvedReference, why))
-        });
-        found.collect()
-    }
+/// The policies of a global control plane that apply to no listener in any zone. The view of a zone reports its own.
+pub(crate) fn list_unattached_policies(state: &State, site: &Site, is_wanted: impl Fn(&Key) -> bool) -> Vec<Fault> {
+    let kinds = KINDS.iter().filter(|kind| kind.is_policy && site.zone().is_none());
+    let own = kinds
+        .flat_map(|kind| state.list_kind(*kind))
+        .filter(|it| is_wanted(&it.key) && site.is_origin_of(&it.meta.labels));
+    let found = own.filter(|it| it.spec.json().contains(MESH_GATEWAY.name)).filter_map(|resource| {
+        let policy = Arc::new(Policy::read(resource).ok().filter(|it| !it.shadow)?);
+        let why = explain_unattached(&policy, state.in_mesh(MESH_GATEWAY, &resource.key.mesh))?;
+        Some(Fault::new(&resource.key, UnresolvedReference, why))
+    });
+    found.collect()
 }
 
 #[cfg(test)]

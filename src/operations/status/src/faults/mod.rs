@@ -3,7 +3,8 @@
 pub(crate) mod collect;
 pub(crate) mod credentials;
 pub(crate) mod gateway_denials;
-mod gateways;
+pub(crate) mod gateways;
 pub(crate) mod outdated_replicas;
-mod own;
+pub(crate) mod own;
+mod rollouts;
 mod zone_ingresses;

@@ -9,9 +9,9 @@ use model::{Fault, FaultReason, Key, Spec, registry};
 use serde::{Deserialize, Serialize};
 use store::State;
 
+use crate::ask::PeerClient;
 use crate::questions::peers::ReplicaReply;
 use crate::questions::question::{NoAnswer, Question};
-use crate::service::StatusService;
 
 /// Asks a replica for the names that tell its [`PeerSchema`].
 #[derive(Debug, Serialize, Deserialize)]
@@ -38,28 +38,25 @@ pub(super) fn list_ignored(state: &State, replicas: &[ReplicaHealth]) -> Vec<Fau
     resources.filter_map(|resource| check_resource(&resource.key, &resource.spec, replica, schema)).collect()
 }
 
-impl StatusService {
-    /// The first of these writes that must be refused, because another replica would ignore a part of it. An unreachable replica
-    /// refuses nothing, so that policies can be changed during an outage.
-    pub async fn find_unsupported(&self, writes: &[(&Key, &Spec)]) -> Option<Fault> {
-        self.peers.as_ref()?;
-        // An existing rollout can always be aborted.
-        let is_exempt = |key: &Key| key.kind == registry::MESH_ROLLOUT && self.store.snapshot().get(key).is_some();
-        let needs_check =
-            |key: &Key, spec| !PeerSchema::Kuma.list_unknown(key.kind, spec).is_empty() && !is_exempt(key);
-        let checked = Vec::from_iter(writes.iter().copied().filter(|&(key, spec)| needs_check(key, spec)));
-        if checked.is_empty() {
-            return None;
-        }
-        let replies = join_all(self.send_to_replicas(&SchemaQuestion)).await;
-        replies.into_iter().find_map(|ReplicaReply { id, address, answer }| {
-            let schema = match answer {
-                Ok(names) => PeerSchema::from_names(&names),
-                Err(NoAnswer::Failed(_) | NoAnswer::Unsupported(_)) => PeerSchema::Kuma,
-                Err(NoAnswer::Offline(_)) => return None,
-            };
-            let replica = format!("{id} at {address}");
-            checked.iter().find_map(|(key, spec)| check_resource(key, spec, &replica, schema))
-        })
+/// The first of these writes that must be refused, because another replica would ignore a part of it. An unreachable replica
+/// refuses nothing, so that policies can be changed during an outage.
+pub async fn find_unsupported(peers: &PeerClient, writes: &[(&Key, &Spec)]) -> Option<Fault> {
+    peers.replicas.as_ref()?;
+    // An existing rollout can always be aborted.
+    let is_exempt = |key: &Key| key.kind == registry::MESH_ROLLOUT && peers.store.snapshot().get(key).is_some();
+    let needs_check = |key: &Key, spec| !PeerSchema::Kuma.list_unknown(key.kind, spec).is_empty() && !is_exempt(key);
+    let checked = Vec::from_iter(writes.iter().copied().filter(|&(key, spec)| needs_check(key, spec)));
+    if checked.is_empty() {
+        return None;
     }
+    let replies = join_all(peers.send_to_replicas(&SchemaQuestion)).await;
+    replies.into_iter().find_map(|ReplicaReply { id, address, answer }| {
+        let schema = match answer {
+            Ok(names) => PeerSchema::from_names(&names),
+            Err(NoAnswer::Failed(_) | NoAnswer::Unsupported(_)) => PeerSchema::Kuma,
+            Err(NoAnswer::Offline(_)) => return None,
+        };
+        let replica = format!("{id} at {address}");
+        checked.iter().find_map(|(key, spec)| check_resource(key, spec, &replica, schema))
+    })
 }

@@ -4,18 +4,41 @@ use std::sync::Arc;
 
 use api_types::{GroupStatus, ReplicaHealth, UnappliedList, UnappliedStatus, ZoneRefusal, ZoneVitals};
 use controllers::identities::zone_trust;
-use model::labels::ZONE;
+use model::labels::{Site, ZONE};
 use model::registry::peer_schema::PeerSchema;
 use model::{Expiry, Fault, FaultReason, Key, Resource, Scope, registry};
-use store::{ReconnectPeriod, State};
+use store::{ReconnectPeriod, State, Store};
+use tokio::sync::watch;
 
-use super::{credentials, gateways, zone_ingresses};
+use super::gateway_denials::DenialFinder;
+use super::{credentials, gateways, rollouts, zone_ingresses};
+use crate::ask::PeerClient;
+use crate::components::all::{ExpirySource, UnappliedSource};
+use crate::components::group::Group;
 use crate::components::reports;
+use crate::components::running::RunningControlPlane;
 use crate::questions::filter::StatusFilter;
-use crate::service::StatusService;
 
-impl StatusService {
-    /// What this replica knows: about stored resources, its proxies and its zones. It does not wait for the store.
+/// Collects the resources that are not in effect: on this replica, on the others, and in the zones.
+pub struct FaultCollector {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+    pub(crate) instance_id: String,
+    /// `None` if this process serves no proxies.
+    pub(crate) running: Option<Arc<dyn RunningControlPlane>>,
+    pub(crate) group: Option<Arc<dyn Group>>,
+    pub(crate) peers: PeerClient,
+    pub(crate) denials: DenialFinder,
+    pub(crate) unapplied_sources: Vec<UnappliedSource>,
+    pub(crate) expiry_sources: Vec<ExpirySource>,
+    /// The joins that this replica has refused.
+    pub refused_joins: Arc<join_server::RefusedJoins>,
+    /// The stages of new CAs that wait for somebody. The list is current only on the leader.
+    pub(crate) trust_waits: watch::Sender<Vec<Fault>>,
+}
+
+impl FaultCollector {
+    /// The faults that this replica knows, of stored resources, its proxies and its zones. The call does not wait for the store.
     pub fn own_faults(&self) -> UnappliedList {
         self.list_own_faults(None)
     }
@@ -26,9 +49,9 @@ impl StatusService {
         resources.extend(list_without_mesh(&state));
         resources.extend(rbac::list_unresolved(&state));
         resources.extend(list_waiting_meshes(&state));
-        resources.extend(self.list_rollouts(&state));
+        resources.extend(rollouts::list_open(&state, &self.site));
         resources.extend(gateways::list_offline(&state, &self.site));
-        resources.extend(self.list_unattached_policies(&state, |_| true));
+        resources.extend(gateways::list_unattached_policies(&state, &self.site, |_| true));
         resources.extend(self.refused_joins.report(&state));
         resources.extend(self.unapplied_sources.iter().flat_map(|source| source()));
         resources.extend(self.running.iter().flat_map(|running| match filter {
@@ -45,13 +68,13 @@ impl StatusService {
         if self.store.leadership().borrow().leads {
             resources.extend(self.trust_waits.borrow().iter().cloned());
         }
-        resources.extend(self.zones.iter().flat_map(|_| zone_trust::missing(&state)));
+        resources.extend(self.peers.zones.iter().flat_map(|_| zone_trust::missing(&state)));
         if self.site.is_federated_zone() {
             resources.extend(zone_ingresses::list_missing(&state));
         }
         // Any proxy can report a fault of a service.
         let on_proxies = self.running.iter().flat_map(|running| reports::list_unapplied(&running.proxies(None)));
-        let in_zones = self.zones.iter().flat_map(|zones| zones.vitals()).flat_map(list_refused_copies);
+        let in_zones = self.peers.zones.iter().flat_map(|zones| zones.vitals()).flat_map(list_refused_copies);
         let all = resources.iter().map(UnappliedStatus::from).chain(on_proxies).chain(in_zones);
         let all = all.filter(|item| filter.is_none_or(|it| it.matches(&state, item)));
         let (warnings, items): (Vec<_>, Vec<_>) = all.partition(|item| item.reason.is_warning());
@@ -62,7 +85,7 @@ impl StatusService {
     /// connected zones have issued, because they cannot see that their own clocks are wrong.
     fn find_invalid_certificates(&self, state: &State, filter: Option<&StatusFilter>) -> Vec<Expiry> {
         let now = clock::now();
-        let zones = self.zones.as_ref().map(|zones| zones.vitals());
+        let zones = self.peers.zones.as_ref().map(|zones| zones.vitals());
         let is_current = |insight: &&Arc<Resource>| {
             zones.as_ref().is_none_or(|zones| insight.label(ZONE).is_some_and(|zone| zones.contains_key(zone)))
         };

@@ -17,10 +17,9 @@ use store::{KindFilter, State, Txn};
 use tokio::time::{Instant, sleep};
 
 use super::stage_wait::StageWait;
-use crate::propagation::own::Awaited;
+use crate::propagation::own::{Awaited, PropagationCollector};
 use crate::propagation::{replicas, zones};
 use crate::questions::question::NoAnswer;
-use crate::service::StatusService;
 
 /// How long a report waits for proxies, and the shortest pause after it. Envoy's workers apply a change a moment after its
 /// acknowledgement, and handshakes that have begun must finish.
@@ -35,32 +34,32 @@ struct PendingTrust {
 }
 
 /// Runs until the store stops. Call it only while this replica is the leader. It asks nobody while no stage is pending.
-pub async fn acknowledge_trusts(status: &StatusService) {
+pub async fn acknowledge_trusts(collector: &PropagationCollector) {
     let mut pending = Vec::new();
     loop {
-        let state = status.store.snapshot();
-        pending = pending_trusts(status, &state, pending);
+        let state = collector.store.snapshot();
+        pending = pending_trusts(collector, &state, pending);
         let Some(youngest) = pending.iter().map(|it| it.since.elapsed()).min() else {
-            status.trust_waits.send_replace(Vec::new());
-            let mut changes = status.store.watch(Some(state.revision()), KindFilter::Only(vec![MESH_TRUST]));
+            collector.faults.trust_waits.send_replace(Vec::new());
+            let mut changes = collector.store.watch(Some(state.revision()), KindFilter::Only(vec![MESH_TRUST]));
             drop(state);
             if changes.next().await.is_none() {
                 return;
             }
             continue;
         };
-        let done = ask(status, &state, &mut pending).await;
+        let done = ask(collector, &state, &mut pending).await;
         sleep(if done.is_empty() { (youngest / 10).clamp(PAUSE_MIN, PAUSE_MAX) } else { PAUSE_MIN }).await;
         for trust in done {
-            acknowledge(status, &trust).await;
+            acknowledge(collector, &trust).await;
         }
     }
 }
 
 /// The MeshTrusts that wait. The wait of one that has changed starts again.
-fn pending_trusts(status: &StatusService, state: &State, before: Vec<PendingTrust>) -> Vec<PendingTrust> {
+fn pending_trusts(collector: &PropagationCollector, state: &State, before: Vec<PendingTrust>) -> Vec<PendingTrust> {
     let mut before: BTreeMap<_, _> = before.into_iter().map(|it| (it.trust.key.clone(), it)).collect();
-    let is_own = if status.running.is_some() { is_published } else { is_managed_copy };
+    let is_own = if collector.running.is_some() { is_published } else { is_managed_copy };
     let pending = state.list_kind(MESH_TRUST).filter(|trust| is_own(trust)).filter_map(|trust| {
         let wait = StageWait::new(TrustStage::pending(trust)?);
         let same = before.remove(&trust.key).filter(|it| it.trust.meta.version == trust.meta.version);
@@ -70,11 +69,12 @@ fn pending_trusts(status: &StatusService, state: &State, before: Vec<PendingTrus
 }
 
 /// Asks who is behind, and publishes that. Returns the MeshTrusts that wait for nobody.
-async fn ask(status: &StatusService, state: &State, pending: &mut [PendingTrust]) -> Vec<Arc<Resource>> {
-    let zones = if status.running.is_some() { vec![String::new()] } else { status.zone_names(state) };
+async fn ask(collector: &PropagationCollector, state: &State, pending: &mut [PendingTrust]) -> Vec<Arc<Resource>> {
+    let zones = if collector.running.is_some() { vec![String::new()] } else { collector.peers.zone_names(state) };
     let asked: Vec<_> = zones.iter().filter(|zone| pending.iter().any(|it| it.wait.needs(zone))).collect();
-    let reports = join_all(asked.iter().map(|zone| report(status, zone))).await;
-    let vitals = if status.running.is_some() { BTreeMap::new() } else { status.collect_zone_vitals().await.answers };
+    let reports = join_all(asked.iter().map(|zone| report(collector, zone))).await;
+    let vitals =
+        if collector.running.is_some() { BTreeMap::new() } else { collector.peers.collect_zone_vitals().await.answers };
     let mut done = Vec::new();
     let mut waits = Vec::new();
     for PendingTrust { trust, since, wait } in pending {
@@ -95,27 +95,27 @@ async fn ask(status: &StatusService, state: &State, pending: &mut [PendingTrust]
             None => done.push(Arc::clone(trust)),
         }
     }
-    status.trust_waits.send_replace(waits);
+    collector.faults.trust_waits.send_replace(waits);
     done
 }
 
-async fn report(status: &StatusService, zone: &str) -> Result<PropagationTotal, NoAnswer> {
-    match &status.running {
-        Some(running) => Ok(replicas::collect(status, &**running, &Awaited::Newest, PAUSE_MIN, None).await),
+async fn report(collector: &PropagationCollector, zone: &str) -> Result<PropagationTotal, NoAnswer> {
+    match &collector.running {
+        Some(running) => Ok(replicas::collect(collector, &**running, &Awaited::Newest, PAUSE_MIN, None).await),
         None => {
-            let question = zones::new_question(status, None, PAUSE_MIN);
-            let total = status.ask_zone(zone, &question).await?;
+            let question = zones::new_question(collector, None, PAUSE_MIN);
+            let total = collector.peers.ask_zone(zone, &question).await?;
             Ok(total.unwrap_or_else(|| PropagationTotal::empty(question.revision, question.revision)))
         }
     }
 }
 
-async fn acknowledge(status: &StatusService, trust: &Resource) {
+async fn acknowledge(collector: &PropagationCollector, trust: &Resource) {
     let key = &trust.key;
     let mut labels = trust.meta.labels.clone();
     labels.insert(ACKNOWLEDGED.to_owned(), "true".to_owned());
     let txn = Txn::new().require_version(key.clone(), trust.meta.version).put(key.clone(), labels, trust.spec.clone());
-    match status.store.commit(txn).await {
+    match collector.store.commit(txn).await {
         Ok(_) => tracing::info!(trust = %key, stage = trust.label(STAGE), "a stage of a new CA is complete"),
         Err(error) => tracing::warn!(trust = %key, %error, "could not complete a stage of a new CA, will retry"),
     }

@@ -9,15 +9,17 @@ use rbac::MeshFilter;
 use tokio::time::{Instant, timeout_at};
 
 use super::joining_endpoints::until_joined;
-use super::own::{Awaited, until_revision};
+use super::own::{Awaited, PropagationCollector, until_revision};
 use super::total::conclude;
-use super::{replicas, written, zones};
+use super::{replicas, zones};
+use crate::error::StatusError;
+use crate::faults::gateways::list_unattached_policies;
 use crate::questions::filter::StatusFilter;
 use crate::questions::timeout::with_timeout;
-use crate::service::{StatusError, StatusService};
 use crate::visibility::restrict_propagation;
+use crate::written;
 
-impl StatusService {
+impl PropagationCollector {
     /// Which proxies run the newest configuration now.
     ///
     /// # Errors
@@ -26,7 +28,7 @@ impl StatusService {
         collect(self, &Awaited::Newest, Duration::ZERO, None).await
     }
 
-    /// The same, but it may lack the proxies that do not match the filter.
+    /// Like [`Self::collect_propagation`], but the report may lack the proxies that do not match the filter.
     ///
     /// # Errors
     /// If this process has neither proxies nor zones.
@@ -78,25 +80,26 @@ impl StatusService {
 }
 
 /// Adds what no proxy reports about the written resources; without any, about all.
-async fn add_gateway_faults(status: &StatusService, total: &mut PropagationTotal, keys: &[Key]) {
-    let state = status.store.snapshot();
-    let in_zones = status.collect_denied_routes(&state, keys, &total.unknown).await;
-    let unattached = status.list_unattached_policies(&state, |key| keys.is_empty() || keys.contains(key));
+async fn add_gateway_faults(collector: &PropagationCollector, total: &mut PropagationTotal, keys: &[Key]) {
+    let state = collector.store.snapshot();
+    let denials = &collector.faults.denials;
+    let in_zones = denials.collect_denied_routes(&state, keys, &total.unknown).await;
+    let unattached = list_unattached_policies(&state, &collector.site, |key| keys.is_empty() || keys.contains(key));
     // `check` names the zones that cannot tell. Waiting for them would never end.
     total.unknown.extend(in_zones.unknown.into_iter().filter(|peer| peer.is_cut_off(peer.zone())));
-    total.impact.unapplied.extend(in_zones.items.into_iter().chain(status.list_denied_routes(&state, keys)));
+    total.impact.unapplied.extend(in_zones.items.into_iter().chain(denials.list_denied_routes(&state, keys)));
     total.impact.unapplied.extend(unattached.iter().map(Into::into));
 }
 
 async fn collect(
-    status: &StatusService,
+    collector: &PropagationCollector,
     awaited: &Awaited,
     wait: Duration,
     filter: Option<StatusFilter>,
 ) -> Result<PropagationTotal, StatusError> {
-    match (&status.running, &status.zones) {
-        (Some(running), _) => Ok(replicas::collect(status, &**running, awaited, wait, filter).await),
-        (None, Some(_)) => Ok(zones::collect(status, awaited, wait, filter).await),
+    match (&collector.running, &collector.peers.zones) {
+        (Some(running), _) => Ok(replicas::collect(collector, &**running, awaited, wait, filter).await),
+        (None, Some(_)) => Ok(zones::collect(collector, awaited, wait, filter).await),
         (None, None) => Err(StatusError::NoProxies),
     }
 }

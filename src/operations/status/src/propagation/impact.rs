@@ -1,16 +1,17 @@
 //! The impact of a write beyond acknowledgements: affected proxies that are offline, and what it leaves unapplied.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use api_types::{Impact, ProxyName, UnappliedStatus};
 use model::kinds::dataplane::{Dataplane, Inbound};
 use model::{Change, FaultReason, Key, registry};
 use xds::{MeshView, Touched};
 
-use super::{outages, written};
+use super::outages;
 use crate::components::running::RunningControlPlane;
+use crate::faults::own::FaultCollector;
 use crate::questions::filter::StatusFilter;
-use crate::service::StatusService;
+use crate::written;
 
 fn is_ready_pod(state: &store::State, proxy: &ProxyName) -> bool {
     let dataplane = state.get(&Key::new(registry::DATAPLANE, &proxy.mesh, &proxy.name));
@@ -20,13 +21,13 @@ fn is_ready_pod(state: &store::State, proxy: &ProxyName) -> bool {
 
 /// The impact on this replica of the last changes of these resources; without any, of all resources.
 pub(super) fn measure(
-    status: &StatusService,
+    faults: &FaultCollector,
     running: &dyn RunningControlPlane,
     keys: &[Key],
     connected: &BTreeSet<ProxyName>,
 ) -> Impact {
-    let state = status.store.snapshot();
-    let mut list = status.own_faults();
+    let state = faults.store.snapshot();
+    let mut list = faults.own_faults();
     let undo = written::undo_last_changes(&state, keys);
     let mut affected = BTreeSet::new();
     let mut caused = BTreeSet::new();
@@ -69,12 +70,12 @@ pub(super) fn measure(
 
 /// The faults of some proxies, and which of them are not connected to this replica.
 pub(super) fn measure_proxies(
-    status: &StatusService,
+    faults: &FaultCollector,
     running: &dyn RunningControlPlane,
     filter: &StatusFilter,
     connected: &BTreeSet<ProxyName>,
 ) -> Impact {
-    let list = status.list_own_faults(Some(filter));
+    let list = faults.list_own_faults(Some(filter));
     let view = running.view(&filter.mesh);
     let stored =
         filter.proxies.iter().filter(|name| view.as_ref().is_some_and(|(view, _)| view.dataplane(name).is_some()));
@@ -119,30 +120,9 @@ pub(super) fn narrow_to(sum: &mut Impact, keys: &[Key]) {
 }
 
 fn has_denied_calls(state: &store::State, view: &MeshView, undo: &[Change]) -> bool {
-    let undo = undo_later_permissions(state, view, undo);
+    let undo = written::undo_later_permissions(state, view, undo);
     let (before, touched) = view.fold(&undo);
     analysis::preview::denies_calls([&before, view], &undo, &touched)
-}
-
-/// Adds the permissions of the same and later revisions: of two that deny the same call, neither makes a difference alone.
-pub(crate) fn undo_later_permissions(state: &store::State, view: &MeshView, undo: &[Change]) -> Vec<Change> {
-    let is_permission = |it: &&Change| [registry::MESH_TRAFFIC_PERMISSION, registry::MESH_TLS].contains(&it.key.kind);
-    let own = undo.iter().filter(is_permission).filter_map(|it| written::last_change(state, &it.key, state.revision()));
-    let first = own.map(|(revision, _)| revision).min();
-    let later = state
-        .recent_batches()
-        .take_while(|batch| first.is_some_and(|first| batch.revision >= first))
-        .flat_map(|batch| batch.changes.iter());
-    let mut former = BTreeMap::new();
-    // The newest change comes first, so the oldest version stays.
-    former.extend(later.filter(is_permission).map(|it| (&it.key, &it.before)));
-    former.extend(undo.iter().map(|it| (&it.key, &it.after)));
-    let undo = former.into_iter().map(|(key, it)| Change {
-        key: key.clone(),
-        before: view.resource(key).cloned(),
-        after: it.clone(),
-    });
-    undo.collect()
 }
 
 /// The errors of a view whose resource did not have that reason before.

@@ -14,15 +14,14 @@ use model::{Key, Spec};
 use store::{Event, KindFilter, State, Txn};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::own::Awaited;
-use crate::service::StatusService;
+use super::own::{Awaited, PropagationCollector};
 
 /// After this time endpoints get calls anyway, so that one slow proxy blocks no rollout. Argo Rollouts keeps the old Pods for 30 s.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time after the last acknowledgement, for Envoy's workers and for callers in other zones, which are not asked.
 const JOIN_PAUSE: Duration = Duration::from_secs(1);
 
-/// What waits for the proxies in one service.
+/// The Pods and ports of one service that wait for the proxies.
 struct Pending {
     pods: BTreeSet<PodEndpoint>,
     /// The section names of the ports whose protocol changes.
@@ -42,8 +41,8 @@ impl Pending {
 }
 
 /// Runs until the store stops. Call it only while this replica is the leader.
-pub async fn admit_joining_endpoints(status: &StatusService) {
-    let mut changes = status.store.watch(None, KindFilter::Only(vec![MESH_SERVICE]));
+pub async fn admit_joining_endpoints(collector: &PropagationCollector) {
+    let mut changes = collector.store.watch(None, KindFilter::Only(vec![MESH_SERVICE]));
     let mut waiting = BTreeSet::new();
     let mut tasks = FuturesUnordered::new();
     loop {
@@ -55,12 +54,12 @@ pub async fn admit_joining_endpoints(status: &StatusService) {
             },
             Some(key) = tasks.next() => waiting.take::<Key>(&key).into_iter().collect(),
         };
-        let state = status.store.snapshot();
+        let state = collector.store.snapshot();
         for key in keys {
             let pending = Pending::read(&state, &key);
             if !pending.is_empty() && waiting.insert(key.clone()) {
                 tasks.push(async move {
-                    admit(status, &key, &pending).await;
+                    admit(collector, &key, &pending).await;
                     key
                 });
             }
@@ -70,21 +69,23 @@ pub async fn admit_joining_endpoints(status: &StatusService) {
 
 /// Waits until the awaited services have no `Joining` endpoints and no changing protocols. Handovers of other services that begin later do not count.
 /// The end of a handover is a change of its service, so it becomes the awaited revision.
-pub(super) async fn until_joined(status: &StatusService, awaited: &mut Awaited) {
+pub(super) async fn until_joined(collector: &PropagationCollector, awaited: &mut Awaited) {
     let mut services = match awaited {
-        Awaited::Newest => status.store.snapshot().list_kind(MESH_SERVICE).map(|service| service.key.clone()).collect(),
+        Awaited::Newest => {
+            collector.store.snapshot().list_kind(MESH_SERVICE).map(|service| service.key.clone()).collect()
+        }
         Awaited::Resource(key, _) => vec![key.clone()],
         Awaited::Revision(_) => return,
     };
-    let mut changes = status.store.watch(None, KindFilter::Only(vec![MESH_SERVICE]));
-    let mut state = status.store.snapshot();
+    let mut changes = collector.store.watch(None, KindFilter::Only(vec![MESH_SERVICE]));
+    let mut state = collector.store.snapshot();
     loop {
         let is_changing = |key: &Key| find_endpoints(&state, key).is_some_and(|it| !it.protocol_changes.is_empty());
         services.retain(|key| joining(&state, key).next().is_some() || is_changing(key));
         if services.is_empty() || changes.next().await.is_none() {
             return;
         }
-        state = status.store.snapshot();
+        state = collector.store.snapshot();
         if let Awaited::Resource(key, _) = awaited {
             *awaited = Awaited::last_change(&state, key.clone());
         }
@@ -103,23 +104,23 @@ fn joining<'a>(state: &'a State, service: &Key) -> impl Iterator<Item = &'a PodE
         .filter(|pod| pod.state == EndpointState::Joining)
 }
 
-async fn admit(status: &StatusService, key: &Key, pending: &Pending) {
+async fn admit(collector: &PropagationCollector, key: &Key, pending: &Pending) {
     let deadline = Instant::now() + JOIN_TIMEOUT;
-    let zone = status.site.zone().unwrap_or_default();
+    let zone = collector.site.zone().unwrap_or_default();
     let acknowledged = async {
-        let mut changes = status.store.watch(None, KindFilter::Only(vec![DATAPLANE, MESH_SERVICE]));
+        let mut changes = collector.store.watch(None, KindFilter::Only(vec![DATAPLANE, MESH_SERVICE]));
         let is_prepared = |state: &State| {
             are_prepared(state, key, &pending.pods, zone) && have_http_inbounds(state, key, &pending.ports)
         };
-        while changes.next().await.is_some() && !is_prepared(&status.store.snapshot()) {}
-        status.settle(JOIN_TIMEOUT).await
+        while changes.next().await.is_some() && !is_prepared(&collector.store.snapshot()) {}
+        collector.settle(JOIN_TIMEOUT).await
     };
     if timeout_at(deadline, acknowledged).await != Ok(true) {
         tracing::warn!(service = %key, "new endpoints or protocols are used before all proxies are configured for them; see kumactl check");
     }
     sleep(JOIN_PAUSE).await;
-    while let Some(txn) = mark_ready(&status.store.snapshot(), key, pending) {
-        let Err(error) = status.store.commit(txn).await else { return };
+    while let Some(txn) = mark_ready(&collector.store.snapshot(), key, pending) {
+        let Err(error) = collector.store.commit(txn).await else { return };
         tracing::warn!(service = %key, %error, "could not mark new endpoints as ready, will retry");
         sleep(JOIN_PAUSE).await;
     }

@@ -7,5 +7,4 @@ pub(crate) mod outages;
 pub(crate) mod own;
 pub(crate) mod replicas;
 mod total;
-pub(crate) mod written;
 pub(crate) mod zones;

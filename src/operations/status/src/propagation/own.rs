@@ -1,20 +1,24 @@
 //! Which proxies of this replica run a revision.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::{Impact, NamedResource, PropagationStatus, ProxyName};
 use model::Key;
+use model::labels::Site;
 use rbac::MeshFilter;
 use serde::{Deserialize, Serialize};
 use store::{KindFilter, ReadPosition, Revision, State, Store};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{impact, written};
+use super::impact;
+use crate::ask::PeerClient;
 use crate::components::running::RunningControlPlane;
+use crate::faults::own::FaultCollector;
 use crate::questions::filter::StatusFilter;
 use crate::questions::question::Question;
-use crate::service::StatusService;
+use crate::written;
 
 /// The longest wait for proxies that a client can ask for.
 pub const WAIT_MAX: Duration = Duration::from_secs(25);
@@ -28,7 +32,7 @@ const CATCH_UP_MIN: Duration = Duration::from_millis(500);
 /// A write of more resources counts as one of all resources.
 const RESOURCES_MAX: usize = 256;
 
-/// What a client waits for.
+/// The change that a client waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Awaited {
     /// The newest configuration.
@@ -77,7 +81,7 @@ impl Awaited {
                 let state = store.snapshot();
                 let keys = written::keys(&state, *revision);
                 let changed_at = match &keys[..] {
-                    // It may be a revision of another replica, which means nothing here.
+                    // The revision may be that of another replica, which means nothing here.
                     [] if store.epoch().is_some() => None,
                     [key] => Some(written::last_change(&state, key, *revision).map_or(*revision, |(at, _)| at)),
                     _ => Some(*revision),
@@ -86,6 +90,17 @@ impl Awaited {
             }
         }
     }
+}
+
+/// Finds out which proxies run a revision: on this replica, on the others, and in the zones.
+#[derive(Clone)]
+pub struct PropagationCollector {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+    /// `None` if this process serves no proxies.
+    pub(crate) running: Option<Arc<dyn RunningControlPlane>>,
+    pub(crate) peers: PeerClient,
+    pub(crate) faults: Arc<FaultCollector>,
 }
 
 /// Asks a replica which of its proxies run a revision.
@@ -140,13 +155,13 @@ impl ReplicaPropagationQuestion {
     }
 
     /// Answers when the proxies of this replica have answered, one has rejected something, or the wait is over.
-    pub(crate) async fn answer(self, status: &StatusService, running: &dyn RunningControlPlane) -> PropagationReport {
+    pub(crate) async fn answer(self, faults: &FaultCollector, running: &dyn RunningControlPlane) -> PropagationReport {
         let wait = Duration::from_millis(self.wait_ms).min(2 * WAIT_MAX);
         let deadline = Instant::now() + wait;
         let keys: Vec<_> = self.resources.iter().filter_map(NamedResource::key).collect();
-        let caught_up = timeout(wait.max(CATCH_UP_MIN), self.own_revision(&*status.store, &keys)).await;
+        let caught_up = timeout(wait.max(CATCH_UP_MIN), self.own_revision(&*faults.store, &keys)).await;
         let revision = caught_up.as_ref().map_or(self.revision.map(Revision), |revision| *revision);
-        let state = status.store.snapshot();
+        let state = faults.store.snapshot();
         let awaits_status = keys.iter().any(|key| written::awaits_status(&state, key));
         let revision = revision.map(|revision| written::include_issuer_keys(&state, &keys, revision));
         drop(state);
@@ -166,9 +181,9 @@ impl ReplicaPropagationQuestion {
         let impact = if let Some(filter) = &self.filter {
             propagation.pending.retain(|proxy| filter.has_proxy(&proxy.mesh, &proxy.name));
             propagation.rejected.retain(|proxy| filter.has_proxy(&proxy.mesh, &proxy.name));
-            impact::measure_proxies(status, running, filter, &connected)
+            impact::measure_proxies(faults, running, filter, &connected)
         } else if self.with_impact {
-            impact::measure(status, running, &keys, &connected)
+            impact::measure(faults, running, &keys, &connected)
         } else {
             Impact::default()
         };

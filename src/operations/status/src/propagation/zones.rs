@@ -9,29 +9,28 @@ use store::Revision;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::impact;
-use super::own::{Awaited, RETRY_PAUSE};
+use super::own::{Awaited, PropagationCollector, RETRY_PAUSE};
 use super::total::sum_zones;
 use crate::questions::filter::StatusFilter;
 use crate::questions::zone_questions::ZonePropagationQuestion;
-use crate::service::StatusService;
 
 /// Returns as soon as nothing is pending or something was rejected, and at the latest after `wait`.
 pub(super) async fn collect(
-    status: &StatusService,
+    collector: &PropagationCollector,
     awaited: &Awaited,
     wait: Duration,
     filter: Option<StatusFilter>,
 ) -> PropagationTotal {
-    let (keys, revision) = awaited.resolve(&*status.store);
+    let (keys, revision) = awaited.resolve(&*collector.store);
     if !wait.is_zero() {
         let deadline = Instant::now() + wait;
         // After a timeout the current state is reported.
-        drop(timeout_at(deadline, settle(status, revision, deadline)).await);
+        drop(timeout_at(deadline, settle(collector, revision, deadline)).await);
     }
-    let current = status.store.snapshot().revision();
-    let zones = status.zone_names(&status.store.snapshot());
-    let question = ZonePropagationQuestion { filter, ..new_question(status, revision, Duration::ZERO) };
-    let mut reports = status.ask_zones(zones, &question).await;
+    let current = collector.store.snapshot().revision();
+    let zones = collector.peers.zone_names(&collector.store.snapshot());
+    let question = ZonePropagationQuestion { filter, ..new_question(collector, revision, Duration::ZERO) };
+    let mut reports = collector.peers.ask_zones(zones, &question).await;
     // For a client that waits, a zone of Kuma is as unknown as one that is offline.
     for peer in &mut reports.unreachable {
         if let UnreachablePeer::Zone { unsupported, .. } = peer {
@@ -39,7 +38,7 @@ pub(super) async fn collect(
         }
     }
     reports.answers.values_mut().flatten().for_each(|total| impact::narrow_to(&mut total.impact, &keys));
-    let vitals = status.collect_zone_vitals().await;
+    let vitals = collector.peers.collect_zone_vitals().await;
     let refused = vitals.answers.into_iter().flat_map(|(zone, vitals)| {
         vitals.refused_by_zone.into_iter().map(move |refusal| RefusalOfZone { zone: zone.clone(), refusal })
     });
@@ -52,11 +51,12 @@ pub(super) async fn collect(
 }
 
 /// Waits until all zones have answered that nothing is pending, or one that something was rejected.
-async fn settle(status: &StatusService, revision: Option<Revision>, deadline: Instant) {
+async fn settle(collector: &PropagationCollector, revision: Option<Revision>, deadline: Instant) {
     loop {
-        let question = new_question(status, revision, deadline.saturating_duration_since(Instant::now()));
-        let zones = status.zone_names(&status.store.snapshot());
-        let mut answers: FuturesUnordered<_> = zones.iter().map(|zone| status.ask_zone(zone, &question)).collect();
+        let question = new_question(collector, revision, deadline.saturating_duration_since(Instant::now()));
+        let zones = collector.peers.zone_names(&collector.store.snapshot());
+        let mut answers: FuturesUnordered<_> =
+            zones.iter().map(|zone| collector.peers.ask_zone(zone, &question)).collect();
         let mut is_complete = true;
         while let Some(answer) = answers.next().await {
             match answer {
@@ -74,12 +74,12 @@ async fn settle(status: &StatusService, revision: Option<Revision>, deadline: In
 
 /// Without a revision, it asks for the newest configuration.
 pub(crate) fn new_question(
-    status: &StatusService,
+    collector: &PropagationCollector,
     revision: Option<Revision>,
     wait: Duration,
 ) -> ZonePropagationQuestion {
     ZonePropagationQuestion {
-        revision: revision.unwrap_or_else(|| status.store.snapshot().revision()).0,
+        revision: revision.unwrap_or_else(|| collector.store.snapshot().revision()).0,
         newest: revision.is_none(),
         filter: None,
         wait_ms: u64::try_from(wait.as_millis()).unwrap_or(u64::MAX),

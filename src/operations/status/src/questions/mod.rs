@@ -1,4 +1,4 @@
-//! Questions to the other replicas and to zones. [`crate::StatusService`] has the methods that ask them.
+//! Questions to the other replicas and to zones. [`crate::PeerClient`] has the methods that ask them.
 
 pub(crate) mod dispatch;
 pub(crate) mod filter;

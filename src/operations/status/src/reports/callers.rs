@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 use store::{CommitError, Store, Txn};
 use tokio::time::{Instant, timeout};
 
+use super::traffic::CallReader;
 use crate::components::stored_callers::{NAME_PREFIX, copy_mesh, decode};
 use crate::questions::question::Question;
-use crate::service::StatusService;
 
 const SAVE_INTERVAL: Duration = Duration::from_mins(1);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -47,7 +47,7 @@ enum SaveError {
     Encode(#[from] serde_json::Error),
 }
 
-impl StatusService {
+impl CallReader {
     /// The callers of some ports in a mesh of this zone, except those of the last minute at other replicas.
     /// It may have to parse all that are stored.
     pub fn read_callers(&self, mesh: &str, is_wanted: &dyn Fn(&WorkloadPort) -> bool) -> CallerHistory {
@@ -59,7 +59,7 @@ impl StatusService {
     /// What [`Self::read_callers`] lacks, and the replicas that did not answer.
     pub async fn ask_for_recent_callers(&self, mesh: &str) -> (CallerHistory, Vec<UnreachablePeer>) {
         let mut all = CallerHistory::default();
-        let others = self.ask_replicas(&ReplicaCallersQuestion(mesh.to_owned())).await;
+        let others = self.peers.ask_replicas(&ReplicaCallersQuestion(mesh.to_owned())).await;
         others.answers.into_values().for_each(|history| all.merge(history));
         (all, others.unreachable)
     }

@@ -1,4 +1,4 @@
-//! What expires when in a mesh, and who trusts whom.
+//! The expiry of the credentials in a mesh, and its trust domains.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,6 @@ use model::{Expiry, FaultReason, Key, Resource};
 use store::State;
 
 use crate::faults::credentials;
-use crate::service::StatusService;
 
 const REASONS: [FaultReason; 9] = [
     FaultReason::CaAboutToExpire,
@@ -28,51 +27,44 @@ const REASONS: [FaultReason; 9] = [
     FaultReason::WaitingForTrust,
 ];
 
-impl StatusService {
-    /// The credentials and trust domains of a mesh. `list` is from [`Self::collect_faults`].
-    pub fn report_identity(&self, mesh: &str, list: UnappliedList) -> IdentityReport {
-        let state = self.store.snapshot();
-        let now = clock::now();
-        let is_global = self.zones.is_some();
-        let dataplanes = || state.in_mesh(DATAPLANE, mesh);
-        // A zone that is cut off renews certificates without reporting it.
-        let is_cut_off = |zone: &str| list.unknown.iter().any(|peer| peer.is_cut_off(zone));
-        let reported = dataplanes().filter(|dataplane| !dataplane.label(ZONE).is_some_and(is_cut_off));
-        let certificate = |dataplane: &Resource| {
-            credentials::read_workload_certificate(
-                state.get(&Key { kind: DATAPLANE_INSIGHT, ..dataplane.key.clone() })?,
-            )
-        };
-        let certificates = reported.filter_map(|dataplane| Some((dataplane, certificate(dataplane)?)));
-        let trusted = state.in_mesh(MESH_TRUST, mesh).filter_map(|trust| Some((trust, trusted_ca(trust)?)));
-        let stored = certificates.chain(trusted).map(|(resource, expiry)| CredentialGroup {
-            zone: resource.label(ZONE).filter(|_| is_global).unwrap_or_default().to_owned(),
-            ..credentials::describe(&expiry, now)
-        });
-        let mut credentials: Vec<_> = stored.collect();
-        for replica in list.replicas {
-            let zone = replica.zone;
-            let relevant =
-                replica.credentials.into_iter().filter(|group| ["", mesh].contains(&group.resource.mesh.as_str()));
-            credentials.extend(relevant.map(|group| CredentialGroup { zone: zone.clone(), ..group }));
-        }
-        let faults = REASONS.into_iter().filter_map(|reason| {
-            let mut all =
-                list.items.iter().chain(&list.warnings).filter(|item| item.reason == reason && item.mesh == mesh);
-            Some(IdentityFault { first: all.next()?.clone(), total: all.count() + 1, warning: reason.is_warning() })
-        });
-        let server_ca = crate::control_plane_ca::read(&state).ok().flatten();
-        IdentityReport {
-            proxies: dataplanes().count(),
-            without_identity: dataplanes().filter(|dataplane| !has_identity(&state, dataplane)).count(),
-            former_selectors: SelectedProxies::read(mesh, |key| state.get(key))
-                .list_former(state.in_mesh(MESH_IDENTITY, mesh).filter(|it| !is_global || !it.is_local())),
-            credentials: credentials::merge(credentials.into_iter()),
-            trust_domains: summarize_trust_domains(&state, mesh, is_global),
-            rotating_control_plane_ca: server_ca.is_some_and(|ca| ca.step.stage != CaStage::Done),
-            faults: faults.collect(),
-            unknown: list.unknown,
-        }
+/// The credentials and trust domains of a mesh. `list` is from [`crate::FaultCollector::collect_faults`].
+pub fn report_identity(state: &State, mesh: &str, is_global: bool, list: UnappliedList) -> IdentityReport {
+    let now = clock::now();
+    let dataplanes = || state.in_mesh(DATAPLANE, mesh);
+    // A zone that is cut off renews certificates without reporting it.
+    let is_cut_off = |zone: &str| list.unknown.iter().any(|peer| peer.is_cut_off(zone));
+    let reported = dataplanes().filter(|dataplane| !dataplane.label(ZONE).is_some_and(is_cut_off));
+    let certificate = |dataplane: &Resource| {
+        credentials::read_workload_certificate(state.get(&Key { kind: DATAPLANE_INSIGHT, ..dataplane.key.clone() })?)
+    };
+    let certificates = reported.filter_map(|dataplane| Some((dataplane, certificate(dataplane)?)));
+    let trusted = state.in_mesh(MESH_TRUST, mesh).filter_map(|trust| Some((trust, trusted_ca(trust)?)));
+    let stored = certificates.chain(trusted).map(|(resource, expiry)| CredentialGroup {
+        zone: resource.label(ZONE).filter(|_| is_global).unwrap_or_default().to_owned(),
+        ..credentials::describe(&expiry, now)
+    });
+    let mut credentials: Vec<_> = stored.collect();
+    for replica in list.replicas {
+        let zone = replica.zone;
+        let relevant =
+            replica.credentials.into_iter().filter(|group| ["", mesh].contains(&group.resource.mesh.as_str()));
+        credentials.extend(relevant.map(|group| CredentialGroup { zone: zone.clone(), ..group }));
+    }
+    let faults = REASONS.into_iter().filter_map(|reason| {
+        let mut all = list.items.iter().chain(&list.warnings).filter(|item| item.reason == reason && item.mesh == mesh);
+        Some(IdentityFault { first: all.next()?.clone(), total: all.count() + 1, warning: reason.is_warning() })
+    });
+    let server_ca = crate::control_plane_ca::read(state).ok().flatten();
+    IdentityReport {
+        proxies: dataplanes().count(),
+        without_identity: dataplanes().filter(|dataplane| !has_identity(state, dataplane)).count(),
+        former_selectors: SelectedProxies::read(mesh, |key| state.get(key))
+            .list_former(state.in_mesh(MESH_IDENTITY, mesh).filter(|it| !is_global || !it.is_local())),
+        credentials: credentials::merge(credentials.into_iter()),
+        trust_domains: summarize_trust_domains(state, mesh, is_global),
+        rotating_control_plane_ca: server_ca.is_some_and(|ca| ca.step.stage != CaStage::Done),
+        faults: faults.collect(),
+        unknown: list.unknown,
     }
 }
 

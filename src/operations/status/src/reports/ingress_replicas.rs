@@ -6,9 +6,9 @@ use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::kinds::dataplane_insight::{DataplaneInsight, FEATURE_REPLICA};
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
 
-use crate::service::StatusService;
+use crate::connections::live_insights::StreamFinder;
 
-impl StatusService {
+impl StreamFinder {
     /// The zone ingresses of all meshes that run a replica, connected or not.
     pub async fn list_ingress_replicas(&self) -> Vec<IngressReplicaStatus> {
         let state = self.store.snapshot();

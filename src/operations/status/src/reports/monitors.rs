@@ -5,7 +5,6 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::questions::question::Question;
-use crate::service::StatusService;
 
 /// Asks a replica for its role in monitoring.
 #[derive(Debug, Serialize, Deserialize)]
@@ -23,10 +22,4 @@ impl Question for MonitorQuestion {
     type Answer = MonitorRole;
     const NAME: &'static str = "monitor";
     const TIMEOUT: Duration = Duration::from_secs(3);
-}
-
-impl StatusService {
-    pub(crate) fn read_monitor_role(&self) -> MonitorRole {
-        MonitorRole { leads: self.store.leadership().borrow().leads, has_receivers: self.has_receivers }
-    }
 }

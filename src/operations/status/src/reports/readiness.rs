@@ -16,8 +16,8 @@ use policy::{Policy, ProxySubject};
 use store::State;
 
 use crate::propagation::impact::obstructs;
-use crate::propagation::written;
-use crate::service::StatusService;
+use crate::propagation::own::PropagationCollector;
+use crate::written;
 
 const PENDING: &str = "Pending";
 const SHADOW: &str = "Shadow";
@@ -27,9 +27,9 @@ const SHADOW: &str = "Shadow";
 pub struct PolicyGeneration {
     /// The policy.
     pub key: Key,
-    /// What tells it from an earlier policy of this name.
+    /// The UID tells the policy from an earlier policy of this name.
     pub uid: String,
-    /// It grows with each change of the spec.
+    /// The number grows with each change of the spec.
     pub generation: i64,
 }
 
@@ -47,7 +47,7 @@ pub struct ReadinessTracker {
 /// A proxy that runs without the newest configuration.
 #[derive(Debug)]
 struct LaggingProxy {
-    /// It has been behind in each round since this one.
+    /// The proxy has been behind in each round since this one.
     since: u64,
     subject: ProxySubject,
     why: &'static str,
@@ -66,14 +66,14 @@ struct Faults {
 
 impl ReadinessTracker {
     /// The condition that each policy should have, in the same order. Each comes with the condition that it has for this
-    /// generation, and must be in the store before the call. `list` is [`StatusService::collect_replica_faults`].
+    /// generation, and must be in the store before the call. `list` is [`crate::FaultCollector::collect_replica_faults`].
     pub async fn evaluate(
         &mut self,
-        status: &StatusService,
+        collector: &PropagationCollector,
         list: UnappliedList,
         policies: &[(PolicyGeneration, Option<Condition>)],
     ) -> Vec<Condition> {
-        let state = status.store.snapshot();
+        let state = collector.store.snapshot();
         let mut faults = Faults::default();
         faults.add_unreachable(&list.unknown);
         faults.add(&state, list.items.into_iter().chain(list.warnings));
@@ -84,7 +84,7 @@ impl ReadinessTracker {
         if awaited.is_empty() {
             *self = Self::default();
         } else {
-            match status.collect_propagation().await {
+            match collector.collect_propagation().await {
                 Ok(total) => self.observe(&state, &awaited, total, &mut faults),
                 Err(error) => faults.incomplete = Some(error.to_string()),
             }
@@ -165,7 +165,7 @@ impl ReadinessTracker {
         }
     }
 
-    /// What a generation without errors still waits for.
+    /// The reason why a generation without errors still waits.
     fn outstanding(&self, state: &State, faults: &Faults, generation: &PolicyGeneration) -> Option<String> {
         let key = &generation.key;
         let policy =

@@ -8,23 +8,21 @@ use api_types::{
 use model::FaultReason::{DatabaseUnavailable, KubernetesUnavailable, ZoneDisconnected};
 use model::labels::Site;
 
-use crate::service::StatusService;
+use crate::faults::own::FaultCollector;
 
-impl StatusService {
-    /// Asks all replicas, and decides how many machines may fail.
-    pub async fn report_redundancy(&self) -> RedundancyReport {
-        let mut list = self.collect_replica_faults().await;
-        list.retain(|item| [DatabaseUnavailable, KubernetesUnavailable, ZoneDisconnected].contains(&item.reason));
-        let group = self.group.as_ref().map(|group| group.status());
-        let items = summarize(&list, group.as_ref());
-        let (spare_machines, summary, advice) = if group.is_some() {
-            judge_raft(&items, &self.site)
-        } else {
-            let store_works = list.items.iter().all(|item| item.reason == ZoneDisconnected);
-            judge_other_store(&items, &self.site, self.store_type, store_works)
-        };
-        RedundancyReport { spare_machines, summary, advice, items, faults: list.items }
-    }
+/// Asks all replicas, and decides how many machines may fail.
+pub async fn report_redundancy(faults: &FaultCollector, store_type: StoreType) -> RedundancyReport {
+    let mut list = faults.collect_replica_faults().await;
+    list.retain(|item| [DatabaseUnavailable, KubernetesUnavailable, ZoneDisconnected].contains(&item.reason));
+    let group = faults.group.as_ref().map(|group| group.status());
+    let items = summarize(&list, group.as_ref());
+    let (spare_machines, summary, advice) = if group.is_some() {
+        judge_raft(&items, &faults.site)
+    } else {
+        let store_works = list.items.iter().all(|item| item.reason == ZoneDisconnected);
+        judge_other_store(&items, &faults.site, store_type, store_works)
+    };
+    RedundancyReport { spare_machines, summary, advice, items, faults: list.items }
 }
 
 fn summarize(list: &UnappliedList, group: Option<&GroupStatus>) -> Vec<ReplicaSummary> {
@@ -60,7 +58,7 @@ fn summarize(list: &UnappliedList, group: Option<&GroupStatus>) -> Vec<ReplicaSu
 /// The spare machines, the summary and the advice.
 type Verdict = (Option<usize>, String, String);
 
-/// What stops together with the last replica.
+/// The effects of losing the last replica.
 fn describe_outage(site: &Site) -> &'static str {
     match site {
         Site::Global => {

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use call_stats::{StageQuery, StageTraffic};
-use model::kinds::mesh_rollout::{RolloutPhase, find_active, find_stop, name_policies};
-use model::registry::MESH_ROLLOUT;
-use model::{Fault, FaultReason, Key, Resource};
+use model::Key;
 use serde::{Deserialize, Serialize};
 use server::limits::short_reason;
-use store::{Revision, State};
+use store::Revision;
 
+use super::traffic::CallReader;
+use crate::blocking::run_blocking;
 use crate::components::running::RunningControlPlane;
+use crate::error::StatusError;
 use crate::questions::filter::StatusFilter;
 use crate::questions::question::Question;
-use crate::service::{StatusError, StatusService, run_blocking};
 
-/// One is enough to stop a rollout, and all proxies of a stage may have the same.
+/// A single rejection is enough to stop a rollout, and all proxies of a stage may have the same.
 const REJECTIONS_MAX: usize = 3;
 
 /// Asks a replica about some proxies, and whether they run this rollout.
@@ -34,24 +34,24 @@ impl Question for ReplicaStageQuestion {
     const TIMEOUT: Duration = Duration::from_secs(3);
 }
 
-/// What replicas know about the proxies of a [`StageQuery`].
+/// The report of replicas on the proxies of a [`StageQuery`].
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct StageReport {
     pub traffic: StageTraffic,
     /// Those that are connected, and whether they have answered the change.
     pub answered: BTreeMap<Arc<str>, bool>,
-    /// What they have rejected, or could not be given, as sentences.
+    /// The changes that the proxies have rejected, or could not be given, as sentences.
     pub rejections: Vec<String>,
 }
 
-impl StatusService {
+impl CallReader {
     /// The proxies of a replica that does not answer are missing, so they never count as running the change.
     ///
     /// # Errors
     /// If this process serves no proxies.
     pub async fn collect_stage(&self, query: StageQuery, rollout: Option<&Key>) -> Result<StageReport, StatusError> {
         let question = ReplicaStageQuestion { query, rollout: rollout.map(|key| key.name.to_string()) };
-        let (all, others) = futures::join!(self.read_own_stage(question.clone()), self.ask_replicas(&question));
+        let (all, others) = futures::join!(self.read_own_stage(question.clone()), self.peers.ask_replicas(&question));
         let mut all = all?;
         for other in others.answers.into_values() {
             all.traffic.add(other.traffic);
@@ -64,24 +64,6 @@ impl StatusService {
     pub(crate) async fn read_own_stage(&self, question: ReplicaStageQuestion) -> Result<StageReport, StatusError> {
         let running = self.running.clone().ok_or(StatusError::NoProxies)?;
         Ok(run_blocking(move || read_stage(&*running, &question)).await)
-    }
-
-    /// The rollouts that have proxies in this zone, those that wait for an operator here, and the policies that are held back.
-    pub(crate) fn list_rollouts(&self, state: &State) -> Vec<Fault> {
-        let mut found = Vec::from_iter(state.list_held().filter_map(|(key, _)| state.describe_hold(key)));
-        let is_running =
-            |rollout: &&Arc<Resource>| find_stop(rollout, state.in_mesh(MESH_ROLLOUT, &rollout.key.mesh)).is_none();
-        for rollout in state.list_kind(MESH_ROLLOUT).filter(is_running) {
-            let Some((spec, status)) = find_active(rollout) else { continue };
-            if status.phase == RolloutPhase::Paused {
-                found.push(Fault::new(&rollout.key, FaultReason::RolloutPaused, &*status.message));
-            }
-            if let Some(members) = self.site.zone().and_then(|zone| status.members.get(zone)) {
-                let message = format!("the change of {} is in effect on {members}", name_policies(&spec.policies));
-                found.push(Fault::new(&rollout.key, FaultReason::RolloutInProgress, message));
-            }
-        }
-        found
     }
 }
 

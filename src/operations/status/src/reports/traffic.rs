@@ -1,16 +1,22 @@
 //! Collects the calls that proxies have reported to the replicas of a zone, or of all zones.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::UnreachablePeer;
 use call_stats::{SeriesFilter, TrafficQuery, TrafficSnapshot};
 use model::Key;
+use model::labels::Site;
 use model::registry::DATAPLANE;
 use serde::{Deserialize, Serialize};
+use store::Store;
 
+use crate::ask::PeerClient;
+use crate::blocking::run_blocking;
+use crate::components::running::RunningControlPlane;
+use crate::components::stored_callers::StoredCallers;
 use crate::questions::question::{Gathered, Question};
-use crate::service::{StatusService, run_blocking};
 
 /// Asks a replica for a part of its table.
 #[derive(Debug, Serialize, Deserialize)]
@@ -32,15 +38,26 @@ impl Question for ZoneTrafficQuestion {
     const TIMEOUT: Duration = Duration::from_secs(5);
 }
 
-impl StatusService {
+/// Reads the calls that proxies have reported, from this replica and from the others. Clones share the parsed callers.
+#[derive(Clone)]
+pub struct CallReader {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) site: Site,
+    /// `None` if this process serves no proxies.
+    pub(crate) running: Option<Arc<dyn RunningControlPlane>>,
+    pub(crate) peers: PeerClient,
+    pub(crate) stored_callers: Arc<StoredCallers>,
+}
+
+impl CallReader {
     /// The calls of this zone, or of all zones of a global control plane, by zone.
     pub async fn collect_traffic(&self, query: TrafficQuery) -> Gathered<TrafficSnapshot> {
         if let Some(zone) = self.site.zone() {
             let (snapshot, unreachable) = self.collect_zone_traffic(query).await;
             return Gathered { answers: [(zone.to_owned(), snapshot)].into(), unreachable };
         }
-        let zones = self.zone_names(&self.store.snapshot());
-        let Gathered { answers, unreachable } = self.ask_zones(zones, &ZoneTrafficQuestion(query)).await;
+        let zones = self.peers.zone_names(&self.store.snapshot());
+        let Gathered { answers, unreachable } = self.peers.ask_zones(zones, &ZoneTrafficQuestion(query)).await;
         let mut all = Gathered { answers: BTreeMap::new(), unreachable };
         for (zone, (snapshot, replicas)) in answers {
             all.unreachable.extend(replicas.into_iter().map(|replica| replica.in_zone(&zone)));
@@ -51,11 +68,11 @@ impl StatusService {
 
     /// Answers a [`ZoneTrafficQuestion`].
     pub async fn collect_zone_traffic(&self, mut query: TrafficQuery) -> (TrafficSnapshot, Vec<UnreachablePeer>) {
-        if let (SeriesFilter::Suspects(thresholds), Some(peers)) = (&mut query.series, &self.peers) {
+        if let (SeriesFilter::Suspects(thresholds), Some(peers)) = (&mut query.series, &self.peers.replicas) {
             thresholds.replicas = u32::try_from(peers.members().len()).unwrap_or(u32::MAX).max(1);
         }
         let question = ReplicaTrafficQuestion(query.clone());
-        let (own, others) = futures::join!(self.read_own_traffic(query), self.ask_replicas(&question));
+        let (own, others) = futures::join!(self.read_own_traffic(query), self.peers.ask_replicas(&question));
         let mut all = TrafficSnapshot::merge(others.answers.into_values().chain([own]).collect());
         let state = self.store.snapshot();
         all.lost.retain(|proxy| !state.is_proxy_online(&Key::new(DATAPLANE, &proxy.mesh, &proxy.name)));

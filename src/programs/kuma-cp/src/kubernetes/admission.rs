@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use kubernetes_client::KubernetesApi;
 use model::Resource;
-use status::StatusService;
+use status::{PeerClient, find_unsupported};
 use store::Store;
 use webhooks::{ControlPlaneWebhooks, ReplicaSupport, ReviewObserver};
 
@@ -36,7 +36,7 @@ pub(super) async fn bind(
 }
 
 /// Lets the webhooks ask the other replicas.
-pub(crate) struct OtherReplicas(pub(crate) Arc<StatusService>);
+pub(crate) struct OtherReplicas(pub(crate) PeerClient);
 
 impl std::fmt::Debug for OtherReplicas {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -47,6 +47,6 @@ impl std::fmt::Debug for OtherReplicas {
 #[async_trait::async_trait]
 impl ReplicaSupport for OtherReplicas {
     async fn explain_unsupported(&self, resource: &Resource) -> Option<String> {
-        Some(self.0.find_unsupported(&[(&resource.key, &resource.spec)]).await?.message)
+        Some(find_unsupported(&self.0, &[(&resource.key, &resource.spec)]).await?.message)
     }
 }

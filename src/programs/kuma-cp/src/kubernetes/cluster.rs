@@ -11,7 +11,7 @@ use kubernetes_controllers::{GenerationErrors, KubernetesControllerSettings};
 use kubernetes_store::{ElectionSettings, KubernetesStore};
 use model::{Fault, FaultReason, Key, registry};
 use settings::keys;
-use status::StatusService;
+use status::StatusComponents;
 use tokio::sync::watch;
 use webhooks::ControlPlaneWebhooks;
 
@@ -77,8 +77,8 @@ impl Cluster {
         Ok((admission::bind(&self.api, store, settings, writes.clone()).await?, writes))
     }
 
-    /// Makes the service report what the controllers cannot generate or write, and that this replica gets no changes.
-    pub(crate) fn report_to(&self, status: &mut StatusService) {
+    /// Makes the API report what the controllers cannot generate or write, and that this replica gets no changes.
+    pub(crate) fn report_to(&self, status: &mut StatusComponents) {
         let errors = self.errors.clone();
         let store = self.store.clone();
         let replica = hostname();

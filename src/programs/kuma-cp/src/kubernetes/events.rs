@@ -34,7 +34,7 @@ pub(crate) async fn run(cluster: &Cluster, inspector: &Inspector) {
     let mut reported = BTreeMap::<Cause, Instant>::new();
     loop {
         tokio::time::sleep(INTERVAL).await;
-        let list = inspector.status.collect_replica_faults().await;
+        let list = inspector.status.faults.collect_replica_faults().await;
         let current = causes(&list);
         let is_complete = list.is_complete();
         statuses.update(inspector, list).await;

@@ -82,7 +82,7 @@ impl<'a> PolicyStatusWriter<'a> {
             generation: it.generation,
         };
         let policies: Vec<_> = objects.iter().map(|object| (generation(object), object.ready())).collect();
-        let mut conditions = self.tracker.evaluate(&inspector.status, list, &policies).await;
+        let mut conditions = self.tracker.evaluate(&inspector.status.propagation, list, &policies).await;
         let mut failing = list_failing(inspector, &objects).await;
         for (object, condition) in
             objects.iter().zip(&mut conditions).filter(|(_, it)| it.status == ConditionStatus::True)
@@ -114,9 +114,8 @@ async fn list_failing(inspector: &Inspector, objects: &[Arc<PolicyObject>]) -> B
         objects.iter().filter(|it| is_recent(&it.key) || it.ready().is_some_and(|ready| ready.reason == CALLS_FAILING));
     let mut failing = BTreeMap::new();
     for mesh in BTreeSet::from_iter(watched.map(|object| &*object.key.mesh)) {
-        for problem in
-            inspector.list_call_problems(&state, mesh).await.iter().filter(|it| it.severity == CheckSeverity::Error)
-        {
+        let problems = inspector.traffic.list_call_problems(&state, mesh).await;
+        for problem in problems.iter().filter(|it| it.severity == CheckSeverity::Error) {
             let cause =
                 problem.scope.as_ref().filter(|scope| !scope.is_denial).and_then(|scope| scope.cause.as_ref()?.key());
             let Some(key) = cause.filter(|key| ![MESH_RATE_LIMIT, MESH_FAULT_INJECTION].contains(&key.kind)) else {

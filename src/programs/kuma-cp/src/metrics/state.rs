@@ -19,7 +19,7 @@ use status::StatusService;
 use store::State;
 
 /// Adds the state of this replica. It also works while the store is unavailable.
-pub(crate) fn add(scrape: &mut MetricScrape, Inspector { status, ledger, .. }: &Inspector) {
+pub(crate) fn add(scrape: &mut MetricScrape, Inspector { status, findings, .. }: &Inspector) {
     let state = status.store.snapshot();
     let instance_id = status.instance_id.as_str();
     let cluster_id = state.spec::<Config>(&Key::global(CONFIG, CLUSTER_ID)).map_or("", |id| id.config.as_str());
@@ -31,10 +31,10 @@ pub(crate) fn add(scrape: &mut MetricScrape, Inspector { status, ledger, .. }: &
     add_proxies(scrape, &state, status);
     add_zones(scrape, &state, status);
     add_group(scrape, status);
-    let faults = status.own_faults();
+    let faults = status.faults.own_faults();
     add_unapplied(scrape, &faults);
     add_expiries(scrape, &faults);
-    add_findings(scrape, &ledger.read(&state));
+    add_findings(scrape, &findings.ledger.read(&state));
     add_rollouts(scrape, &state);
 }
 
@@ -98,7 +98,7 @@ fn add_proxies(scrape: &mut MetricScrape, state: &State, status: &StatusService)
 }
 
 fn add_zones(scrape: &mut MetricScrape, state: &State, status: &StatusService) {
-    let Some(zones) = &status.zones else { return };
+    let Some(zones) = &status.peers.zones else { return };
     for zone in state.list_kind(ZONE).filter(|zone| zone.spec::<Zone>().is_none_or(Zone::is_enabled)) {
         scrape.sample("kds_zone_active_connections", &[&zone.key.name], 0.0);
     }

@@ -12,7 +12,7 @@ use axum::http::StatusCode;
 use axum::routing::post;
 use server::http::{HttpServer, HttpServerSettings, read_body};
 use settings::keys;
-use status::StatusService;
+use status::{StatusComponents, StatusService};
 use store::Txn;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -35,20 +35,20 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// How long a replica that stops tries to leave the catalog.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Connects the status service with the other replicas. The control plane is not ready, and so gets no proxies, until they
+/// Builds the status service, and connects it with the other replicas. The control plane is not ready, and so gets no proxies, until they
 /// can find it.
 pub(crate) fn start(
     settings: &Arc<Settings>,
-    mut status: StatusService,
+    mut components: StatusComponents,
     context: &mut ServerContext,
 ) -> Arc<StatusService> {
     let membership = watch::Sender::new(Membership::default());
     let instance_id = context.instance_id.clone();
-    let store = Arc::clone(&status.store);
+    let store = Arc::clone(&components.store);
     let peers = Arc::new(CatalogPeers { instance_id, store, membership: membership.subscribe() });
     context.instances = peers.clone();
-    status.peers = Some(peers);
-    let status = Arc::new(status);
+    components.peers = Some(peers);
+    let status = Arc::new(StatusService::new(components));
     let server = PeerServer {
         settings: Arc::clone(settings),
         status: Arc::clone(&status),

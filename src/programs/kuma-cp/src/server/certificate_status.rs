@@ -7,7 +7,7 @@ use model::kinds::secret::CONTROL_PLANE_CA;
 use model::registry::GLOBAL_SECRET;
 use model::{Expiry, Fault, FaultReason, Key};
 use server::tls_files::ServedCertificate;
-use status::{StatusService, control_plane_ca};
+use status::{StatusComponents, control_plane_ca};
 
 /// How a certificate of the group is replaced.
 pub(super) const ROTATE: &str = "run `kumactl rotate control-plane-ca`";
@@ -26,7 +26,7 @@ impl CertificateStatus {
     }
 
     /// Makes the API report on them, also on those that are added later.
-    pub(crate) fn report_to(&self, status: &mut StatusService) {
+    pub(crate) fn report_to(&self, status: &mut StatusComponents) {
         let own = self.clone();
         let store = Arc::clone(&status.store);
         status.expiry_sources.push(Arc::new(move || own.expiries()));

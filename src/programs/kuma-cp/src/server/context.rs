@@ -137,7 +137,7 @@ impl ServerContext {
         settings: &Arc<Settings>,
     ) -> Result<()> {
         let is_supplied = settings.general_tls.is_some() || matches!(settings.store, StoreSettings::Kubernetes { .. });
-        let Some(group) = status.peers.clone().filter(|_| !is_supplied) else { return Ok(()) };
+        let Some(group) = status.peers.replicas.clone().filter(|_| !is_supplied) else { return Ok(()) };
         let (own, served) = GroupCertificate::open(Arc::clone(&status.store), group, Arc::clone(settings)).await?;
         self.group_certificate = Some((own, Arc::clone(&served)));
         self.certificate_status.add(&served, ROTATE);

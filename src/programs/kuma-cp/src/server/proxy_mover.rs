@@ -10,7 +10,7 @@ use std::time::Duration;
 use actors::ControlPlane;
 use server::http::OpenConnections;
 use settings::keys;
-use status::{MoveTarget, StatusService};
+use status::{MoveTarget, ReplicaLoad};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -30,7 +30,7 @@ const HANDOVER_PAUSE: Duration = Duration::from_millis(100);
 /// Clones share their state.
 #[derive(Clone)]
 pub(crate) struct ProxyMover {
-    status: Arc<StatusService>,
+    load: ReplicaLoad,
     proxies: ControlPlane,
     connections: OpenConnections,
     listener: SocketAddr,
@@ -41,13 +41,13 @@ pub(crate) struct ProxyMover {
 impl ProxyMover {
     pub(crate) fn new(
         settings: &Settings,
-        status: Arc<StatusService>,
+        load: ReplicaLoad,
         proxies: ControlPlane,
         connections: OpenConnections,
     ) -> Self {
         let listener = SocketAddr::new(settings.dp_server.listener.interface, settings.dp_server.listener.port);
         let is_enabled = settings.tree.get(keys::RAFT_SPREAD_PROXIES);
-        Self { status, proxies, connections, listener, is_enabled, stopping: CancellationToken::new() }
+        Self { load, proxies, connections, listener, is_enabled, stopping: CancellationToken::new() }
     }
 
     /// Offers this replica to the others while it is healthy, and moves its surplus to them. Never returns.
@@ -56,11 +56,11 @@ impl ProxyMover {
         loop {
             let is_healthy =
                 readiness.missing().is_empty() && readiness.replica_problem().is_none() && !quorum.is_lost();
-            self.status.proxy_listener.send_modify(|offered| {
+            self.load.listener.send_modify(|offered| {
                 *offered = (is_healthy && !self.stopping.is_cancelled()).then_some(self.listener);
             });
             if self.is_enabled && !self.stopping.is_cancelled() {
-                let targets = self.status.collect_move_targets().await;
+                let targets = self.load.collect_move_targets().await;
                 let own = self.proxies.proxy_count();
                 let others = count_proxies(&targets);
                 let moved = self.send(&targets, &balancer.step(own, &others));
@@ -75,12 +75,12 @@ impl ProxyMover {
     /// Moves all proxies to the other replicas, in at most five seconds. Without a healthy one, it returns at once.
     pub(crate) async fn hand_over(&self) {
         self.stopping.cancel();
-        self.status.proxy_listener.send_replace(None);
+        self.load.listener.send_replace(None);
         let own = self.proxies.proxy_count();
         if !self.is_enabled || own == 0 {
             return;
         }
-        let targets = self.status.collect_move_targets().await;
+        let targets = self.load.collect_move_targets().await;
         let mut others = count_proxies(&targets);
         let Some(share) = (own + others.iter().sum::<usize>()).checked_div(targets.len()) else { return };
         tracing::info!(own, ?others, "moving all proxies to the other replicas");

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use actors::ControlPlane;
 use anyhow::Result;
-use diagnostics::{Inspector, OwnChecks};
+use api::ApiState;
+use diagnostics::OwnChecks;
+use findings::Notifier;
 use futures::FutureExt;
 use logging::SystemdState;
 use status::StatusService;
-use tokio::sync::watch;
-use zones::zone::GlobalStatus;
 
 use super::owner::Tasks;
 use crate::defaults;
@@ -21,19 +21,16 @@ use crate::readiness::{Part, Readiness};
 use crate::replica::store::OpenStore;
 use crate::replica::{gossip_payload, restored_state};
 use crate::server::ca_announcement;
-use crate::server::certificates::hostname;
 use crate::server::context::ServerContext;
 use crate::server::proxy_mover::ProxyMover;
+use crate::services::Services;
 use crate::settings::{Settings, StoreSettings};
 use crate::zones::gone_instances::close_gone;
 use crate::zones::zone_connection;
 
 /// What the start of the control plane has prepared for its tasks.
 pub(crate) struct TaskInputs {
-    pub(crate) status: Arc<StatusService>,
-    pub(crate) inspector: Arc<Inspector>,
-    pub(crate) oidc: Arc<oidc::OidcAuthenticator>,
-    pub(crate) joining: Arc<join_server::JoinService>,
+    pub(crate) services: Services,
     /// `None` on a global control plane.
     pub(crate) proxies: Option<ControlPlane>,
     /// `None` on a global control plane.
@@ -42,8 +39,6 @@ pub(crate) struct TaskInputs {
     /// Set when the default resources exist.
     pub(crate) default_resources: Part,
     pub(crate) keys: defaults::Keys,
-    pub(crate) global_status: watch::Sender<GlobalStatus>,
-    pub(crate) vault_health: watch::Sender<vault::VaultHealth>,
     /// The writes that the webhook has allowed; `None` without Kubernetes.
     pub(crate) admitted_writes: Option<Arc<AdmittedWrites>>,
 }
@@ -51,19 +46,19 @@ pub(crate) struct TaskInputs {
 /// Starts all tasks. They run until `context.drain` is cancelled.
 ///
 /// # Errors
-/// If the settings of the controllers or notifications are invalid.
+/// If the settings of the controllers are invalid.
 pub(crate) fn start(open: &OpenStore, mut context: ServerContext, inputs: TaskInputs) -> Result<Tasks> {
     let settings = &open.settings;
     let store = &open.store;
     let tasks = Tasks::new(store.leadership(), context.drain.clone());
     start_leader_tasks(&tasks, settings, &inputs)?;
-    start_monitor(&tasks, settings, &inputs)?;
     start_servers(&tasks, &mut context);
     start_replica_tasks(&tasks, open, &context, &inputs);
     start_zone_tasks(&tasks, settings, &context, &inputs);
     if let Some(cluster) = &open.cluster {
         start_kubernetes_tasks(&tasks, settings, cluster, &context, &inputs);
     }
+    start_monitor(&tasks, inputs.services.api, inputs.services.notifier);
     let ready = inputs.default_resources;
     if settings.skip_tenant_resources {
         ready.set(true);
@@ -78,18 +73,15 @@ pub(crate) fn start(open: &OpenStore, mut context: ServerContext, inputs: TaskIn
     Ok(tasks)
 }
 
-fn start_leader_tasks(
-    tasks: &Tasks,
-    settings: &Settings,
-    TaskInputs { status, inspector, proxies, vault_health, .. }: &TaskInputs,
-) -> Result<()> {
-    let store = &status.store;
-    let input = (Arc::clone(store), settings.controllers()?, inspector.controller_index.clone());
+fn start_leader_tasks(tasks: &Tasks, settings: &Settings, inputs: &TaskInputs) -> Result<()> {
+    let Services { api, vault_health, .. } = &inputs.services;
+    let ApiState { store, status, inspector, .. } = &**api;
+    let input = (Arc::clone(store), settings.controllers()?, inspector.previewer.controller_index.clone());
     tasks.on_leader("controllers", input, |(store, settings, index), now| {
         controllers::run(store, settings, index, now.term)
     });
     // After changes, and at least every minute.
-    if proxies.is_some() {
+    if inputs.proxies.is_some() {
         let input = (Arc::clone(store), settings.controllers()?, vault_health.clone());
         tasks.on_leader("Vault", input, |(store, settings, health), now| vault::run(store, settings, now.term, health));
         // Every 30 seconds for each issuer, unless its policy has another interval.
@@ -97,9 +89,9 @@ fn start_leader_tasks(
             issuer_keys::run(&*store, now.term).await;
         });
         // Three times in each `metrics.dataplane.idleTimeout`.
-        let input = (Arc::clone(status), settings.tree.dataplane_idle_timeout());
-        tasks.on_leader("lost proxies", input, |(status, timeout), now| async move {
-            status::disconnect_lost_proxies(&status, now.term, timeout).await;
+        let input = (Arc::clone(&status.streams), settings.tree.dataplane_idle_timeout());
+        tasks.on_leader("lost proxies", input, |(streams, timeout), now| async move {
+            status::disconnect_lost_proxies(&streams, now.term, timeout).await;
         });
         // Every minute.
         if !matches!(settings.store, StoreSettings::Kubernetes { .. }) {
@@ -109,21 +101,21 @@ fn start_leader_tasks(
         }
     }
     // After changes, every minute, and every 2 seconds while an order waits for an instance of its gateway.
-    tasks.on_leader("ACME", Arc::clone(status), |status, now| async move { acme::run(&status, now.term).await });
+    tasks.on_leader("ACME", Arc::clone(status), |status, now| async move {
+        acme::run(&*status.store, &status.site, &status.propagation, now.term).await;
+    });
     // Every 0.5 to 5 seconds while a stage of a new CA is pending.
-    tasks.on_leader(
-        "CA stages",
-        Arc::clone(status),
-        |status, _| async move { status::acknowledge_trusts(&status).await },
-    );
+    tasks.on_leader("CA stages", status.propagation.clone(), |propagation, _| async move {
+        status::acknowledge_trusts(&propagation).await;
+    });
     // Waits up to 10 seconds for the proxies when an endpoint joins.
-    tasks.on_leader("joining endpoints", Arc::clone(status), |status, _| async move {
-        status::admit_joining_endpoints(&status).await;
+    tasks.on_leader("joining endpoints", status.propagation.clone(), |propagation, _| async move {
+        status::admit_joining_endpoints(&propagation).await;
     });
     // Every 1 to 10 seconds during a rollout.
     tasks.on_leader("rollouts", Arc::clone(inspector), |inspector, now| async move {
         let StatusService { store, site, .. } = &*inspector.status;
-        rollouts::run(&**store, now.term, site, &inspector.history, &*inspector).await;
+        rollouts::run(&**store, now.term, site, &inspector.history, &inspector.rollouts).await;
     });
     // After new records, and every hour.
     tasks.on_leader("history", Arc::clone(store), |store, _| async move { history::prune(&*store).await });
@@ -135,14 +127,15 @@ fn start_leader_tasks(
 }
 
 /// Every 10 seconds. It runs on every replica, because one must stand in when there is no leader.
-fn start_monitor(tasks: &Tasks, settings: &Settings, inputs: &TaskInputs) -> Result<()> {
-    let notifier = settings.notifier(&hostname())?;
-    let checks = OwnChecks { inspector: Arc::clone(&inputs.inspector), oidc: Arc::clone(&inputs.oidc) };
+fn start_monitor(tasks: &Tasks, api: Arc<ApiState>, notifier: Notifier) {
+    let checks = OwnChecks {
+        checker: Arc::clone(&api.inspector.checker),
+        peers: api.status.peers.clone(),
+        oidc: Arc::clone(&api.settings.oidc),
+    };
     tasks.always("findings", async move {
-        let StatusService { store, site, .. } = &*checks.inspector.status;
-        findings::Monitor::new(&**store, &checks, notifier, site.zone()).run().await;
+        findings::Monitor::new(&*api.store, &checks, notifier, api.status.site.zone()).run().await;
     });
-    Ok(())
 }
 
 fn start_servers(tasks: &Tasks, context: &mut ServerContext) {
@@ -161,6 +154,7 @@ fn start_servers(tasks: &Tasks, context: &mut ServerContext) {
 }
 
 fn start_replica_tasks(tasks: &Tasks, open: &OpenStore, context: &ServerContext, inputs: &TaskInputs) {
+    let api = &inputs.services.api;
     // Every 2 seconds.
     if open.group.is_some() || open.postgres.is_some() {
         let servers = [context.proxy_connections.clone(), context.zone_connections.clone()];
@@ -176,17 +170,17 @@ fn start_replica_tasks(tasks: &Tasks, open: &OpenStore, context: &ServerContext,
     }
     // Every 5 seconds.
     if inputs.proxies.is_some() && (open.settings.dp_server.tls.is_some() || open.settings.general_tls.is_some()) {
-        tasks.always("CA announcement", ca_announcement::run(Arc::clone(&open.store), Arc::clone(&inputs.joining)));
+        tasks.always("CA announcement", ca_announcement::run(Arc::clone(&open.store), Arc::clone(&api.joining)));
     }
     // Every minute.
     if let Some(proxies) = &inputs.proxies {
-        let status = Arc::clone(&inputs.status);
+        let calls = api.status.calls.clone();
         let table = proxies.traffic();
         let drain = context.drain.clone();
-        tasks.graceful("observed callers", async move { status.save_callers(&table, drain.cancelled()).await });
+        tasks.graceful("observed callers", async move { calls.save_callers(&table, drain.cancelled()).await });
     }
     // Every minute, and every 5 seconds while a provider fails.
-    let oidc = Arc::clone(&inputs.oidc);
+    let oidc = Arc::clone(&api.settings.oidc);
     tasks.always("OpenID Connect keys", async move { oidc.run().await });
     // Every 3 seconds, and every 200 ms until it is ready.
     if SystemdState::is_watched() {
@@ -195,11 +189,12 @@ fn start_replica_tasks(tasks: &Tasks, open: &OpenStore, context: &ServerContext,
 }
 
 fn start_zone_tasks(tasks: &Tasks, settings: &Settings, context: &ServerContext, inputs: &TaskInputs) {
-    let store = &inputs.status.store;
+    let Services { api, global_status, .. } = &inputs.services;
+    let store = &api.store;
     match settings.zone(&context.instance_id) {
         // Only the leader connects. Every replica reads its token and CA files every second.
         Some(zone) => {
-            let connection = zone_connection::run(zone, Arc::clone(&inputs.inspector), inputs.global_status.clone());
+            let connection = zone_connection::run(zone, Arc::clone(&api.inspector), global_status.clone());
             tasks.always("global connection", connection);
         }
         None => tasks.on_leader("former global", Arc::clone(store), |store, now| async move {
@@ -234,7 +229,7 @@ fn start_kubernetes_tasks(
     // Asks all replicas every 5 seconds.
     tasks.on_leader(
         "Kubernetes events",
-        (cluster.clone(), Arc::clone(&inputs.inspector)),
+        (cluster.clone(), Arc::clone(&inputs.services.api.inspector)),
         |(cluster, inspector), _| async move {
             events::run(&cluster, &inspector).await;
         },

@@ -1,13 +1,14 @@
 //! The pages of a proxy's admin API, read from its Envoy or through its zone.
 
+use std::sync::Arc;
+
 use model::{Key, Resource, registry};
-use status::{AdminPageQuestion, AdminRequest, NoAnswer};
+use status::{AdminPageQuestion, AdminRequest, NoAnswer, PeerClient, StreamFinder};
 use store::State;
 use xds::Redactor;
 
-use crate::envoy_admin::client::EnvoyAdminError;
-use crate::envoy_admin::redaction::redacted;
-use crate::inspector::Inspector;
+use super::client::{EnvoyAdmin, EnvoyAdminError};
+use super::redaction::redacted;
 use crate::proxy_in_zone::ProxyInZone;
 
 /// Why there is no page.
@@ -33,7 +34,15 @@ pub enum AdminPageError {
     Ended(#[from] tokio::task::JoinError),
 }
 
-impl Inspector {
+/// Reads the admin API of proxies, directly or through their zones.
+pub struct AdminPages {
+    /// `None` if this process serves no proxies.
+    pub(crate) envoy_admin: Option<Arc<dyn EnvoyAdmin>>,
+    pub(crate) peers: PeerClient,
+    pub(crate) streams: Arc<StreamFinder>,
+}
+
+impl AdminPages {
     /// A page of a proxy's admin API, with secrets masked.
     ///
     /// # Errors
@@ -45,7 +54,7 @@ impl Inspector {
         request: AdminRequest,
     ) -> Result<Vec<u8>, AdminPageError> {
         let dataplane = state.get(key).ok_or_else(|| AdminPageError::Unknown(key.clone()))?;
-        let answer = match (&self.envoy_admin, &self.status.zones) {
+        let answer = match (&self.envoy_admin, &self.peers.zones) {
             (Some(admin), _) => admin.ask(dataplane, request).await?,
             (None, Some(_)) => self.ask_for_admin_page(state, dataplane, request).await?,
             (None, None) => return Err(AdminPageError::NotServed),
@@ -53,7 +62,7 @@ impl Inspector {
         if !matches!(request, AdminRequest::ConfigDump { .. }) {
             return Ok(answer);
         }
-        // What is hidden confirms a guess. So a global control plane hides no values of its Secrets in what a zone has written.
+        // A hidden value confirms a guess. So a global control plane hides no values of its Secrets in what a zone has written.
         let kinds = Redactor::KINDS.into_iter().filter(|_| self.envoy_admin.is_some());
         let referring = kinds.flat_map(|kind| state.in_mesh(kind, &key.mesh));
         let secrets =
@@ -75,7 +84,7 @@ impl Inspector {
             AdminRequest::Stats { .. } => ("Stats", "StatsRequest"),
             AdminRequest::Clusters { .. } => ("Clusters", "ClustersRequest"),
         };
-        match self.status.ask_zone(zone, &AdminPageQuestion { mesh, dataplane, request }).await {
+        match self.peers.ask_zone(zone, &AdminPageQuestion { mesh, dataplane, request }).await {
             Ok(page) => Ok(page.into_bytes()),
             Err(NoAnswer::Offline(why)) => Err(EnvoyAdminError::Zone(format!(
                 "couldn't execute {operation} operation, zone is offline (zone {zone}: {why})"

@@ -9,13 +9,12 @@ use status::AdminRequest;
 use store::State;
 use xds::names;
 
-use crate::admin_pages::AdminPageError;
-use crate::inspector::Inspector;
+use super::pages::{AdminPageError, AdminPages};
 
 /// The default of `kuma-dp run --reload-drain-time`.
 const RELOAD_DRAIN_TIME_S: i64 = 3600;
 
-impl Inspector {
+impl AdminPages {
     /// Asks the Envoy of a proxy for the open connections of each inbound.
     ///
     /// # Errors
@@ -31,7 +30,7 @@ impl Inspector {
         });
         // A reload opens a new stream.
         let stored = state.get(&Key { kind: DATAPLANE_INSIGHT, ..key.clone() });
-        let live = self.status.collect_live_insights(stored.as_slice()).await;
+        let live = self.streams.collect_live_insights(stored.as_slice()).await;
         let insight = stored.and_then(|stored| live.complete(stored).spec::<DataplaneInsight>());
         let connected = insight.and_then(|insight| insight.last_subscription()?.connect_time);
         let is_new_stream =

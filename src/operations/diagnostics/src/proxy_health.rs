@@ -9,7 +9,7 @@ use model::kinds::dataplane::Dataplane;
 
 use crate::check::proxies::{describe_drain, describe_unready};
 
-/// What is stored about a proxy.
+/// The stored facts about a proxy.
 #[derive(Clone, Copy, Default)]
 pub struct StoredProxy<'a> {
     pub name: &'a str,
@@ -34,7 +34,7 @@ pub struct ProxyReports<'a> {
 }
 
 impl<'a> ProxyReports<'a> {
-    /// `total` is from [`crate::StatusService::collect_propagation`].
+    /// `total` is from [`status::PropagationCollector::collect_propagation`].
     pub fn new(total: &'a PropagationTotal, mesh: &str) -> Self {
         let mut faults: Vec<_> =
             total.impact.unapplied.iter().filter(|it| it.mesh == mesh && !it.dataplane.is_empty()).collect();

@@ -1,11 +1,14 @@
 //! Finds the resources that a revision wrote, and the revision that last changed a resource.
 
+use std::collections::BTreeMap;
+
 use controllers::backend_refs::REFERRING;
 use model::kinds::mesh_request_authentication::{MeshRequestAuthentication, RequestAuthenticationStatus};
-use model::registry::{MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION};
+use model::registry::{MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION, MESH_TLS, MESH_TRAFFIC_PERMISSION};
 use model::{Change, Key, Resource};
 use serde_json::Value;
 use store::{Revision, State};
+use xds::MeshView;
 
 /// The resources that a revision wrote. Of an old revision, only those that were not written again are known.
 pub(crate) fn keys(state: &State, revision: Revision) -> Vec<Key> {
@@ -18,7 +21,7 @@ pub(crate) fn keys(state: &State, revision: Revision) -> Vec<Key> {
 }
 
 /// Whether a revision is recent, or wrote a resource or a history record that still exists. Those that a restore skips are neither.
-pub(super) fn is_known(state: &State, revision: Revision) -> bool {
+pub(crate) fn is_known(state: &State, revision: Revision) -> bool {
     state.since(revision).is_some() || state.iter().any(|it| it.meta.version == revision.0)
 }
 
@@ -44,6 +47,27 @@ pub(crate) fn undo_last_changes(state: &State, keys: &[Key]) -> Vec<Change> {
     changes.map(|(_, it)| Change { key: it.key, before: it.after, after: it.before }).collect()
 }
 
+/// Adds the permissions of the same and later revisions: of two that deny the same call, neither makes a difference alone.
+pub(crate) fn undo_later_permissions(state: &State, view: &MeshView, undo: &[Change]) -> Vec<Change> {
+    let is_permission = |it: &&Change| [MESH_TRAFFIC_PERMISSION, MESH_TLS].contains(&it.key.kind);
+    let own = undo.iter().filter(is_permission).filter_map(|it| last_change(state, &it.key, state.revision()));
+    let first = own.map(|(revision, _)| revision).min();
+    let later = state
+        .recent_batches()
+        .take_while(|batch| first.is_some_and(|first| batch.revision >= first))
+        .flat_map(|batch| batch.changes.iter());
+    let mut former = BTreeMap::new();
+    // The newest change comes first, so the oldest version stays.
+    former.extend(later.filter(is_permission).map(|it| (&it.key, &it.before)));
+    former.extend(undo.iter().map(|it| (&it.key, &it.after)));
+    let undo = former.into_iter().map(|(key, it)| Change {
+        key: key.clone(),
+        before: view.resource(key).cloned(),
+        after: it.clone(),
+    });
+    undo.collect()
+}
+
 /// Whether a new resource still lacks the conditions that say whether it works, or the keys of an issuer.
 pub(crate) fn awaits_status(state: &State, key: &Key) -> bool {
     let has_conditions = key.kind == MESH_IDENTITY || REFERRING.contains(&key.kind);
@@ -55,7 +79,7 @@ pub(crate) fn awaits_status(state: &State, key: &Key) -> bool {
 }
 
 /// The revision that proxies need for a write of these resources. The keys of an issuer are stored after its policy.
-pub(super) fn include_issuer_keys(state: &State, keys: &[Key], written: Revision) -> Revision {
+pub(crate) fn include_issuer_keys(state: &State, keys: &[Key], written: Revision) -> Revision {
     let policies = keys.iter().filter(|key| key.kind == MESH_REQUEST_AUTHENTICATION);
     policies.filter_map(|key| Some(last_change(state, key, state.revision())?.0)).fold(written, Revision::max)
 }
