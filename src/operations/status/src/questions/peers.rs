@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use api_types::ZoneVitals;
 use futures::future::BoxFuture;
+use model::Change;
 use serde_json::Value;
 
 use super::question::NoAnswer;
@@ -17,6 +18,11 @@ pub trait ReplicaPeers: Send + Sync + 'static {
 
     /// All replicas. This one is missing until it has joined.
     fn members(&self) -> Vec<PeerReplica>;
+
+    /// Whether a change of the store adds or removes a replica. A Raft group keeps its members outside the resources.
+    fn changes_members(&self, _change: &Change) -> bool {
+        false
+    }
 }
 
 /// A replica of this control plane, with any store.

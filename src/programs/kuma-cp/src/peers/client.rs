@@ -7,7 +7,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde_json::Value;
 use status::{NoAnswer, PeerReplica, ReplicaPeers, ReplicaReply};
-use store::Store;
+use store::{Change, Store};
 use tokio::sync::watch;
 use zones::global::{GlobalInstances, LiveInstances};
 
@@ -63,6 +63,10 @@ impl ReplicaPeers for CatalogPeers {
         let own = self.membership.borrow().address.clone();
         let member = |address: String| PeerReplica { id: catalog::id(&address), is_own: address == own, address };
         catalog::entries(&self.store.snapshot()).map(|(entry, _)| member(entry.address)).collect()
+    }
+
+    fn changes_members(&self, change: &Change) -> bool {
+        catalog::changes_members(change)
     }
 }
 

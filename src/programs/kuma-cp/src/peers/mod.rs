@@ -8,5 +8,4 @@ mod client;
 mod server;
 mod tls;
 
-pub(crate) use catalog::changes_members;
 pub(crate) use server::start;

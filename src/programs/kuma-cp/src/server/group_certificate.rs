@@ -75,7 +75,7 @@ impl GroupCertificate {
                     "could not update the server certificate from the CA of the Raft group, will retry"
                 );
             }
-            if matches!(tokio::time::timeout(CHECK_INTERVAL, next_change(&mut events)).await, Ok(None)) {
+            if matches!(tokio::time::timeout(CHECK_INTERVAL, next_change(&*self.group, &mut events)).await, Ok(None)) {
                 return;
             }
         }
@@ -158,8 +158,8 @@ impl GroupCertificate {
 }
 
 /// Waits until the CA or the members may have changed; `None` when the store has stopped.
-async fn next_change(events: &mut Watch) -> Option<()> {
-    let matters = |change: &Change| change.key.kind == GLOBAL_SECRET || crate::peers::changes_members(change);
+async fn next_change(group: &dyn ReplicaPeers, events: &mut Watch) -> Option<()> {
+    let matters = |change: &Change| change.key.kind == GLOBAL_SECRET || group.changes_members(change);
     while matches!(events.next().await?, Event::Batch(batch) if !batch.changes.iter().any(matters)) {}
     Some(())
 }
