@@ -12,7 +12,7 @@ use model::kinds::mesh_trust::MeshTrust;
 use model::kinds::mesh_trust::rollout::keep_rollout_labels;
 use model::kinds::references::{authority_secrets, secrets_read_for, source_fields, takes_stored_authority};
 use model::{Key, Resource, registry};
-use store::{CommitError, Put, Revision, State, StatusChange, Store, Txn};
+use store::{CommitError, ConflictRetries, Put, ReadMode, Revision, State, StatusChange, Txn, UpdateError};
 
 use crate::RaftStore;
 use crate::errors::OpenError;
@@ -78,29 +78,19 @@ impl RaftStore {
         author: &str,
     ) -> Result<Restored, RestoreError> {
         let backup = self.read_backup(backup).await?;
-        let mut attempts = 0;
-        loop {
-            attempts += 1;
-            let current = self.consistent().await?;
-            let whole = with_current_copies(&backup, &current, &|resource| is_foreign(resource, &backup));
-            let wanted = if with_secrets { whole.clone() } else { with_current_secrets(&whole, &backup, &current) };
-            let (txn, mut restored) = difference(&current, &wanted, &is_kept_on_restore);
+        let plan = |current: &State| -> Result<(Restored, Txn), RestoreError> {
+            let whole = with_current_copies(&backup, current, &|resource| is_foreign(resource, &backup));
+            let wanted = if with_secrets { whole.clone() } else { with_current_secrets(&whole, &backup, current) };
+            let (txn, mut restored) = difference(current, &wanted, &is_kept_on_restore);
             restored.kept_secrets = differing_secrets(&whole, &wanted);
             if !with_secrets {
-                restored.changed_authorities = meshes_with_changed_authorities(&whole, &current);
+                restored.changed_authorities = meshes_with_changed_authorities(&whole, current);
             }
-            if txn.is_empty() {
-                return Ok(Restored { revision: current.revision(), ..restored });
-            }
-            match self.commit(txn.by(author)).await {
-                Ok(committed) => {
-                    restored.revision = committed.revision;
-                    return Ok(restored);
-                }
-                Err(CommitError::Guard(_)) if attempts < ATTEMPTS_MAX => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
+            Ok((Restored { revision: current.revision(), ..restored }, txn.by(author)))
+        };
+        let retries = ConflictRetries::attempts(ATTEMPTS_MAX);
+        let updated = store::update(self, ReadMode::Consistent, retries, plan).await.map_err(UpdateError::flatten)?;
+        Ok(Restored { revision: updated.revision.unwrap_or(updated.value.revision), ..updated.value })
     }
 }
 

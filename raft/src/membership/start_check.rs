@@ -1,7 +1,7 @@
 //! Runs the [`StartCheck`]. The check lets the control plane abort its startup before the replica joins a group, votes
 //! or becomes the leader.
 
-use model::kinds::config::Config;
+use model::kinds::config::record_text;
 use model::{Key, registry};
 use store::{Feed, State};
 
@@ -43,8 +43,8 @@ pub(crate) async fn check_start(
 /// Returns the revision of `state`, and the content of the `Config` resource `name` at that
 /// revision.
 pub(crate) fn stored_config(state: &State, name: &str) -> Option<(u64, String)> {
-    let config = state.get(&Key::global(registry::CONFIG, name))?.spec::<Config>()?;
-    Some((state.revision().0, config.config.clone()))
+    let config = record_text(state.get(&Key::global(registry::CONFIG, name))?)?;
+    Some((state.revision().0, config.to_owned()))
 }
 
 /// Returns the addresses of the other members. Queries openraft's core task, because openraft's metrics may be out

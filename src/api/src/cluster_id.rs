@@ -1,9 +1,9 @@
 //! The ID of this group of control planes.
 
-use model::kinds::config::Config;
+use model::kinds::config::CLUSTER_ID_RECORD;
 pub(crate) use zones::link::cluster_id_key as key;
 
 /// Empty until the first leader has written it.
 pub(crate) fn read(state: &store::State) -> String {
-    state.spec::<Config>(&key()).map(|spec| spec.config.clone()).unwrap_or_default()
+    state.record(&CLUSTER_ID_RECORD).unwrap_or_default()
 }

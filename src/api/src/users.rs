@@ -13,7 +13,7 @@ use model::kinds::access_role::{AccessRoleBinding, AccessSubjectType};
 use model::registry::{ACCESS_ROLE_BINDING, MESH_IDENTITY, MESH_TRUST, grants_access};
 use rollouts::RevokedAuthor;
 use serde_json::{Map, Value};
-use store::{CommitError, Snapshot, State, Txn};
+use store::{ConflictRetries, ReadMode, Snapshot, State, Txn};
 
 use crate::request::audit::with_detail;
 use crate::request::call::Call;
@@ -114,16 +114,8 @@ fn list_writes(call: &Call, state: &State) -> Vec<HistoryEntry> {
 
 /// Ends the tokens and rollouts of a user who is locked out.
 async fn clean_up(call: &Call, request: &RevokeUserRequest) -> Result<UserRevocation, Problem> {
-    let mut attempts = 1..ATTEMPTS_MAX;
-    loop {
-        let (report, txn) = plan_cleanup(call, &*read_consistent(call).await?, request)?;
-        let Some(key) = txn.ops.first().map(|op| op.key().clone()) else { return Ok(report) };
-        match call.commit(txn).await? {
-            Ok(_) => return Ok(report),
-            Err(CommitError::Guard(_)) if attempts.next().is_some() => {}
-            Err(error) => return Err(Problem::from_commit(INCOMPLETE_TITLE, &key, &error)),
-        }
-    }
+    let plan = |state: &State| plan_cleanup(call, state, request);
+    Ok(call.update(INCOMPLETE_TITLE, ReadMode::Consistent, ConflictRetries::attempts(ATTEMPTS_MAX), plan).await?.value)
 }
 
 /// The response, and the transaction that ends the tokens and rollouts in it.

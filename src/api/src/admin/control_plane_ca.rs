@@ -4,8 +4,8 @@ use api_types::{CaAdvance, CaRotationStatus, Unacknowledged};
 use identity::x509::{CaStage, ServerCa};
 use model::labels::Site;
 use model::registry::CONFIG;
-use status::control_plane_ca::{CaAcknowledgement, list_unacknowledged, read, secret_key, write};
-use store::{CommitError, State, Txn};
+use status::control_plane_ca::{CaAcknowledgement, list_unacknowledged, read, write};
+use store::{ConflictRetries, ReadMode, State, Txn};
 
 use crate::request::call::Call;
 use crate::request::routes::Answer;
@@ -78,26 +78,21 @@ pub(super) async fn change(
     call: &Call,
     edit: impl Fn(&mut ServerCa) -> Result<(), Problem>,
 ) -> Result<ServerCa, Problem> {
-    let mut attempts = 1..ATTEMPTS_MAX;
-    loop {
-        let state = call.acknowledged_state().await?;
-        let before = in_use(&call.api, &state)?;
+    let plan = move |state: &State| -> Result<(ServerCa, Txn), Problem> {
+        let before = in_use(&call.api, state)?;
         let mut ca = before.clone();
         edit(&mut ca)?;
         if ca == before {
-            return Ok(ca);
+            return Ok((ca, Txn::new()));
         }
         // `POST /tokens/join` can add names too, and its route does not need this permission.
         call.permissions
             .check_administrator()
             .map_err(|denied| denied.explain("because the server certificates would change"))?;
-        let txn = write(&state, &ca, call.settings().site == Site::Global).map_err(|e| Problem::internal(TITLE, e))?;
-        match call.commit(txn).await? {
-            Ok(_) => return Ok(ca),
-            Err(CommitError::Guard(_)) if attempts.next().is_some() => {}
-            Err(error) => return Err(Problem::from_commit(TITLE, &secret_key(), &error)),
-        }
-    }
+        let txn = write(state, &ca, call.settings().site == Site::Global).map_err(|e| Problem::internal(TITLE, e))?;
+        Ok((ca, txn))
+    };
+    Ok(call.update(TITLE, ReadMode::CaughtUp, ConflictRetries::attempts(ATTEMPTS_MAX), plan).await?.value)
 }
 
 /// The replicas, proxies and zones that have not acknowledged the current stage.

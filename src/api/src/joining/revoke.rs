@@ -6,7 +6,7 @@ use identity::token::KeyRing;
 use model::Key;
 use model::labels::Site;
 use model::registry::ZONE;
-use store::CommitError;
+use store::{ConflictRetries, ReadMode, State};
 
 use crate::request::audit::with_detail;
 use crate::request::call::Call;
@@ -61,18 +61,11 @@ async fn revoke_in_zone(call: &Call, zone: &str, machine: &MachineRevocation) ->
 
 async fn commit_revocation(call: &Call, request: &RevokeRequest) -> Result<RevokeResponse, Problem> {
     let settings = call.settings();
-    let mut attempts = 1..ATTEMPTS_MAX;
-    loop {
-        let state = call.api.store.consistent().await.map_err(|error| Problem::from_read(&error))?;
-        let (response, txn) =
-            join_server::plan_revocation(&state, request, &settings.site, |ring| has_offline_keys(settings, ring))?;
-        let Some(key) = txn.ops.first().map(|op| op.key().clone()) else { return Ok(response) };
-        match call.commit(txn).await? {
-            Ok(_) => return Ok(response),
-            Err(CommitError::Guard(_)) if attempts.next().is_some() => {}
-            Err(error) => return Err(Problem::from_commit(REVOKE_TITLE, &key, &error)),
-        }
-    }
+    let plan = |state: &State| {
+        join_server::plan_revocation(state, request, &settings.site, |ring| has_offline_keys(settings, ring))
+            .map_err(Problem::from)
+    };
+    Ok(call.update(REVOKE_TITLE, ReadMode::Consistent, ConflictRetries::attempts(ATTEMPTS_MAX), plan).await?.value)
 }
 
 /// Whether the settings list public keys for such tokens.

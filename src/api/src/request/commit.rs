@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use history::{RecordedCommitError, WriteOrigin};
 use model::{Fault, Key};
 use rollouts::{CompletedWrite, DirectWrite};
-use store::{CommitError, Committed, Op, Revision, State, Txn};
+use store::{CommitError, Committed, ConflictRetries, Op, ReadMode, Revision, State, Txn, Updated};
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;
@@ -17,6 +17,28 @@ pub(crate) const SKIP_STAGES_HELP: &str =
     "`true` gives the policies to all proxies at once, even if labels ask for stages.";
 
 impl Call {
+    /// [`store::update`] for a user: each attempt is authorized and recorded. An error names the first resource of the transaction.
+    pub(crate) async fn update<T>(
+        &self,
+        title: &str,
+        read: ReadMode,
+        mut retries: ConflictRetries,
+        mut plan: impl FnMut(&State) -> Result<(T, Txn), Problem>,
+    ) -> Result<Updated<T>, Problem> {
+        loop {
+            let state = read.read(&*self.api.store).await.map_err(|error| Problem::from_read(&error))?;
+            let (value, txn) = plan(&state)?;
+            let Some(key) = txn.ops.first().map(|op| op.key().clone()) else {
+                return Ok(Updated { value, revision: None });
+            };
+            match self.commit(txn).await? {
+                Ok(committed) => return Ok(Updated { value, revision: Some(committed.revision) }),
+                Err(error) if retries.should_retry(&error) => {}
+                Err(error) => return Err(Problem::from_commit(title, &key, &error)),
+            }
+        }
+    }
+
     /// Commits a transaction of the user, with its record. The outer error means that it was not sent to the store.
     pub(crate) async fn commit(&self, txn: Txn) -> Result<Result<Committed, CommitError>, Problem> {
         self.commit_recorded(txn, &BTreeSet::new()).await

@@ -1,7 +1,6 @@
 //! The router and its layers: metrics, GUI, CORS, paths and authentication.
 
 use std::sync::Arc;
-use tokio::time::Instant;
 
 use axum::Router;
 use axum::extract::{MatchedPath, Request, State};
@@ -12,6 +11,7 @@ use identity::User;
 use rbac::AccessVerb;
 use server::limits::Client;
 use server::measure::{HttpMetrics, method_label};
+use tokio::time::Instant;
 use tracing::field::Empty;
 use tracing::{Instrument, Span};
 

@@ -6,7 +6,7 @@ use http::StatusCode;
 use model::Key;
 use model::registry::DATAPLANE;
 use rbac::AccessVerb;
-use store::CommitError;
+use store::{ConflictRetries, ReadMode, State, Txn};
 
 use crate::request::audit::with_detail;
 use crate::request::call::Call;
@@ -51,30 +51,27 @@ async fn undrain(call: Call) -> Answer {
 async fn commit(call: &Call, action: DrainAction<'_>, title: &str) -> Answer {
     let key = Key::new(DATAPLANE, call.param("mesh"), call.param("name"));
     let site = &call.settings().site;
-    let mut retries = 1..ATTEMPTS_MAX;
-    loop {
-        // A replica that is behind could refuse the action, or take it for done.
-        let state = call.acknowledged_state().await?;
+    let plan = |state: &State| -> Result<((), Txn), Problem> {
         if let Some(stored) = state.get(&key) {
-            call.check_write(&state, &key, Some(&stored.spec))?;
+            call.check_write(state, &key, Some(&stored.spec))?;
         }
-        let planned = plan_drain(&state, site, &key, action, DrainAuthor::User(&call.user.name), clock::now());
+        let planned = plan_drain(state, site, &key, action, DrainAuthor::User(&call.user.name), clock::now());
         let Some(txn) = planned.map_err(|refusal| to_problem(title, &refusal))? else {
-            return Ok(json::response(&DrainOutcome { revision: None }));
+            return Ok(((), Txn::new()));
         };
         // The API of a cluster is read-only because kubectl writes its resources, but not those of machines.
         if is_read_only(DATAPLANE, call.settings()) && call.api.store.namespace_of_copies().is_none() {
             return Err(Problem::read_only(elsewhere(site)));
         }
-        match call.commit(txn).await? {
-            Ok(committed) => {
-                let outcome = DrainOutcome { revision: Some(committed.revision.0) };
-                return Ok(with_revision(json::response(&outcome), committed.revision));
-            }
-            Err(CommitError::Guard(_)) if retries.next().is_some() => {}
-            Err(error) => return Err(Problem::from_commit(title, &key, &error)),
-        }
-    }
+        Ok(((), txn))
+    };
+    // A replica that is behind could refuse the action, or take it for done.
+    let updated = call.update(title, ReadMode::CaughtUp, ConflictRetries::attempts(ATTEMPTS_MAX), plan).await?;
+    let response = json::response(&DrainOutcome { revision: updated.revision.map(|revision| revision.0) });
+    Ok(match updated.revision {
+        Some(revision) => with_revision(response, revision),
+        None => response,
+    })
 }
 
 fn to_problem(title: &str, refusal: &DrainRefusal) -> Problem {

@@ -10,7 +10,7 @@ use history::{RecordedCommitError, WriteOrigin};
 use model::labels::Site;
 use serde::{Deserialize, Serialize};
 use status::Question;
-use store::{CommitError, Store};
+use store::{ConflictRetries, Store};
 use zones::zone::ZoneAnswerError;
 
 /// How often a revocation is tried while others write the same resources.
@@ -58,7 +58,7 @@ impl MachineRevoker {
         let store = &*self.store;
         let request = RevokeRequest::Machine(machine);
         let origin = WriteOrigin { author: &author, token: token.as_deref(), address, via: Some("/tokens/revoke") };
-        let mut retries = 1..ATTEMPTS_MAX;
+        let mut retries = ConflictRetries::attempts(ATTEMPTS_MAX);
         loop {
             let state = store.consistent().await?;
             let (response, txn) = match join_server::plan_revocation(&state, &request, &self.site, |_| false) {
@@ -70,7 +70,7 @@ impl MachineRevoker {
                     tracing::info!(target: logging::AUDIT_LOG, author, token, action = "revoke", detail = response.revoked, "request of the global control plane");
                     return Ok(RevokeMachineAnswer::Revoked(response));
                 }
-                Err(RecordedCommitError::Commit(CommitError::Guard(_))) if retries.next().is_some() => {}
+                Err(RecordedCommitError::Commit(error)) if retries.should_retry(&error) => {}
                 Err(error) => return Err(error.into()),
             }
         }

@@ -3,14 +3,13 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use model::kinds::config::Config;
-use model::registry::CONFIG;
-use model::{Key, Labels, Resource, Spec};
+use model::Resource;
+use model::kinds::config::Record;
 use store::{CommitError, State, Store, Txn};
 
 use crate::ledger::Ledger;
 
-const NAME: &str = "kuma-findings";
+const LEDGER: Record<Ledger> = Record::fixed("kuma-findings");
 /// Without a quorum, a notification must not wait for the store.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -26,7 +25,7 @@ struct ParsedLedger {
 impl LedgerReader {
     /// A ledger that is missing or unreadable is empty.
     pub fn read(&self, state: &State) -> Arc<Ledger> {
-        let Some(record) = state.get(&Key::global(CONFIG, NAME)) else { return Arc::default() };
+        let Some(record) = state.get(&LEDGER.key()) else { return Arc::default() };
         let mut parsed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         parsed.take_if(|known| !Arc::ptr_eq(&known.record, record));
         let parse = || ParsedLedger { record: Arc::clone(record), ledger: Arc::new(decode(record)) };
@@ -35,10 +34,11 @@ impl LedgerReader {
 }
 
 fn decode(record: &Resource) -> Ledger {
-    serde_json::from_str(record.spec::<Config>().map_or("", |spec| &spec.config)).unwrap_or_else(|error| {
+    let decoded = LEDGER.try_decode(&record.spec).unwrap_or_else(|error| {
         tracing::warn!(%error, "the stored findings are unreadable, so their history begins anew");
-        Ledger::default()
-    })
+        None
+    });
+    decoded.unwrap_or_default()
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -79,9 +79,7 @@ impl WorkingLedger {
             return Ok(());
         }
         self.current.shrink();
-        let key = Key::global(CONFIG, NAME);
-        let spec = Spec::from_typed(Config { config: serde_json::to_string(&self.current)? })?;
-        let write = store.commit(Txn::new().require_as_in(&state, key.clone()).put(key, Labels::new(), spec));
+        let write = store.commit(Txn::new().require_as_in(&state, LEDGER.key()).put_record(&LEDGER, &self.current)?);
         tokio::time::timeout(WRITE_TIMEOUT, write).await.map_err(|_| SaveError::Timeout)??;
         self.base = self.reader.read(&store.snapshot());
         self.current = Ledger::clone(&self.base);

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use model::kinds::config::{Config, VIRTUAL_RANGES};
+use model::kinds::config::{VIRTUAL_RANGES, record_text};
 use model::kinds::dataplane::ListenerType;
 use model::kinds::mesh_identity::SelectedProxies;
 use model::kinds::mesh_service::{ServiceCapacity, ServiceEndpoints};
@@ -40,7 +40,7 @@ pub(super) fn fold(before: &MeshView, changes: &[Change]) -> (MeshView, Touched)
 fn with_reserved_ranges(view: &MeshView, changes: &[Change]) -> Option<MeshView> {
     let is_record = |key: &Key| key.kind == registry::CONFIG && *key.name == *VIRTUAL_RANGES;
     let record = changes.iter().rfind(|change| is_record(&change.key))?.after.as_ref();
-    let text = record.and_then(|record| record.spec::<Config>()).map_or("", |record| &record.config);
+    let text = record.and_then(|record| record_text(record)).unwrap_or_default();
     let ranges = text.split_whitespace().filter_map(|range| range.parse().ok());
     let reserved_ranges: Vec<_> = ranges.filter(|range| !view.settings.virtual_ranges.contains(range)).collect();
     (reserved_ranges != view.settings.reserved_ranges).then(|| {
@@ -115,7 +115,7 @@ impl<'a> Fold<'a> {
             kind if kind == registry::CONFIG && *key.name == *VIRTUAL_RANGES => {}
             _ if SelectedProxies::find_mesh(key).is_some() => self.refresh_default_permission(),
             kind if kind == registry::CONFIG => {
-                self.view.announcement = after.and_then(|stored| Some(stored.spec::<Config>()?.config.as_str().into()));
+                self.view.announcement = after.and_then(|stored| record_text(stored)).map(Into::into);
                 self.touched = Touched::All;
             }
             kind if kind == registry::MESH_ROLLOUT => {}

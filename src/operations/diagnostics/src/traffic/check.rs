@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use tokio::time::Instant;
 
 use api_types::checks::{CheckCode, CheckedTraffic, Finding};
 use api_types::{ProxyCoverage, TrafficProblem};
@@ -10,6 +9,7 @@ use call_stats::{CURRENT_S, CallTally, REPORT_INTERVAL_MAX_S, SeriesFilter, Seri
 use model::registry::{self, MESH};
 use rbac::MeshFilter;
 use store::State;
+use tokio::time::Instant;
 
 use super::collect::{TrafficInspector, read_directory};
 use super::reporting::TRAFFIC_UNKNOWN;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use actors::read_traffic_clock;
 use call_stats::{CallerHistory, WorkloadPort};
-use model::kinds::config::Config;
+use model::kinds::config::Record;
 use model::registry::CONFIG;
 use model::{Key, Resource};
 use store::State;
@@ -43,6 +43,6 @@ pub(crate) fn copy_mesh(
 
 /// The callers in an unreadable Config count as lost.
 pub(crate) fn decode(resource: &Resource) -> CallerHistory {
-    let decoded = resource.spec::<Config>().and_then(|spec| serde_json::from_str(&spec.config).ok());
+    let decoded = Record::<CallerHistory>::parse(resource);
     decoded.unwrap_or_else(|| CallerHistory { lost_until: Some(read_traffic_clock()), ..CallerHistory::default() })
 }

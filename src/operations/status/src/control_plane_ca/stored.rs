@@ -1,7 +1,7 @@
 //! The resources that hold the CA, and the answers of proxies during a rotation.
 
-use identity::x509::ServerCa;
-use model::kinds::config::{ANNOUNCEMENT_FOR_PROXIES, CA_UPDATE_FOR_ZONES, Config};
+use identity::x509::{CaUpdate, ServerCa};
+use model::kinds::config::{ANNOUNCEMENT_FOR_PROXIES, ANNOUNCEMENT_RECORD, CA_UPDATE_FOR_ZONES, Record};
 use model::kinds::secret::{CONTROL_PLANE_CA, Secret};
 use model::registry::{CONFIG, GLOBAL_SECRET};
 use model::{Key, Labels, Spec};
@@ -25,12 +25,11 @@ impl CaAcknowledgement {
     /// # Errors
     /// If it cannot be encoded.
     pub fn txn(&self, dataplane: &Key) -> Result<Txn, serde_json::Error> {
-        let spec = Spec::from_typed(Config { config: serde_json::to_string(self)? })?;
-        Ok(Txn::new().put(Self::key(dataplane), Labels::new(), spec))
+        Txn::new().put_record(&Self::record(dataplane), self)
     }
 
     pub(super) fn read(state: &State, dataplane: &Key) -> Option<Self> {
-        serde_json::from_str(&state.spec::<Config>(&Self::key(dataplane))?.config).ok()
+        state.record(&Self::record(dataplane))
     }
 
     /// Whether a resource holds an acknowledgement.
@@ -38,8 +37,8 @@ impl CaAcknowledgement {
         key.kind == CONFIG && key.name.starts_with(ACKNOWLEDGEMENT_PREFIX)
     }
 
-    fn key(dataplane: &Key) -> Key {
-        Key::global(CONFIG, &format!("{ACKNOWLEDGEMENT_PREFIX}{}.{}", dataplane.mesh, dataplane.name))
+    fn record(dataplane: &Key) -> Record<Self> {
+        Record::named(format!("{ACKNOWLEDGEMENT_PREFIX}{}.{}", dataplane.mesh, dataplane.name))
     }
 }
 
@@ -65,19 +64,17 @@ pub fn write(state: &State, ca: &ServerCa, is_global: bool) -> Result<Txn, serde
     let secret = Spec::from_typed(Secret::new(serde_json::to_vec(ca)?))?;
     let txn = Txn::new().require_as_in(state, secret_key()).put(secret_key(), Labels::new(), secret);
     let update = ca.update();
-    let (name, config) = if is_global {
-        (CA_UPDATE_FOR_ZONES, serde_json::to_string(&update)?)
+    let (key, spec) = if is_global {
+        (CaUpdate::RECORD.key(), CaUpdate::RECORD.encode(&update)?)
     } else {
         let hosts: Vec<_> = ca.replicas.values().filter_map(|replica| replica.host.as_deref()).collect();
-        (ANNOUNCEMENT_FOR_PROXIES, format!("{} {}", update.version, hosts.join(",")))
+        (ANNOUNCEMENT_RECORD.key(), ANNOUNCEMENT_RECORD.encode(&format!("{} {}", update.version, hosts.join(",")))?)
     };
-    let key = Key::global(CONFIG, name);
-    let config = Config { config };
     let is_initial = update.version == 0 && (is_global || ca.replicas.len() < 2) && state.get(&key).is_none();
-    if is_initial || state.spec(&key) == Some(&config) {
+    if is_initial || state.get(&key).is_some_and(|stored| stored.spec == spec) {
         return Ok(txn);
     }
-    Ok(txn.put(key, Labels::new(), Spec::from_typed(config)?))
+    Ok(txn.put(key, Labels::new(), spec))
 }
 
 /// The GlobalSecret with the CA.

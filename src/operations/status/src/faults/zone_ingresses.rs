@@ -42,7 +42,6 @@ fn is_connected_ingress(state: &State, dataplane: &Resource) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use model::kinds::config::Config;
     use model::{Labels, Spec, Timestamp};
     use store::Txn;
 
@@ -72,8 +71,7 @@ mod tests {
                 platform: None,
                 invited_by: Vec::new(),
             };
-            let record = Spec::from_typed(Config { config: serde_json::to_string(&member).unwrap() }).unwrap();
-            txn = txn.put(JoinedMember::key("m", name), Labels::new(), record);
+            txn = txn.put_record(&JoinedMember::record("m", name), &member).unwrap();
         }
         let mut state = State::new();
         state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();

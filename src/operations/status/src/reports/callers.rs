@@ -8,9 +8,7 @@ use std::time::Duration;
 use actors::read_traffic_clock;
 use api_types::UnreachablePeer;
 use call_stats::{CALLER_RETENTION_S, CallerHistory, TrafficTable, WorkloadPort};
-use model::kinds::config::Config;
-use model::registry::CONFIG;
-use model::{Key, Labels, Spec};
+use model::kinds::config::Record;
 use serde::{Deserialize, Serialize};
 use store::{CommitError, Store, Txn};
 use tokio::time::{Instant, timeout};
@@ -92,15 +90,14 @@ async fn save(store: &dyn Store, table: &TrafficTable, now: u32, may_expire: boo
     let mut has_conflict = false;
     for (number, shard) in recent.clone().into_shards().into_iter().enumerate() {
         let state = store.snapshot();
-        let key = Key::global(CONFIG, &format!("{NAME_PREFIX}{number}"));
-        let stored = state.get(&key).map(|it| decode(it)).unwrap_or_default();
+        let record = Record::<CallerHistory>::named(format!("{NAME_PREFIX}{number}"));
+        let stored = state.get(&record.key()).map(|it| decode(it)).unwrap_or_default();
         let mut merged = stored.clone();
         merged.merge(shard);
         let has_expired = may_expire && merged.expire(now.saturating_sub(CALLER_RETENTION_S));
         merged.shrink_to(SHARD_BYTES_MAX);
         if has_expired || merged.is_ahead_of(&stored) {
-            let spec = Spec::from_typed(Config { config: serde_json::to_string(&merged)? })?;
-            match store.commit(Txn::new().require_as_in(&state, key.clone()).put(key, Labels::new(), spec)).await {
+            match store.commit(Txn::new().require_as_in(&state, record.key()).put_record(&record, &merged)?).await {
                 Err(CommitError::Guard(_)) => has_conflict = true,
                 result => drop(result?),
             }

@@ -8,7 +8,6 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use history::{HistoryRecord, WriteOrigin};
 use kubernetes_convert::admission::{AdmissionRequest, Refusal, WriteOperation};
@@ -20,6 +19,7 @@ use serde_json::Value;
 use server::limits::short_reason;
 use store::{Event, KindFilter, Revision, Store, Txn};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use webhooks::{ReviewObserver, Webhook};
 

@@ -8,11 +8,11 @@ use api_types::checks::CheckSeverity;
 use diagnostics::Inspector;
 use findings::Ledger;
 use metric_catalog::MetricScrape;
-use model::kinds::config::{CLUSTER_ID, Config};
+use model::kinds::config::CLUSTER_ID_RECORD;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_rollout::RolloutStatus;
 use model::kinds::zone::Zone;
-use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, KINDS, MESH, MESH_ROLLOUT, ZONE};
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, KINDS, MESH, MESH_ROLLOUT, ZONE};
 use model::version::VERSION;
 use model::{FaultReason, Key};
 use status::StatusService;
@@ -22,8 +22,8 @@ use store::State;
 pub(crate) fn add(scrape: &mut MetricScrape, Inspector { status, findings, .. }: &Inspector) {
     let state = status.store.snapshot();
     let instance_id = status.instance_id.as_str();
-    let cluster_id = state.spec::<Config>(&Key::global(CONFIG, CLUSTER_ID)).map_or("", |id| id.config.as_str());
-    scrape.sample("cp_info", &["Kuma", VERSION, instance_id, cluster_id], 1.0);
+    let cluster_id = state.record(&CLUSTER_ID_RECORD).unwrap_or_default();
+    scrape.sample("cp_info", &["Kuma", VERSION, instance_id, cluster_id.as_str()], 1.0);
     scrape.sample("leader", &[], status.store.leadership().borrow().leads.into());
     for kind in KINDS {
         scrape.sample("resources_count", &[kind.name], state.count(*kind) as f64);

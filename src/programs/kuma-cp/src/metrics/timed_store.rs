@@ -1,7 +1,6 @@
 //! Measures the operations of any store.
 
 use std::sync::Arc;
-use tokio::time::Instant;
 
 use async_trait::async_trait;
 use metrics::{counter, histogram};
@@ -10,6 +9,7 @@ use store::{
     Atomicity, CommitError, Committed, KindFilter, Leadership, Op, ReadError, ReadPosition, Revision, Snapshot, Store,
     Txn, Watch,
 };
+use tokio::time::Instant;
 
 /// A store that records the time and the errors of another one.
 pub(crate) struct TimedStore(pub(crate) Arc<dyn Store>);

@@ -6,7 +6,6 @@
 use std::io::Write;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::time::Instant;
 
 use actors::{GroupDialer, IngressReplica};
 use anyhow::{Context, Result, anyhow};
@@ -15,6 +14,7 @@ use failover::AddressList;
 use identity::client_tls::{Trust, client_config};
 use tokio::net::UnixListener;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tonic::transport::{Channel, Server};
 
 use crate::cli::IngressReplicaFlags;

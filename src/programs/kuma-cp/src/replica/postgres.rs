@@ -7,7 +7,7 @@ use model::labels::Site;
 use model::registry::ZONE;
 use model::{Fault, FaultReason, Key, Timestamp};
 use postgres_store::{PostgresSettings, PostgresStore};
-use status::StatusService;
+use status::StatusComponents;
 use store::{Observation, State};
 use zones::link::Position;
 
@@ -37,7 +37,7 @@ fn adoption(state: &State, site: &Site) -> Result<Vec<Observation>> {
 }
 
 /// Makes the API report that this replica gets no changes, or that the database has lost writes.
-pub(crate) fn report_to(store: Arc<PostgresStore>, status: &mut StatusService) {
+pub(crate) fn report_to(store: Arc<PostgresStore>, status: &mut StatusComponents) {
     let zone = Key::global(ZONE, status.site.zone().unwrap_or("global"));
     let replica = hostname();
     status.unapplied_sources.push(Arc::new(move || {

@@ -7,9 +7,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use join_server::JoinService;
-use model::kinds::config::{ANNOUNCEMENT_FOR_PROXIES, Config};
-use model::registry::CONFIG;
-use model::{Key, Labels, Spec};
+use model::kinds::config::ANNOUNCEMENT_RECORD;
 use store::{Store, Txn};
 
 use super::certificates::hostname;
@@ -36,7 +34,6 @@ pub(crate) async fn run(store: Arc<dyn Store>, service: Arc<JoinService>) {
 /// With version 0, proxies fetch no update of a generated CA. They only compare the rest.
 async fn announce(store: &dyn Store, ca_pem: &str) -> Result<()> {
     let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one((hostname(), ca_pem));
-    let spec = Spec::from_typed(Config { config: format!("0 {hash:x}") })?;
-    store.commit(Txn::new().put(Key::global(CONFIG, ANNOUNCEMENT_FOR_PROXIES), Labels::new(), spec)).await?;
+    store.commit(Txn::new().put_record(&ANNOUNCEMENT_RECORD, &format!("0 {hash:x}"))?).await?;
     Ok(())
 }
