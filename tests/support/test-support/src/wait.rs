@@ -41,13 +41,14 @@ pub async fn poll<T: Debug>(
 ///
 /// # Errors
 /// After `timeout`, an error with the last value.
+#[expect(clippy::disallowed_methods, reason = "a paused clock does not advance while the thread sleeps")]
 pub fn poll_blocking<T: Debug>(
     what: &str,
     timeout: Duration,
     mut read: impl FnMut() -> T,
     is_wanted: impl Fn(&T) -> bool,
 ) -> Result<T> {
-    let started = tokio::time::Instant::now();
+    let started = std::time::Instant::now();
     loop {
         let value = read();
         if is_wanted(&value) {
