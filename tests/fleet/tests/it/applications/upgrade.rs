@@ -165,6 +165,9 @@ fn switch_release(machine: &FleetMachine, programs: &Path) {
     install(machine, programs);
     if machine.is_running("cp") {
         machine.stop("cp");
+        // The first switch is the upgrade, and the second the rollback. The previous release cannot read this file once it is encrypted.
+        machine
+            .sh("if [ -f cluster.pki ]; then cp -p cluster.pki .kuma/store; elif [ -f .kuma/store/cluster.pki ]; then cp -p .kuma/store/cluster.pki .; fi");
         machine.start_again("cp");
         machine.wait_for_control_plane();
     } else {
