@@ -28,7 +28,7 @@ pub enum ReplacedPolicies {
     InUse(Vec<Key>),
 }
 
-/// What a write does to the mode of a Mesh.
+/// The mode of a Mesh before and after a write.
 #[derive(Clone, Copy, Debug)]
 pub struct ModeChange {
     pub was_encrypted: bool,

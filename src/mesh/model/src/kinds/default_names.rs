@@ -2,6 +2,7 @@
 
 use crate::descriptor::Kind;
 use crate::labels;
+use crate::names::is_like_synced;
 use crate::registry::{MESH_IDENTITY, MESH_TRAFFIC_PERMISSION};
 use crate::resource::Resource;
 
@@ -15,10 +16,12 @@ pub fn is_default_identity(resource: &Resource) -> bool {
     has_default_name(resource, MESH_IDENTITY, IDENTITY_PREFIX)
 }
 
-/// Whether this is the name of the default MeshIdentity of a mesh, or of its MeshTrust. A namespace may follow it.
+/// Whether this is the name of the default MeshIdentity of a mesh, or of its MeshTrust. The hash of a zone's copy and a
+/// namespace may follow it.
 pub fn is_default_identity_name(mesh: &str, name: &str) -> bool {
     let rest = name.strip_prefix(IDENTITY_PREFIX).and_then(|rest| rest.strip_prefix(mesh));
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    let suffix = rest.and_then(|rest| rest.split('.').next());
+    suffix.is_some_and(|suffix| suffix.is_empty() || suffix.rfind('-') == Some(0) && is_like_synced(suffix))
 }
 
 /// Whether a resource is the default MeshTrafficPermission of its mesh, edited or not.
@@ -42,6 +45,9 @@ mod tests {
         for (name, is_default) in [
             ("mesh-identity-all-shop", true),
             ("mesh-identity-all-shop.kuma-system", true),
+            ("mesh-identity-all-shop-7f2v692fdzb7fzw6", true),
+            ("mesh-identity-all-shop-7f2v692fdzb7fzw6.kuma-system", true),
+            ("mesh-identity-all-shop-databases", false),
             ("mesh-identity-all-shops", false),
             ("mesh-identity-all-databases", false),
         ] {
