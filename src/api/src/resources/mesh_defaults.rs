@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use controllers::mesh_defaults::{DefaultPolicies, ModeChange, ReplacedPolicies, build_signing_key};
+use controllers::mesh_defaults::{DefaultPolicies, MeshChange, ReplacedPolicies, build_signing_key};
 use identity::RsaPrivateKey;
 use model::defaults::IMPORT_NOTICE;
 use model::document::Submission;
@@ -57,18 +57,23 @@ pub(super) async fn add(
     if stored.is_none() {
         puts.push(generate_signing_key(call, &mesh.name, title).await?);
     }
-    match (stored, is_imported) {
-        (None, false) => puts.extend(defaults.build(site).map_err(|e| Problem::internal(title, e))?),
-        (None, true) => checked.warnings.push(IMPORT_NOTICE.to_owned()),
-        (Some(_), true) => deleted.extend(list_replaced(&mesh.name, state, &mut checked.warnings)),
-        (Some(_), false) => {}
-    }
     let was_encrypted = stored.is_some_and(|stored| is_encrypted(&stored.spec));
-    let change = ModeChange { was_encrypted, is_encrypted: is_encrypted(spec), brings_identities: is_imported };
-    if change.was_encrypted && !change.is_encrypted {
+    let change = match (stored, is_imported) {
+        (None, false) => MeshChange::Created,
+        (Some(_), false) => MeshChange::Updated { was_encrypted },
+        (None, true) => {
+            checked.warnings.push(IMPORT_NOTICE.to_owned());
+            MeshChange::Imported { was_encrypted }
+        }
+        (Some(_), true) => {
+            deleted.extend(list_replaced(&mesh.name, state, &mut checked.warnings));
+            MeshChange::Imported { was_encrypted }
+        }
+    };
+    if was_encrypted && !is_encrypted(spec) {
         checked.warnings.push(DECRYPTED.to_owned());
     }
-    let writes = defaults.follow_mode(change, state, site).map_err(|e| Problem::internal(title, e))?;
+    let writes = defaults.follow(change, state, site).map_err(|e| Problem::internal(title, e))?;
     puts.extend(writes.puts);
     deleted.extend(writes.deletions);
     deleted.iter().try_for_each(|key| call.check_write(state, key, None))?;

@@ -11,19 +11,49 @@ use super::review::{AdmissionRequest, WriteOperation};
 pub const DEFAULTS_GENERATED: &str = "k8s.kuma.io/mesh-defaults-generated";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// The spec that `kubectl apply` was given for a Mesh, if the manifest had the creation time of another object.
-pub fn find_exported_spec(annotations: &Labels, creation_time: Option<&str>) -> Option<Mesh> {
-    let applied: Value = serde_json::from_str(annotations.get(LAST_APPLIED)?).ok()?;
-    let time = applied["metadata"]["creationTimestamp"].as_str()?;
-    (Some(time) != creation_time).then(|| Mesh::deserialize(&applied["spec"]).unwrap_or_default())
+/// What the annotations of a Mesh say about its past.
+#[derive(Debug)]
+pub struct MeshOrigin {
+    /// Whether a control plane has given it its defaults.
+    pub has_defaults: bool,
+    /// The spec that `kubectl apply` was given, if the manifest had the creation time of another object.
+    pub exported_spec: Option<Mesh>,
+}
+
+#[derive(Deserialize)]
+struct AppliedManifest {
+    metadata: AppliedMetadata,
+    #[serde(default)]
+    spec: Value,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct AppliedMetadata {
+    creation_timestamp: String,
+}
+
+impl MeshOrigin {
+    /// Reads the annotations of a Mesh. One that is not stored yet has no `creation_time`.
+    pub fn read(annotations: &Labels, creation_time: Option<&str>) -> Self {
+        let applied = annotations.get(LAST_APPLIED).and_then(|text| serde_json::from_str::<AppliedManifest>(text).ok());
+        let exported = applied.filter(|applied| Some(applied.metadata.creation_timestamp.as_str()) != creation_time);
+        Self {
+            has_defaults: annotations.get(DEFAULTS_GENERATED).is_some_and(|value| value == "true"),
+            exported_spec: exported.map(|exported| serde_json::from_value(exported.spec).unwrap_or_default()),
+        }
+    }
+
+    /// Whether no control plane has served the mesh.
+    pub fn is_new(&self) -> bool {
+        !self.has_defaults && self.exported_spec.is_none()
+    }
 }
 
 /// Gives a Mesh without a mode the stored one, or `new_mode` if it is new. An imported Mesh stays as it was.
 pub(super) fn fill_mode(mesh: &mut Value, request: &AdmissionRequest, new_mode: Option<&MeshMode>) {
     let annotations = Labels::deserialize(&request.object["metadata"]["annotations"]).unwrap_or_default();
-    let is_imported = annotations.get(DEFAULTS_GENERATED).is_some_and(|value| value == "true")
-        || find_exported_spec(&annotations, None).is_some();
-    let mode = if request.operation == WriteOperation::Create && !is_imported {
+    let mode = if request.operation == WriteOperation::Create && MeshOrigin::read(&annotations, None).is_new() {
         json!(new_mode)
     } else {
         request.old_object["spec"]["mode"].clone()

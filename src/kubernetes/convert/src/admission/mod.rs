@@ -17,7 +17,7 @@ mod validator;
 mod writers;
 
 pub use defaulter::{add_defaults, with_defaults};
-pub use mesh_mode::{DEFAULTS_GENERATED, find_exported_spec};
+pub use mesh_mode::{DEFAULTS_GENERATED, MeshOrigin};
 pub use owner_reference::add_owner;
 pub use patch::difference;
 pub use pod::check_pod;

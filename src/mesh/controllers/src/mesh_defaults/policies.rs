@@ -1,7 +1,7 @@
 //! Creates the default policies and the default identity of a mesh, and finds those that an import or another mode replaces.
 
 use model::defaults::{is_default_policy, mesh_policies, security};
-use model::kinds::mesh::Mesh;
+use model::kinds::mesh::{Mesh, is_encrypted};
 use model::kinds::mesh_identity::SelectedProxies;
 use model::labels::{self, LabelSubject, MixedRoles, Namespace, Site};
 use model::registry::{DATAPLANE, MESH, MESH_IDENTITY};
@@ -28,58 +28,58 @@ pub enum ReplacedPolicies {
     InUse(Vec<Key>),
 }
 
-/// The mode of a Mesh before and after a write.
-#[derive(Clone, Copy, Debug)]
-pub struct ModeChange {
-    pub was_encrypted: bool,
-    pub is_encrypted: bool,
-    /// Whether the Mesh comes from the export of an encrypted mesh, which has its own identities.
-    pub brings_identities: bool,
+/// What a write does to a Mesh.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MeshChange {
+    /// It creates a mesh that no control plane has served.
+    Created,
+    Updated {
+        was_encrypted: bool,
+    },
+    /// It applies the export of a mesh, which brings its own policies and identities.
+    Imported {
+        was_encrypted: bool,
+    },
 }
 
-/// The writes that must accompany a [`ModeChange`].
+/// The writes that must accompany a [`MeshChange`].
 #[derive(Debug, Default)]
-pub struct ModeWrites {
+pub struct DefaultWrites {
     pub puts: Vec<Put>,
     pub deletions: Vec<Key>,
 }
 
 impl DefaultPolicies<'_> {
-    /// The writes that create them, with the labels that a user's write would get.
+    /// Creates the defaults of a new mesh, with the labels that a user's write would get. Creates or deletes the default permission
+    /// and identity when the mode changes.
     ///
     /// # Errors
     /// If the labels of a policy cannot be computed.
-    pub fn build(&self, site: &Site) -> Result<Vec<Put>, MixedRoles> {
-        self.build_puts(mesh_policies(self.mesh, self.list_skipped()), site)
-    }
-
-    /// Creates or deletes the default permission and identity.
-    ///
-    /// # Errors
-    /// If the labels of the permission cannot be computed.
-    pub fn follow_mode(&self, change: ModeChange, state: &State, site: &Site) -> Result<ModeWrites, MixedRoles> {
-        let mut writes = ModeWrites::default();
-        match (change.was_encrypted, change.is_encrypted) {
-            (false, true) if !change.brings_identities => writes.puts = self.build_security(state, site)?,
-            (true, false) => writes.deletions = self.list_unused_security(state),
+    pub fn follow(&self, change: MeshChange, state: &State, site: &Site) -> Result<DefaultWrites, MixedRoles> {
+        let mut writes = DefaultWrites::default();
+        if change == MeshChange::Created {
+            writes.puts = self.build_puts(mesh_policies(self.mesh, self.list_skipped()), site)?;
+        }
+        match (change, self.spec.is_some_and(is_encrypted)) {
+            (MeshChange::Created | MeshChange::Updated { was_encrypted: false }, true) => {
+                writes.puts.extend(self.build_security(state, site)?);
+            }
+            (MeshChange::Updated { was_encrypted: true } | MeshChange::Imported { was_encrypted: true }, false) => {
+                writes.deletions = self.list_unused_security(state);
+            }
             _ => {}
         }
+        writes.puts.retain(|put| state.get(&put.key).is_none());
         Ok(writes)
     }
 
-    /// The writes for a mesh that becomes `Encrypted`: the default permission and identity, unless it has them, or has an
-    /// identity for all proxies.
-    ///
-    /// # Errors
-    /// If the labels of the permission cannot be computed.
-    pub fn build_security(&self, state: &State, site: &Site) -> Result<Vec<Put>, MixedRoles> {
+    /// The default permission and identity, unless the mesh has an identity for all proxies.
+    fn build_security(&self, state: &State, site: &Site) -> Result<Vec<Put>, MixedRoles> {
         let identities = state.in_mesh(MESH_IDENTITY, self.mesh).filter(|it| site.is_origin_of(&it.meta.labels));
         if SelectedProxies::default().with(identities).contains_all() {
             return Ok(Vec::new());
         }
-        let mut puts = self.build_puts(security::list(self.mesh, self.list_skipped()), site)?;
-        puts.retain(|put| state.get(&put.key).is_none());
-        Ok(puts)
+        self.build_puts(security::list(self.mesh, self.list_skipped()), site)
     }
 
     /// The resources to delete from a mesh that stops being `Encrypted`: the unedited default identity and permission. If the
@@ -137,6 +137,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_a_new_mesh_gets_policies_and_an_import_gets_no_identity() {
+        let site = Site::Zone { name: "east".to_owned(), federated: false, kubernetes: false };
+        for (mode, change, expected) in [
+            ("Encrypted", MeshChange::Created, 8),
+            ("Plaintext", MeshChange::Created, 6),
+            ("Encrypted", MeshChange::Updated { was_encrypted: false }, 2),
+            ("Encrypted", MeshChange::Updated { was_encrypted: true }, 0),
+            ("Encrypted", MeshChange::Imported { was_encrypted: false }, 0),
+        ] {
+            let spec = MESH.codec.admit(json!({"mode": mode})).unwrap();
+            let defaults = DefaultPolicies { mesh: "m", spec: Some(&spec), namespace: None };
+            assert_eq!(
+                defaults.follow(change, &State::new(), &site).unwrap().puts.len(),
+                expected,
+                "{mode} {change:?}"
+            );
+        }
+    }
+
+    #[test]
     fn an_import_deletes_only_the_unedited_defaults_of_a_mesh_without_proxies() {
         let skipped = ["MeshTimeout", "MeshCircuitBreaker", "MeshPassthrough"];
         let spec = MESH.codec.admit(json!({"skipCreatingInitialPolicies": skipped})).unwrap();
@@ -145,7 +165,7 @@ mod tests {
             let site = Site::Zone { name: "east".to_owned(), federated: false, kubernetes: namespace.is_some() };
             let defaults = DefaultPolicies { mesh: "m", spec: Some(&spec), namespace };
             let mut state = State::new();
-            let mut puts = defaults.build(&site).unwrap();
+            let mut puts = defaults.follow(MeshChange::Created, &state, &site).unwrap().puts;
             let names: Vec<_> = puts.iter().map(|put| put.key.name.to_string()).collect();
             assert_eq!(names, [format!("mesh-retry-all-m{suffix}"), format!("mesh-scope-all-m{suffix}")]);
             assert_eq!(defaults.find_replaced(&state), None);

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
-use controllers::mesh_defaults::{DefaultPolicies, build_signing_key, lacks_signing_key};
+use controllers::mesh_defaults::{DefaultPolicies, MeshChange, build_signing_key, lacks_signing_key};
 use identity::token::{KeyRing, SigningKey, UserClaims, issue_long_lived, latest_signing_key};
 use identity::user::ADMIN;
 use identity::x509::{CertificateSubject as Authority, generate_authority};
 use join_server::MemberLedger;
 use model::defaults::hostname_generators;
 use model::kinds::config::{CLUSTER_ID_RECORD, IMPORTED_AT, Record, RecordFormat};
-use model::kinds::mesh::{Mesh, is_encrypted};
+use model::kinds::mesh::Mesh;
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, Secret};
 use model::kinds::zone::Zone;
 use model::labels::Site;
@@ -159,10 +159,7 @@ impl<'a> Missing<'a> {
             self.put(default, || Ok(spec.clone()))?;
             self.mesh_key(DEFAULT_MESH);
             let defaults = DefaultPolicies { mesh: DEFAULT_MESH, spec: Some(&spec), namespace: None };
-            self.puts.extend(defaults.build(&self.site)?.into_iter().filter(|put| state.get(&put.key).is_none()));
-            if is_encrypted(&spec) {
-                self.puts.extend(defaults.build_security(state, &self.site)?);
-            }
+            self.puts.extend(defaults.follow(MeshChange::Created, state, &self.site)?.puts);
         }
         state.list_kind(MESH).for_each(|mesh| self.mesh_key(&mesh.key.name));
         Ok(())

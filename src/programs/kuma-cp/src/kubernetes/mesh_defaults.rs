@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use controllers::mesh_defaults::{DefaultPolicies, ModeChange, ReplacedPolicies, build_signing_key, lacks_signing_key};
+use controllers::mesh_defaults::{DefaultPolicies, MeshChange, ReplacedPolicies, build_signing_key, lacks_signing_key};
 use identity::RsaPrivateKey;
 use kubernetes_client::{API_BACKOFF, Collection, KubernetesApi, WatchEvent, Watched, Watcher};
-use kubernetes_convert::admission::{DEFAULTS_GENERATED, find_exported_spec};
+use kubernetes_convert::admission::{DEFAULTS_GENERATED, MeshOrigin};
 use kubernetes_store::KubernetesStore;
 use model::defaults::IMPORT_NOTICE;
 use model::kinds::mesh::{Mesh, MeshMode, is_encrypted};
@@ -41,12 +41,6 @@ struct MeshMetadata {
     annotations: Labels,
     creation_timestamp: Option<String>,
     deletion_timestamp: Option<String>,
-}
-
-impl MeshMetadata {
-    fn is_marked(&self, annotation: &str) -> bool {
-        self.annotations.get(annotation).is_some_and(|value| value == "true")
-    }
 }
 
 impl Watched for MeshObject {
@@ -90,18 +84,18 @@ async fn complete(
     let spec = (MESH.codec.decode)(mesh.spec.clone()).unwrap_or(Spec::from_typed(Mesh::default())?);
     let state = store.snapshot();
     let lacks_key = lacks_signing_key(&state, name);
-    let exported = find_exported_spec(&mesh.metadata.annotations, mesh.metadata.creation_timestamp.as_deref());
+    let origin = MeshOrigin::read(&mesh.metadata.annotations, mesh.metadata.creation_timestamp.as_deref());
     // The key is written after the policies, so a mesh with a key has been set up before.
-    let is_new = lacks_key && !mesh.metadata.is_marked(DEFAULTS_GENERATED) && exported.is_none();
+    let is_new = lacks_key && origin.is_new();
     // Our own exports skip all default policies in their spec, so those that they contain are not deleted.
     let defaults = DefaultPolicies { mesh: name, spec: Some(&spec), namespace: settings.own_namespace() };
-    let replaced = match exported.as_ref().and_then(|_| defaults.find_replaced(&state)) {
+    let replaced = match origin.exported_spec.as_ref().and_then(|_| defaults.find_replaced(&state)) {
         Some(ReplacedPolicies::Unused(policies)) => policies,
         Some(ReplacedPolicies::InUse(_)) | None => Vec::new(),
     };
     // The webhook gives a new Mesh its mode, except for privileged users. A new mode causes another event, with which the work continues.
     let mode = MeshMode::from_spec(&spec);
-    let exported_mode = exported.and_then(|spec| spec.mode);
+    let exported_mode = origin.exported_spec.and_then(|spec| spec.mode);
     if is_new && mode.is_none() {
         api.merge::<Value>(&path, &json!({"spec": {"mode": settings.new_mesh_mode}})).await?;
         return Ok(());
@@ -110,18 +104,16 @@ async fn complete(
         return Ok(());
     }
 
-    let mut txn = Txn::new().require_term(now.term);
-    if is_new {
-        let missing = defaults.build(&settings.site())?.into_iter().filter(|put| state.get(&put.key).is_none());
-        txn = missing.fold(txn, Txn::put_with);
-    }
     replaced.iter().for_each(|policy| tracing::warn!(%policy, "deleting a default policy: {IMPORT_NOTICE}"));
     let mut deleted = BTreeSet::from_iter(replaced);
-    let was_encrypted = mesh.metadata.is_marked(ENCRYPTED);
-    let brings_identities = exported_mode == Some(MeshMode::Encrypted);
-    let change = ModeChange { was_encrypted, is_encrypted: is_encrypted(&spec), brings_identities };
-    let writes = defaults.follow_mode(change, &state, &settings.site())?;
-    txn = writes.puts.into_iter().fold(txn, Txn::put_with);
+    let was_encrypted = mesh.metadata.annotations.get(ENCRYPTED).is_some_and(|value| value == "true");
+    let change = match exported_mode {
+        _ if is_new => MeshChange::Created,
+        Some(MeshMode::Encrypted) => MeshChange::Imported { was_encrypted },
+        _ => MeshChange::Updated { was_encrypted },
+    };
+    let writes = defaults.follow(change, &state, &settings.site())?;
+    let mut txn = writes.puts.into_iter().fold(Txn::new().require_term(now.term), Txn::put_with);
     deleted.extend(writes.deletions);
     txn = deleted.into_iter().fold(txn, Txn::delete);
     if lacks_key {
@@ -131,14 +123,14 @@ async fn complete(
     if !txn.is_empty() {
         store.commit(txn).await?;
     }
-    if mesh.metadata.is_marked(DEFAULTS_GENERATED) && was_encrypted == is_encrypted(&spec) {
+    if origin.has_defaults && was_encrypted == is_encrypted(&spec) {
         return Ok(());
     }
     let marks = json!({DEFAULTS_GENERATED: "true", ENCRYPTED: is_encrypted(&spec).then_some("true")});
     api.merge::<Value>(&path, &json!({"metadata": {"annotations": marks}})).await?;
     if is_new {
         tracing::info!(mesh = name, "the mesh has its default resources");
-    } else if !mesh.metadata.is_marked(DEFAULTS_GENERATED) {
+    } else if !origin.has_defaults {
         tracing::warn!(mesh = name, "{IMPORT_NOTICE}");
     }
     Ok(())
