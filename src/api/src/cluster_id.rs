@@ -1,7 +1,6 @@
 //! The ID of this group of control planes.
 
 use model::kinds::config::CLUSTER_ID_RECORD;
-pub(crate) use zones::link::cluster_id_key as key;
 
 /// Empty until the first leader has written it.
 pub(crate) fn read(state: &store::State) -> String {

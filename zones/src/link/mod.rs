@@ -25,7 +25,7 @@ pub(crate) use inbox::KindChanges;
 pub use inbox::{Inbox, InboxError};
 pub(crate) use message::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id, read_json};
 pub(crate) use other_global::until_global_is_confirmed;
-pub use other_global::{ConfirmGlobalError, cluster_id_key, confirm_global};
+pub use other_global::{ConfirmGlobalError, confirm_global};
 #[cfg(test)]
 pub(crate) use outbox::DIGEST_INTERVAL;
 pub use outbox::Outbox;

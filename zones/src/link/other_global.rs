@@ -94,7 +94,7 @@ impl SenderCheck {
 
     /// The cluster ID that the changes would give the zone; `None` if they say nothing about it.
     fn find_sent_id(&self, pending: &PendingChanges<'_>) -> Option<String> {
-        let key = cluster_id_key();
+        let key = CLUSTER_ID_RECORD.key();
         let Some(change) = pending.changes.get(&key) else {
             let is_left_out = pending.not_sent.is_some_and(|keys| *self == Self::Pending || keys.contains(&key));
             return (pending.is_complete && is_left_out).then(|| NO_ID.to_owned());
@@ -111,7 +111,7 @@ fn build_refusal(previous: &str, sent: &str) -> RefusedResource {
          `kumactl export --profile from-global`. Then run `kumactl confirm-global {sent}` in the zone, which deletes \
          what the global control plane does not have"
     );
-    RefusedResource::new(&message::id(&cluster_id_key()), &reason)
+    RefusedResource::new(&message::id(&CLUSTER_ID_RECORD.key()), &reason)
 }
 
 /// Why a global control plane was not confirmed.
@@ -123,11 +123,6 @@ pub enum ConfirmGlobalError {
     OtherId(String),
     #[error(transparent)]
     Encoding(#[from] serde_json::Error),
-}
-
-/// The key of the Config with the cluster ID.
-pub fn cluster_id_key() -> Key {
-    CLUSTER_ID_RECORD.key()
 }
 
 /// The write that lets the global control plane with this ID change the zone. It is empty if that one already may.
@@ -147,7 +142,7 @@ pub fn confirm_global(state: &State, cluster_id: &str) -> Result<Txn, ConfirmGlo
     }
     let labels = Labels::from([(ORIGIN.to_owned(), ORIGIN_GLOBAL.to_owned())]);
     let spec = CLUSTER_ID_RECORD.encode(&waiting)?;
-    Ok(Txn::new().require_as_in(state, cluster_id_key()).put(cluster_id_key(), labels, spec))
+    Ok(Txn::new().require_as_in(state, CLUSTER_ID_RECORD.key()).put(CLUSTER_ID_RECORD.key(), labels, spec))
 }
 
 /// Waits until an administrator confirms a global control plane after the state `start`.

@@ -1,15 +1,16 @@
 //! Tests of a zone that connects to a global control plane with another cluster ID.
 
+use model::kinds::config::CLUSTER_ID_RECORD;
 use model::registry::{CONFIG, MESH, MESH_SERVICE, MESH_TIMEOUT, SECRET};
 use serde_json::json;
 use store::MemoryStore;
 
 use super::*;
-use crate::link::{ConfirmGlobalError, cluster_id_key, confirm_global, refused_by_zone};
+use crate::link::{ConfirmGlobalError, confirm_global, refused_by_zone};
 
 async fn create_store(cluster_id: &str) -> Arc<dyn Store> {
     let store: Arc<dyn Store> = Arc::new(MemoryStore::new());
-    write(&store, CONFIG, "", &cluster_id_key().name, json!({"config": cluster_id})).await;
+    write(&store, CONFIG, "", &CLUSTER_ID_RECORD.key().name, json!({"config": cluster_id})).await;
     write(&store, MESH, "", "default", json!({})).await;
     store
 }
@@ -99,12 +100,12 @@ async fn a_restore_of_another_cluster_changes_nothing_until_the_id_is_back() {
     until(&zone, "the policy comes", |state| list_timeouts(state) == ["1s"]).await;
 
     let other_id = (CONFIG.codec.decode)(json!({"config": "second"})).unwrap();
-    let restore = Txn::new().put(cluster_id_key(), Labels::new(), other_id);
+    let restore = Txn::new().put(CLUSTER_ID_RECORD.key(), Labels::new(), other_id);
     global.commit(restore.delete(Key::new(MESH_TIMEOUT, "default", "slow"))).await.unwrap();
     until_refused(&zone, "second").await;
     assert_eq!(list_timeouts(&zone.snapshot()), ["1s"]);
 
     write_timeout(&global, "slow", "2s").await;
-    write(&global, CONFIG, "", &cluster_id_key().name, json!({"config": "first"})).await;
+    write(&global, CONFIG, "", &CLUSTER_ID_RECORD.key().name, json!({"config": "first"})).await;
     until(&zone, "the discarded change comes", |state| list_timeouts(state) == ["2s"]).await;
 }

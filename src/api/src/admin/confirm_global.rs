@@ -1,7 +1,8 @@
 //! `POST /confirm-global`: lets a global control plane with another cluster ID change this zone.
 
 use api_types::GlobalConfirmation;
-use zones::link::{cluster_id_key, confirm_global};
+use model::kinds::config::CLUSTER_ID_RECORD;
+use zones::link::confirm_global;
 
 use crate::request::audit::with_detail;
 use crate::request::call::Call;
@@ -27,7 +28,7 @@ async fn confirm(call: Call) -> Answer {
     let txn =
         confirm_global(&state, &body.cluster_id).map_err(|error| Problem::invalid_because(TITLE, error.to_string()))?;
     if !txn.is_empty() {
-        call.commit(txn).await?.map_err(|error| Problem::from_commit(TITLE, &cluster_id_key(), &error))?;
+        call.commit(txn).await?.map_err(|error| Problem::from_commit(TITLE, &CLUSTER_ID_RECORD.key(), &error))?;
     }
     Ok(with_detail(json::response(&body), format!("cluster ID {}", body.cluster_id)))
 }

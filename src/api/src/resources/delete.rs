@@ -9,13 +9,13 @@ use model::kinds::zone_insight::ZoneInsight;
 use model::{Key, Kind, Resource, registry};
 use store::{State, Txn};
 
-use super::put::with_revision;
 use super::sources;
 use super::write::{self, Checked};
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::write_result;
+use crate::response::write_result::with_revision;
 
 const TITLE: &str = "Could not delete a resource";
 

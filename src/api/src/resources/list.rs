@@ -9,13 +9,13 @@ use model::{Key, Kind, Resource, document, registry};
 use status::LiveInsights;
 use store::{Query, State};
 
-use super::put::with_revision;
 use super::sources;
 use crate::request::call::Call;
 use crate::request::filters::Filters;
 use crate::request::paging;
 use crate::request::routes::{Answer, ItemForm};
 use crate::response::errors::Problem;
+use crate::response::write_result::with_revision;
 
 /// A page ends early when it has so many bytes.
 const PAGE_LEN_MAX: usize = 16 << 20;

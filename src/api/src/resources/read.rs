@@ -7,12 +7,12 @@ use model::{Key, Kind, Resource, document};
 use store::{Revision, State};
 
 use super::list::{insight_of, render_overview, with_warnings};
-use super::put::with_revision;
 use super::sources;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::json;
+use crate::response::write_result::with_revision;
 
 pub(crate) const TITLE: &str = "Could not retrieve a resource";
 

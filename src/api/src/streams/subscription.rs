@@ -86,7 +86,7 @@ impl Subscription {
         Ok(Self {
             _authenticated: anonymous.is_none().then(|| call.client.authenticated_stream()),
             _anonymous: anonymous.transpose()?,
-            reachability: all.probe.subscribe(&call.api.store, crate::cluster_id::key()).await,
+            reachability: all.probe.subscribe(&call.api.store, model::kinds::config::CLUSTER_ID_RECORD.key()).await,
             call: Arc::new(call),
         })
     }

@@ -18,10 +18,10 @@ use crate::request::call::Call;
 use crate::request::commit::{SKIP_STAGES, SKIP_STAGES_HELP};
 use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
-use crate::resources::put::with_revision;
 use crate::resources::write::ATTEMPTS_MAX;
 use crate::response::errors::{Problem, respond_refused};
 use crate::response::json;
+use crate::response::write_result::with_revision;
 
 const TITLE: &str = "Could not apply the resources";
 

@@ -12,11 +12,11 @@ use crate::request::audit::with_detail;
 use crate::request::call::Call;
 use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
-use crate::resources::put::with_revision;
 use crate::resources::writable::{elsewhere, is_read_only};
 use crate::resources::write::ATTEMPTS_MAX;
 use crate::response::errors::Problem;
 use crate::response::json;
+use crate::response::write_result::with_revision;
 
 /// The request has no fields, but every `POST` must be JSON.
 #[derive(schemars::JsonSchema)]

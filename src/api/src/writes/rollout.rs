@@ -23,11 +23,12 @@ use crate::request::call::Call;
 use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
 use crate::resources::list;
-use crate::resources::put::{check_rollout, with_revision};
+use crate::resources::put::check_rollout;
 use crate::resources::writable::is_read_only;
 use crate::resources::write::{self, Checked};
 use crate::response::errors::Problem;
 use crate::response::json;
+use crate::response::write_result::with_revision;
 use crate::response::write_result::{self, WriteResult};
 
 const TITLE: &str = "Could not write the rollout";

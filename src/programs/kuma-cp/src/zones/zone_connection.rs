@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use diagnostics::{Inspector, ZoneResponder};
+use model::kinds::config::CLUSTER_ID_RECORD;
 use model::{Fault, FaultReason, Key, registry};
 use status::UnappliedSource;
 use store::Store;
 use tokio::sync::watch;
-use zones::link::{cluster_id_key, refused_by_zone};
+use zones::link::refused_by_zone;
 use zones::zone::{GlobalStatus, ZoneSettings};
 
 /// Keeps the connection open while this replica leads.
@@ -27,7 +28,9 @@ pub(crate) fn unapplied(zone: &str, store: Arc<dyn Store>, status: watch::Receiv
         let refused = by_global.chain(by_zone).map(|(by, refused)| {
             // Anonymous clients can read the report, and must not learn the names of Secrets.
             let (key, message) = match registry::by_name(&refused.kind).filter(|kind| !kind.admin_only) {
-                Some(kind) if Key::global(kind, &refused.name) == cluster_id_key() => (zone.clone(), refused.reason),
+                Some(kind) if Key::global(kind, &refused.name) == CLUSTER_ID_RECORD.key() => {
+                    (zone.clone(), refused.reason)
+                }
                 Some(kind) => {
                     (Key::new(kind, &refused.mesh, &refused.name), format!("{by} refused it: {}", refused.reason))
                 }
