@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use dynamic_config::DocumentHandler;
 use identity::x509::CaUpdate;
-use machine::RepeatFilter;
+use logging::RepeatFilter;
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;

@@ -1,7 +1,7 @@
 //! Passes on Envoy's log without secrets. When Envoy rejects a resource, it logs the whole message, with its private key. At
 //! the level `debug` it logs the dataplane token.
 
-use machine::RepeatFilter;
+use logging::RepeatFilter;
 use model::envoy::quotes::without_credentials;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 

@@ -18,7 +18,7 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::Full;
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use machine::RepeatFilter;
+use logging::RepeatFilter;
 use machine::grpc::{frame, unframe};
 use model::version::VERSION;
 use prost::Message;
@@ -231,7 +231,7 @@ mod tests {
     }
 
     async fn ask(url: String) -> (u16, String) {
-        let http = machine::http::client_builder().no_proxy().build().unwrap();
+        let http = machine::http::client_builder().build().unwrap();
         let request = http.get(url).header("x-kuma-probes-host", "app.example").header("x-mine", "1");
         let answer = request.header("x-kuma-probes-timeout", "20").send().await.unwrap();
         (answer.status().as_u16(), answer.text().await.unwrap())

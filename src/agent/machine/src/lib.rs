@@ -4,7 +4,6 @@
 //! - `facts`, `processes` and `programs` examine the machine, and [`capabilities`] passes privileges on to Envoy.
 //! - [`files`] and [`WorkDir`] create what other users can neither read nor replace.
 //! - [`http`] and [`grpc`] serve the requests to Envoy, to the application and to collectors.
-//! - [`RepeatFilter`] keeps retries from filling the log.
 
 pub mod capabilities;
 mod facts;
@@ -13,11 +12,9 @@ pub mod grpc;
 pub mod http;
 mod processes;
 mod programs;
-mod repeat_filter;
 mod work_dir;
 
 pub use facts::{RESOLV_CONF, has_ipv6, is_ipv6, is_own_address, is_pod, socket_path, source_for, system_ca_path};
 pub use processes::MachineProcess;
 pub use programs::{own_path, run_program};
-pub use repeat_filter::RepeatFilter;
 pub use work_dir::{WorkDir, WorkDirError};

@@ -9,7 +9,7 @@ use credential_files::RELOAD_INTERVAL;
 use envoy_process::AdminClient;
 use health::readiness::Readiness;
 use http::StatusCode;
-use machine::RepeatFilter;
+use logging::RepeatFilter;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;

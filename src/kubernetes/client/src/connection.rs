@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use hyper_rustls::{FixedServerNameResolver, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client as HttpClient;
-use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use kube::client::{Body, ConfigExt};
 use kube::{Client, Config};
@@ -13,10 +12,9 @@ use rustls_pki_types::ServerName;
 use tower::{BoxError, ServiceBuilder};
 
 use crate::api::KubernetesApi;
+use crate::dialer::build_dialer;
 use crate::server_verifier::ServerVerifier;
 
-/// How long the connection may take to open.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often the API server must show that it is still there, and how long it may take for that. Watches are quiet for
 /// minutes, and a connection that a firewall forgot looks the same.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
@@ -44,25 +42,35 @@ pub async fn connect(given: Option<Config>) -> Result<KubernetesApi, ConnectErro
         Some(config) => config,
         None => Config::infer().await?,
     };
-    Ok(KubernetesApi::new(client(&config).map_err(Box::new)?))
+    Ok(KubernetesApi::new(build_client(&config, HttpVersion::Newest).map_err(Box::new)?))
 }
 
-/// Like the client that `kube` makes by itself, but with one connection of HTTP/2 instead of one for each watch. It does
-/// not repeat requests either: who sends them knows whether that helps.
-fn client(config: &Config) -> Result<Client, kube::Error> {
-    let mut tcp = HttpConnector::new();
-    tcp.enforce_http(false);
-    tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-    tcp.set_nodelay(true);
+/// The version of HTTP that a client offers.
+#[derive(Clone, Copy)]
+pub(crate) enum HttpVersion {
+    /// HTTP/2 if the server has it, so that all watches share one connection.
+    Newest,
+    /// HTTP/1.1, which WebSockets need.
+    Upgradable,
+}
+
+/// Unlike the client that `kube` builds by itself, this one can use HTTP/2. It does not repeat requests either: who sends them
+/// knows whether that helps.
+pub(crate) fn build_client(config: &Config, version: HttpVersion) -> Result<Client, kube::Error> {
     let mut tls = config.rustls_client_config()?;
     if !config.accept_invalid_certs {
         tls.dangerous().set_certificate_verifier(Arc::new(ServerVerifier::new(config).map_err(kube::Error::Service)?));
     }
+    let dialer = build_dialer(config, &tls)?;
     let mut tls = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
     let name = config.tls_server_name.clone().map(ServerName::try_from).transpose();
     if let Some(name) = name.map_err(|error| kube::Error::Service(error.into()))? {
         tls = tls.with_server_name_resolver(FixedServerNameResolver::new(name));
     }
+    let connector = match version {
+        HttpVersion::Newest => tls.enable_all_versions().wrap_connector(dialer),
+        HttpVersion::Upgradable => tls.enable_http1().wrap_connector(dialer),
+    };
     let http: HttpClient<_, Body> = HttpClient::builder(TokioExecutor::new())
         .timer(TokioTimer::new())
         .pool_timer(TokioTimer::new())
@@ -71,7 +79,7 @@ fn client(config: &Config) -> Result<Client, kube::Error> {
         .http2_keep_alive_interval(KEEP_ALIVE)
         .http2_keep_alive_timeout(KEEP_ALIVE)
         .http2_keep_alive_while_idle(true)
-        .build(tls.enable_all_versions().wrap_connector(tcp));
+        .build(connector);
     let service = ServiceBuilder::new()
         .layer(config.base_uri_layer())
         .option_layer(config.auth_layer()?)

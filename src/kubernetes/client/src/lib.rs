@@ -2,8 +2,8 @@
 //!
 //! Objects are handled as JSON. This crate does not interpret them; its users do.
 //!
-//! - `connection` holds the connection that all requests and watches share, and `server_verifier` verifies the server's
-//!   certificate.
+//! - `connection` holds the connection that all requests and watches share. `dialer` opens it, and `server_verifier` verifies the
+//!   server's certificate.
 //! - `api` sends requests, `error` says why one failed, and `retries` decides when one is repeated.
 //! - `collection` describes the objects of one kind. `watcher` lists them, and then reports every change.
 //! - `json_parts` splits a JSON text without parsing it. `lenient` parses objects so that an invalid one does not hide the
@@ -14,6 +14,7 @@
 mod api;
 mod collection;
 mod connection;
+mod dialer;
 mod error;
 mod json_parts;
 mod lenient;

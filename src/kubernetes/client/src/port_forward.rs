@@ -6,7 +6,7 @@ use kube::{Api, Client, Config};
 use tokio::io::DuplexStream;
 
 use crate::api::KubernetesApi;
-use crate::connection::ConnectError;
+use crate::connection::{ConnectError, HttpVersion, build_client};
 use crate::error::{ApiError, classify};
 
 /// The current context of the kubeconfig, if it has one.
@@ -28,8 +28,7 @@ impl PortForwarder {
     pub async fn new(context: &str) -> Result<Self, ConnectError> {
         let options = KubeConfigOptions { context: Some(context.to_owned()), ..KubeConfigOptions::default() };
         let config = Config::from_kubeconfig(&options).await.map_err(Box::new)?;
-        // WebSockets need HTTP/1.1, so this is not the client of `connect`.
-        Ok(Self(Client::try_from(config).map_err(Box::new)?))
+        Ok(Self(build_client(&config, HttpVersion::Upgradable).map_err(Box::new)?))
     }
 
     /// A client for other requests of the same user.

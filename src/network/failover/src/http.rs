@@ -131,9 +131,7 @@ impl Connector {
 
     /// Any response shows that the server is alive, also a 404.
     async fn probe(&self, target: Target, has_alternative: bool) -> reqwest::Result<Reached<Replica>> {
-        let builder = reqwest::Client::builder()
-            .tls_backend_preconfigured(ClientConfig::clone(&self.tls))
-            .no_proxy()
+        let builder = http_client::connect_directly(ClientConfig::clone(&self.tls))
             .redirect(if self.follows_redirects { Policy::default() } else { Policy::none() })
             .default_headers(self.headers.clone())
             .resolve(target.host(), target.socket)

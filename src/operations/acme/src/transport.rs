@@ -8,7 +8,6 @@ use http_body_util::{BodyExt, Limited};
 use identity::client_tls::{Trust, client_config};
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
 use model::kinds::mesh_gateway::AcmeIssuer;
-use reqwest::redirect::Policy;
 
 use crate::error::OrderError;
 
@@ -20,8 +19,7 @@ pub(crate) struct AcmeTransport(reqwest::Client);
 impl AcmeTransport {
     pub(crate) fn new(issuer: &AcmeIssuer) -> Result<Self, OrderError> {
         let tls = client_config(&issuer.ca_certificates.clone().map_or(Trust::System, Trust::Pem), None)?;
-        let builder =
-            reqwest::Client::builder().tls_backend_preconfigured(tls).https_only(true).redirect(Policy::none());
+        let builder = http_client::connect_outside(tls).https_only(true);
         Ok(Self(builder.user_agent("kuma-cp").timeout(REQUEST_TIMEOUT).build()?))
     }
 }

@@ -3,11 +3,13 @@
 //!
 //! - `line` formats a log line, and `spans` adds the fields of the enclosing tracing spans.
 //! - `rate` limits how much each log statement writes, so that no client can fill the disk.
+//! - [`RepeatFilter`] keeps retries from filling the log.
 //! - `rotate` rotates the log file, and deletes old files.
 //! - `systemd_state` tells systemd the state of the process (`sd_notify`).
 
 mod line;
 mod rate;
+mod repeat_filter;
 mod rotate;
 mod spans;
 mod systemd_state;
@@ -23,6 +25,7 @@ use tracing_subscriber::{Layer, Registry};
 
 pub use line::ConsoleLine;
 use rate::LimitedLines;
+pub use repeat_filter::RepeatFilter;
 pub use rotate::{Limits, RotatingFile};
 pub use systemd_state::SystemdState;
 

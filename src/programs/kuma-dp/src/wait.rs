@@ -10,7 +10,7 @@ use crate::settings::flags::WaitFlags;
 /// # Errors
 /// When the time is over.
 pub(crate) async fn run(flags: &WaitFlags) -> Result<()> {
-    let mut builder = machine::http::client_builder().no_proxy().timeout(flags.request_timeout);
+    let mut builder = machine::http::client_builder().timeout(flags.request_timeout);
     let url = if flags.unix_socket.is_empty() {
         flags.url.clone()
     } else {

@@ -68,14 +68,9 @@ impl ProviderClient {
     /// If `trust` has no usable CA.
     pub fn new(issuer: &str, trust: &Trust) -> Result<Self, ProviderError> {
         let tls = client_config(trust, None).map_err(|error| ProviderError::misconfigured(issuer, error))?;
-        let mut builder = reqwest::Client::builder()
-            .tls_backend_preconfigured(tls)
-            .redirect(reqwest::redirect::Policy::none())
-            .user_agent("kuma-cp")
-            .timeout(REQUEST_TIMEOUT);
-        if Url::parse(issuer).is_ok_and(|url| is_loopback(&url)) {
-            builder = builder.no_proxy();
-        }
+        let is_local = Url::parse(issuer).is_ok_and(|url| is_loopback(&url));
+        let builder = if is_local { http_client::connect_directly(tls) } else { http_client::connect_outside(tls) };
+        let builder = builder.user_agent("kuma-cp").timeout(REQUEST_TIMEOUT);
         let http = builder.build().map_err(|error| ProviderError::misconfigured(issuer, error))?;
         Ok(Self { issuer: issuer.to_owned(), http })
     }

@@ -21,6 +21,17 @@ fn every_field_that_the_control_plane_reads_a_value_for_is_listed() {
 }
 
 #[test]
+fn all_http_clients_start_from_the_same_rules() {
+    let files = rust_files().into_iter().filter(|file| {
+        let path = shown(file);
+        let is_product = ["src/", "actors/", "raft/", "zones/"].iter().any(|start| path.starts_with(start));
+        let text = read(file);
+        is_product && !path.contains("/tests/") && text.contains("reqwest") && text.contains("Client::builder()")
+    });
+    assert_eq!(Vec::from_iter(files.map(|file| shown(&file))), ["src/network/http-client/src/lib.rs"]);
+}
+
+#[test]
 fn the_control_plane_has_only_known_http_clients() {
     // Another one must be as strict as `direct_admin`: no redirects, bounded answers, deadlines.
     let control_plane = [
@@ -35,7 +46,7 @@ fn the_control_plane_has_only_known_http_clients() {
     ];
     let clients = rust_files().into_iter().filter(|file| {
         let path = shown(file);
-        control_plane.iter().any(|part| path.starts_with(part)) && read(file).contains("Client::builder()")
+        control_plane.iter().any(|part| path.starts_with(part)) && read(file).contains("http_client::connect")
     });
     let clients: Vec<_> = clients.map(|file| shown(&file)).collect();
     // `kuma-cp import` is a command of the administrator, who chooses its server.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::Result;
 use bytes::Bytes;
 use generation::Generation;
-use machine::RepeatFilter;
+use logging::RepeatFilter;
 use machine::files::make_pipe;
 use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
 use serde_json::Value;

@@ -51,10 +51,7 @@ impl Scraper {
         config: SharedConfig,
         version: &str,
     ) -> Result<Self> {
-        let mut builder = machine::http::client_builder()
-            .no_proxy()
-            .redirect(machine::http::redirects_within_server())
-            .timeout(TARGET_TIMEOUT);
+        let mut builder = machine::http::client_builder().timeout(TARGET_TIMEOUT);
         if is_redirected {
             builder = builder.local_address(transparent_proxy::proxy_source(is_ipv6(address)));
         }

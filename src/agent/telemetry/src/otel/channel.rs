@@ -50,11 +50,7 @@ impl Channel {
         if !backend.use_http {
             return Ok(Self::new(Way::Grpc(Connection::new(Target::Tcp(backend.address())))));
         }
-        let client = machine::http::client_builder()
-            .no_proxy()
-            .redirect(machine::http::redirects_within_server())
-            .timeout(TIMEOUT)
-            .build()?;
+        let client = machine::http::client_builder().timeout(TIMEOUT).build()?;
         Ok(Self::new(Way::Http(client, Box::new(backend.clone()))))
     }
 

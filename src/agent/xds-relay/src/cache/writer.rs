@@ -7,7 +7,7 @@ use anyhow::Result;
 use control_plane_client::bootstrap::Bootstrap;
 use credential_files::RELOAD_INTERVAL;
 use generation::{Generation, Phase};
-use machine::RepeatFilter;
+use logging::RepeatFilter;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};

@@ -25,7 +25,6 @@ use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::secret::ENVOY_ADMIN_CA;
 use model::{Key, Resource, Timestamp, registry};
-use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, StatusCode};
 use rustls::ClientConfig;
 use serde::Deserialize;
@@ -279,16 +278,12 @@ async fn check_node(client: &Client, node: &str) -> Result<(), RequestError> {
     if info.node.id == node { Ok(()) } else { Err(RequestError::OtherProxy) }
 }
 
-/// A client that follows no redirects and uses no proxy.
-fn strict(tls: ClientConfig) -> ClientBuilder {
-    let builder = Client::builder().tls_backend_preconfigured(tls).no_proxy().redirect(Policy::none());
+fn limit_time(builder: ClientBuilder) -> ClientBuilder {
     builder.connect_timeout(CONNECT_TIMEOUT).timeout(TOTAL_TIMEOUT)
 }
 
 fn socket_client(path: &Path) -> Result<Client, RequestError> {
-    // The socket speaks plain HTTP. The builder needs a TLS configuration all the same; it is never used.
-    let tls = client_config(&Trust::InsecureSkipVerify, None)?;
-    Ok(strict(tls).unix_socket(path).build()?)
+    Ok(limit_time(http_client::connect_without_tls()).unix_socket(path).build()?)
 }
 
 /// A client that resolves `host` to these addresses only.
@@ -296,7 +291,7 @@ fn network_client(tls: ClientConfig, host: &str, addresses: &[SocketAddr]) -> Re
     if addresses.is_empty() {
         return Err(RequestError::LocalAddress);
     }
-    Ok(strict(tls).resolve_to_addrs(host, addresses).build()?)
+    Ok(limit_time(http_client::connect_directly(tls)).resolve_to_addrs(host, addresses).build()?)
 }
 
 /// TLS settings for the current CA. They are made again when the CA changes.

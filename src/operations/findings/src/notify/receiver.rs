@@ -4,7 +4,6 @@ use std::fmt;
 use std::time::Duration;
 
 use identity::client_tls::{Trust, client_config};
-use reqwest::redirect::Policy;
 use reqwest::{Client, StatusCode, Url};
 use serde::Serialize;
 use settings::{SettingsTree, keys};
@@ -122,7 +121,7 @@ impl Receiver {
 
 fn build_client(ca_file: &str) -> Result<Client, Box<dyn std::error::Error + Send + Sync>> {
     let trust = if ca_file.is_empty() { Trust::System } else { Trust::Pem(std::fs::read_to_string(ca_file)?) };
-    let builder = Client::builder().tls_backend_preconfigured(client_config(&trust, None)?).redirect(Policy::none());
+    let builder = http_client::connect_outside(client_config(&trust, None)?);
     Ok(builder.user_agent("kuma-cp").timeout(REQUEST_TIMEOUT).build()?)
 }
 

@@ -19,7 +19,10 @@ const KUBECONFIG_LEN_MAX: usize = 1 << 20;
 /// # Errors
 /// When the kubeconfig cannot be used, or the API server does not answer in time.
 pub(super) async fn find(kubeconfig: &Path, namespace: &str, name: &str) -> Result<PodView, CniError> {
-    let config = Config::from_custom_kubeconfig(read_kubeconfig(kubeconfig)?, &KubeConfigOptions::default()).await?;
+    let mut config =
+        Config::from_custom_kubeconfig(read_kubeconfig(kubeconfig)?, &KubeConfigOptions::default()).await?;
+    // The plugin inherits the `HTTPS_PROXY` of the container runtime, which is meant for registries.
+    config.proxy_url = None;
     let api = kubernetes_client::connect(Some(config)).await?;
     let path = format!("/api/v1/namespaces/{namespace}/pods/{name}");
     Ok(api.retrying(TIMEOUT).get(&path).await?)

@@ -102,11 +102,12 @@ impl KumaApi {
         ensure!(is_https || url.starts_with("http://"), "--from-api: expected a URL such as http://localhost:5681");
         let read =
             |file: &Path| std::fs::read_to_string(file).with_context(|| format!("could not read {}", file.display()));
-        // Plain HTTP must also work on a machine without CA certificates.
-        let default = if is_https { Trust::System } else { Trust::InsecureSkipVerify };
-        let trust = flags.ca_cert_file.as_deref().map(read).transpose()?.map_or(default, Trust::Pem);
-        let client = reqwest::Client::builder().tls_backend_preconfigured(client_config(&trust, None)?);
-        let client = client.no_proxy().redirect(reqwest::redirect::Policy::none());
+        let trust = flags.ca_cert_file.as_deref().map(read).transpose()?.map_or(Trust::System, Trust::Pem);
+        let client = if is_https {
+            http_client::connect_directly(client_config(&trust, None)?)
+        } else {
+            http_client::connect_without_tls()
+        };
         let token = flags.token_file.as_deref().map(read).transpose()?;
         Ok(Self { client: client.timeout(REQUEST_TIMEOUT).build()?, url: url.trim_end_matches('/').to_owned(), token })
     }

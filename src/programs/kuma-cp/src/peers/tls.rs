@@ -42,6 +42,5 @@ pub(super) fn endpoints(ca: &[u8], host: &str, settings: &Settings) -> Result<(A
         .with_single_cert(chain, PrivateKeyDer::from_pem_slice(own.key_pem.as_bytes())?)?;
     forbid_resumption(&mut server);
     let tls = client_config(&Trust::Pem(ca.certificate_pem), Some((&own.certificate_pem, &own.key_pem)))?;
-    let client = reqwest::Client::builder().tls_backend_preconfigured(tls).no_proxy();
-    Ok((Arc::new(server), client.redirect(reqwest::redirect::Policy::none()).build()?))
+    Ok((Arc::new(server), http_client::connect_directly(tls).build()?))
 }

@@ -57,7 +57,11 @@ fn describe_failure(path: &Path) -> String {
 
 async fn fetch(url: &str) -> Result<String> {
     let tls = client_config(&Trust::System, None)?;
-    let client = reqwest::Client::builder().tls_backend_preconfigured(tls).timeout(URL_TIMEOUT).build()?;
+    // A download has no credentials, and the files of a release are often behind a redirect.
+    let client = http_client::connect_outside(tls)
+        .redirect(reqwest::redirect::Policy::default())
+        .timeout(URL_TIMEOUT)
+        .build()?;
     let response = client.get(url).send().await.with_context(|| format!("could not download {url}"))?;
     if response.status().as_u16() != 200 {
         bail!("could not download {url}: HTTP status {}", response.status());

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use reqwest::redirect::Policy;
 use reqwest::{Response, StatusCode, Url};
 use rustls::ClientConfig;
 use serde::Deserialize;
@@ -55,7 +54,7 @@ impl VaultClient {
     /// If the address is not a URL.
     pub fn new(endpoint: &VaultEndpoint, tls: ClientConfig, login: VaultLogin) -> Result<Self, VaultError> {
         let mut url = Url::parse(&endpoint.address).map_err(VaultError::unreachable)?;
-        let mut http = reqwest::Client::builder().tls_backend_preconfigured(tls).no_proxy().redirect(Policy::none());
+        let mut http = http_client::connect_directly(tls);
         if let Some(name) = &endpoint.server_name {
             http = http.dns_resolver(FixedHost(url.host_str().unwrap_or_default().to_owned()));
             url.set_host(Some(name)).map_err(VaultError::unreachable)?;
