@@ -1,6 +1,5 @@
 //! From JSON to typed specs and back: one [`Codec`] a kind.
 
-use std::any::Any;
 use std::sync::Arc;
 
 use schemars::{JsonSchema, SchemaGenerator};
@@ -22,6 +21,20 @@ pub enum DecodeError {
     /// The JSON violates the schema or the rules of the kind.
     #[error("{0}")]
     Invalid(Violations),
+}
+
+impl DecodeError {
+    fn from_json(error: serde_json::Error) -> Self {
+        Self::Malformed(error.to_string())
+    }
+
+    fn from_field(parent: &str, error: serde_path_to_error::Error<serde_json::Error>) -> Self {
+        let path = error.path().to_string();
+        let parts = [parent, path.trim_start_matches('.')];
+        let field = parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(".");
+        let why = error.into_inner();
+        Self::Malformed(if field.is_empty() { why.to_string() } else { format!("{field}: {why}") })
+    }
 }
 
 /// The functions of a kind that turn documents into typed specs. Plain function pointers, so that
@@ -98,20 +111,22 @@ pub fn decode_field<T>(parent: &str, raw: Value) -> Result<Spec, DecodeError>
 where
     T: DeserializeOwned + Serialize + Send + Sync + 'static,
 {
-    if is_deeper_than(&raw, DEPTH_MAX) {
+    check_depth(parent, &raw)?;
+    let typed: T = deserialize(parent, raw)?;
+    Ok(Spec::new(serde_json::to_string(&typed).map_err(DecodeError::from_json)?.into(), Arc::new(typed)))
+}
+
+/// The only deserializer of a kind: the compiler generates the code of all its types again for each further one.
+fn deserialize<T: DeserializeOwned>(parent: &str, raw: Value) -> Result<T, DecodeError> {
+    serde_path_to_error::deserialize(raw).map_err(|error| DecodeError::from_field(parent, error))
+}
+
+fn check_depth(parent: &str, raw: &Value) -> Result<(), DecodeError> {
+    if is_deeper_than(raw, DEPTH_MAX) {
         let field = if parent.is_empty() { "spec" } else { parent };
         return Err(DecodeError::Malformed(format!("{field}: must not have more than {DEPTH_MAX} levels")));
     }
-    let typed: T = serde_path_to_error::deserialize(raw).map_err(|error| {
-        let path = error.path().to_string();
-        let parts = [parent, path.trim_start_matches('.')];
-        let field = parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(".");
-        let why = error.into_inner();
-        DecodeError::Malformed(if field.is_empty() { why.to_string() } else { format!("{field}: {why}") })
-    })?;
-    let json = serde_json::to_string(&typed).map_err(|e| DecodeError::Malformed(e.to_string()))?;
-    let typed: Arc<dyn Any + Send + Sync> = Arc::new(typed);
-    Ok(Spec::new(json.into(), typed))
+    Ok(())
 }
 
 /// Levels of objects and lists in a spec. Parsers take 128, and lists, events and reviews add their own.
@@ -131,7 +146,7 @@ fn is_deeper_than(value: &Value, levels: usize) -> bool {
 /// # Errors
 /// [`DecodeError::Malformed`] with serde's words.
 pub fn restore<T: DeserializeOwned + Serialize + Send + Sync + 'static>(text: &str) -> Result<Spec, DecodeError> {
-    let typed: T = serde_json::from_str(text).map_err(|e| DecodeError::Malformed(e.to_string()))?;
+    let typed: T = deserialize("", serde_json::from_str(text).map_err(DecodeError::from_json)?)?;
     Ok(Spec::new(text.into(), Arc::new(typed)))
 }
 
