@@ -10,6 +10,7 @@ mod cluster;
 mod harness;
 mod workload;
 
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -35,6 +36,9 @@ struct Cli {
     /// Keep the Pods, and leave the cluster running until Ctrl-C
     #[arg(long)]
     keep: bool,
+    /// How many clusters run at a time [default: one for each core]
+    #[arg(long)]
+    clusters: Option<NonZeroUsize>,
     /// Start the cluster, inside its Linux namespaces; `names` are exact
     #[arg(long, hide = true)]
     init: bool,
@@ -55,7 +59,7 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn run(Cli { names, list, keep, init }: Cli) -> Result<()> {
+async fn run(Cli { names, list, keep, clusters, init }: Cli) -> Result<()> {
     let matches = |case: &Case, name: &str| if init { case.name == name } else { case.name.starts_with(name) };
     for name in &names {
         ensure!(CASES.iter().any(|case| matches(case, name)), "no case starts with {name:?}; --list shows all");
@@ -78,7 +82,7 @@ async fn run(Cli { names, list, keep, init }: Cli) -> Result<()> {
             {
                 cases::gateway_api::conformance::download().await?;
             }
-            host::run(&cases, keep).await
+            host::run(&cases, clusters.map_or_else(std::thread::available_parallelism, Ok)?, keep).await
         }
         Some(directory) if init => start_and_run(&directory, &cases, keep).await,
         Some(directory) => {

@@ -38,6 +38,8 @@ pub(crate) const CASES: &[Case] = &[
     Case::new("gateway-api-conformance-mesh", Meshed(|ns| Box::pin(super::gateway_api::conformance::mesh(ns)))),
     Case::new("gateway-api-conformance-gateway", Meshed(|ns| Box::pin(super::gateway_api::conformance::gateway(ns)))),
     Case::new("kubeconfig", Meshed(|ns| Box::pin(super::kubeconfig::rights(ns)))),
+    // The longest one starts first.
+    Case::new("tutorial", OwnCluster(|cluster| Box::pin(super::zones::tutorial::follow_page(cluster)))),
     Case::new("answers", OwnCluster(|cluster| Box::pin(super::answers::all(cluster)))),
     Case::new("autoscaler", OwnCluster(|cluster| Box::pin(super::lifecycle::autoscaler::scale_out_and_in(cluster)))),
     Case::new("chart", OwnCluster(|cluster| Box::pin(super::lifecycle::chart::from_install_to_uninstall(cluster)))),
@@ -45,7 +47,6 @@ pub(crate) const CASES: &[Case] = &[
     Case::new("lifecycle", OwnCluster(|cluster| Box::pin(super::lifecycle::all(cluster)))),
     Case::new("machines", OwnCluster(|cluster| Box::pin(super::zones::joined_machines::move_into_pods(cluster)))),
     Case::new("manual", OwnCluster(|cluster| Box::pin(super::manual::get_started(cluster)))),
-    Case::new("tutorial", OwnCluster(|cluster| Box::pin(super::zones::tutorial::follow_page(cluster)))),
     Case::new("upgrade", OwnCluster(|cluster| Box::pin(super::lifecycle::releases::upgrade_and_roll_back(cluster)))),
     Case::new("zones", OwnCluster(|cluster| Box::pin(super::zones::cluster_and_machines(cluster)))),
     Case::new("zones-evacuation", OwnCluster(|cluster| Box::pin(super::zones::evacuation::drain_each_kind(cluster)))),

@@ -1,12 +1,16 @@
 //! What happens on the machine itself: programs and images are made, and everything else is started in namespaces of
 //! its own, with which it ends.
 
+use std::cell::Cell;
 use std::fs;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use futures::{StreamExt, stream};
 use nix::unistd::Uid;
+use tempfile::TempDir;
 use test_support::poll;
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
@@ -25,8 +29,8 @@ const PACKAGES: [(&str, &str); 4] = [
 /// Where the kernel keeps its control groups.
 const CGROUPS: &str = "/sys/fs/cgroup";
 
-/// Runs the cases that can share a cluster on one, and each of the others on its own.
-pub(crate) async fn run(cases: &[&Case], keep: bool) -> Result<()> {
+/// Runs the cases that can share a cluster on one, and each of the others on its own. `clusters` of them run at a time.
+pub(crate) async fn run(cases: &[&Case], clusters: NonZeroUsize, keep: bool) -> Result<()> {
     ensure!(Uid::effective().is_root(), "a node of a cluster needs root: it makes networks and mounts");
     let missing: Vec<_> =
         PACKAGES.iter().filter(|(_, file)| !Path::new(file).exists()).map(|(name, _)| *name).collect();
@@ -37,23 +41,35 @@ pub(crate) async fn run(cases: &[&Case], keep: bool) -> Result<()> {
     let images = tempfile::Builder::new().prefix("kuma-images-").tempdir().context("could not create a directory")?;
     tokio::task::block_in_place(|| test_images::write(&me, &envoy, &tools, images.path()))?;
     let (own, shared): (Vec<&Case>, Vec<&Case>) = cases.iter().partition(|case| case.needs_own_cluster());
-    let mut has_passed = true;
-    for cases in std::iter::once(&shared[..]).chain(own.chunks(1)).filter(|cases| !cases.is_empty()) {
-        let directory =
-            tempfile::Builder::new().prefix("kuma-nodes-").tempdir().context("could not create a directory")?;
-        for (name, target) in [("bin", tools.as_path()), ("images", images.path())] {
-            std::os::unix::fs::symlink(target, directory.path().join(name)).context("could not create a link")?;
-        }
-        for group in cgroups(directory.path()) {
-            fs::create_dir(&group).with_context(|| format!("could not create {}", group.display()))?;
-        }
+    let groups = std::iter::once(&shared[..]).chain(own.chunks(1)).filter(|cases| !cases.is_empty());
+    let interrupted = Cell::new(false);
+    let run_group = async |cases: &[&Case]| {
+        ensure!(!interrupted.get(), "interrupted");
+        let directory = create_directory(&tools, images.path())?;
         let result = run_inside(&me, directory.path(), cases, keep).await;
+        interrupted.set(interrupted.get() || result.is_err());
         remove_cgroups(directory.path()).await;
-        has_passed &= result?;
-    }
+        result
+    };
+    // An error does not drop the other clusters, which must remove their control groups.
+    let results: Vec<Result<bool>> =
+        stream::iter(groups).map(|cases| run_group(cases)).buffer_unordered(clusters.get()).collect().await;
+    let has_passed = results.into_iter().collect::<Result<Vec<_>>>()?.into_iter().all(|has_passed| has_passed);
     ensure!(has_passed, "some cases failed, see above");
     println!("{} cases passed", cases.len());
     Ok(())
+}
+
+/// Creates the directory and the control groups of a cluster.
+fn create_directory(tools: &Path, images: &Path) -> Result<TempDir> {
+    let directory = tempfile::Builder::new().prefix("kuma-nodes-").tempdir().context("could not create a directory")?;
+    for (name, target) in [("bin", tools), ("images", images)] {
+        std::os::unix::fs::symlink(target, directory.path().join(name)).context("could not create a link")?;
+    }
+    for group in cgroups(directory.path()) {
+        fs::create_dir(&group).with_context(|| format!("could not create {}", group.display()))?;
+    }
+    Ok(directory)
 }
 
 /// Runs this program in new namespaces, which end with it or with this process. Returns whether the
