@@ -38,6 +38,7 @@ export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$((3 * $(nproc)))}
 first_targets=(--all-targets)
 # The short run compiles only the tests that it runs.
 short_targets=(--lib --bins --test scenarios)
+long_tests=(--profile long --run-ignored all)
 if [ $mode = short ]; then
     first_targets=(--bins)
 elif [ -n "${CI:-}" ]; then
@@ -213,7 +214,7 @@ if [ $mode = short ]; then
     step tests run_tests --profile short "${short_targets[@]}"
     finish
 elif [ $mode = named ]; then
-    step tests run_tests --profile long "$@"
+    step tests run_tests "${long_tests[@]}" "$@"
     finish
 elif [ $mode = pods ]; then
     step_pods "$@"
@@ -228,15 +229,15 @@ can_run manual mdbook && step manual build_manual
 can_run scripts shellcheck actionlint && step scripts lint_scripts
 step installer tests/isolate.sh tests/packages/installer.sh
 step manifests tests/manifests.sh
-browser_tests=() profile=long
-[ $mode = all ] || browser_tests=(--project gate) profile=default
+browser_tests=() rust_tests=("${long_tests[@]}")
+[ $mode = all ] || browser_tests=(--project gate) rust_tests=()
 if ! has_conda; then
     skipped_steps+=("web interface: needs Node.js from conda-forge")
 elif can_run "web interface" "${CHROMIUM:-/usr/bin/chromium}"; then
     step "web interface" run_browser_tests "${browser_tests[@]}"
 fi
 finish_step
-step tests run_tests --profile $profile
+step tests run_tests "${rust_tests[@]}"
 [ $mode = all ] || finish
 
 step fuzzing tests/isolate.sh "$target/debug/fuzz" --seed 1 --inputs 15000

@@ -56,6 +56,7 @@ fn no_promise_is_broken_under_faults() {
 
 #[cfg(tokio_unstable)]
 #[test]
+#[ignore = "long"]
 fn a_seed_repeats_the_whole_run() {
     for seed in 0..20 {
         let one = run(seed, None);

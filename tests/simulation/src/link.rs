@@ -112,6 +112,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn a_longer_delay_slows_down_the_messages_after_it() {
+        let link = Link::new(1, Duration::ZERO);
+        assert_eq!(list_arrivals(&link).await[39], (39, 0));
+        link.set_delay(Duration::from_secs(1));
+        // Three windows of messages, each of which takes at most the delay.
+        assert!((1..=3_000).contains(&list_arrivals(&link).await[39].1));
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_stall_holds_back_messages_that_are_on_their_way() {
         let link = Link::new(1, Duration::from_secs(1));
         let (arrivals, ()) = tokio::join!(list_arrivals(&link), async { link.stall(Duration::from_mins(10)) });

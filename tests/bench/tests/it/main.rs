@@ -32,6 +32,7 @@ fn read_figure(table: &str, name: &str) -> Result<f64> {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_comparison_measures_all_three_meshes() -> Result<()> {
     let program = Sandbox::for_control_planes()?.bin("kuma-cp");
     let row = "| timeout for all: affected proxies | 14 | 14 | 1.00 | 14 | 1.00 |";
@@ -76,6 +77,7 @@ fn no_instance_leaves_its_service_while_replicas_come_and_go() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_new_pod_reaches_only_permitted_callers() -> Result<()> {
     if let Err(error) = test_cluster::programs().await {
         test_support::skip(format!("{error:#}"));

@@ -77,6 +77,7 @@ async fn faults_of_resources_and_proxies_have_codes() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn faults_of_replicas_and_zones_have_codes() -> Result<()> {
     let sandbox = Sandbox::for_control_planes()?;
     let global = ControlPlaneProcess::start(&sandbox, "global", global_settings()).await?;

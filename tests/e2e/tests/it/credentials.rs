@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use crate::world::{SOON, World, allow};
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_proxy_connects_with_its_renewed_token_after_the_former_has_expired() -> Result<()> {
     let mut world = World::permitted("24h").await?;
     let mut calls = Calls::start(world.client.outbound_port(0).context("no outbound")?, Duration::from_millis(20))?;

@@ -28,6 +28,7 @@ async fn prints(kumactl: &Kumactl, arguments: &str, code: i32, text: &str) -> Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_global_control_plane_explains_requests_across_zones() -> Result<()> {
     const ORDERS: [&str; 2] = ["east-client", "orders"];
     let sandbox = &Sandbox::new().await?;
@@ -69,6 +70,7 @@ async fn the_global_control_plane_explains_requests_across_zones() -> Result<()>
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn requests_are_explained_on_kubernetes() -> Result<()> {
     let Some(cluster) = TestCluster::start_or_skip().await else { return Ok(()) };
     let sandbox = &Sandbox::new().await?;

@@ -178,6 +178,7 @@ async fn alertmanager_gets_quiet_outages_and_their_end_across_a_change_of_leader
 
 /// The crate `simulation` repeats these phases for half an hour.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn deployments_cancelled_requests_and_idle_pools_page_nobody() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
     let (webhook, messages) = start_webhook().await?;

@@ -95,7 +95,7 @@ async fn a_gateway_that_starts_without_its_listener_is_not_ready() -> Result<()>
 }
 
 #[tokio::test]
-async fn a_rejected_patch_keeps_the_whole_listener_and_permissions_still_arrive() -> Result<()> {
+async fn smoke_a_rejected_patch_keeps_the_whole_listener_and_permissions_still_arrive() -> Result<()> {
     let application = Application::start("app", None).await?;
     let mut mesh = Services::start(&[("app", &application)]).await?;
     let faults = "/meshes/default/dataplanes/app/_faults";

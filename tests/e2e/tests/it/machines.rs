@@ -22,7 +22,7 @@ fn check_envoy_is_detached(agent: &Process) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_machine_joins_is_reported_for_its_wrong_port_and_leaves() -> Result<()> {
+async fn smoke_a_machine_joins_is_reported_for_its_wrong_port_and_leaves() -> Result<()> {
     let world = World::permitted("24h").await?;
     let application = RunningWorkload::start("vm").await?;
     let port = free_port()?;

@@ -159,6 +159,7 @@ async fn run_pod(cluster: &TestCluster, metadata: Value, container: &str, ports:
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn prometheus_finds_pods_and_reports_a_lost_api_server() -> Result<()> {
     if !has_program("prometheus") {
         return Ok(());
@@ -193,6 +194,7 @@ async fn prometheus_finds_pods_and_reports_a_lost_api_server() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn prometheus_reports_a_lost_database() -> Result<()> {
     if !has_program("prometheus") || !has_program("postgres") {
         return Ok(());

@@ -13,7 +13,7 @@ fn access_log(path: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_stream_outlives_the_renewal_of_its_connections_and_ends_with_its_permission() -> Result<()> {
+async fn smoke_a_stream_outlives_the_renewal_of_its_connections_and_ends_with_its_permission() -> Result<()> {
     let application = Application::start("app", None).await?;
     let mesh = Services::start(&[("app", &application)]).await?;
     let short_lived = json!({"networkFilter": {"operation": "Patch",

@@ -5,7 +5,7 @@ use anyhow::Result;
 use crate::world::{SOON, World, allow};
 
 #[tokio::test]
-async fn nobody_is_let_in_without_a_permission_and_the_permitted_one_is_seen_by_name() -> Result<()> {
+async fn smoke_nobody_is_let_in_without_a_permission_and_the_permitted_one_is_seen_by_name() -> Result<()> {
     let world = World::start("24h").await?;
     world.client.call_until(SOON, |status, body| status == 403 && body.contains("RBAC")).await?;
 

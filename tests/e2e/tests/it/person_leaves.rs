@@ -208,6 +208,7 @@ async fn replicas_on_postgres_share_a_revocation() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_read_only_replica_on_kubernetes_revokes_a_user() -> Result<()> {
     let Some(cluster) = &TestCluster::start_or_skip().await else { return Ok(()) };
     let sandbox = &Sandbox::for_control_planes()?;

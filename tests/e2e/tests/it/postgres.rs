@@ -29,6 +29,7 @@ pub(crate) async fn two_replicas(
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_crash_of_the_database_fails_the_check_but_no_call() -> Result<()> {
     if !test_support::has_program("postgres") {
         return Ok(());

@@ -127,6 +127,7 @@ async fn the_global_control_plane_previews_all_zones_and_names_a_silent_one() ->
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn on_kubernetes_diff_takes_manifests_and_covers_the_proxies_of_other_replicas() -> Result<()> {
     let Some(cluster) = TestCluster::start_or_skip().await else { return Ok(()) };
     let sandbox = Sandbox::new().await?;

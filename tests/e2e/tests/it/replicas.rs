@@ -42,7 +42,7 @@ pub(crate) async fn restore(sandbox: &Sandbox, backup: &Path, name: &str) -> Res
 }
 
 #[tokio::test]
-async fn a_group_of_three_survives_its_leader_and_a_backup_survives_the_group() -> Result<()> {
+async fn smoke_a_group_of_three_survives_its_leader_and_a_backup_survives_the_group() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
     let mut group = Replicas::start_three(sandbox, &[]).await?;
     let leader = group.get(0)?.id;

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use crate::world::{SOON, World, allow, allow_all, identity};
 
 #[tokio::test]
-async fn requests_go_on_while_the_control_plane_restarts_and_it_knows_everything_afterwards() -> Result<()> {
+async fn smoke_requests_go_on_while_the_control_plane_restarts_and_it_knows_everything_afterwards() -> Result<()> {
     let mut world = World::permitted("24h").await?;
     let before = world.control_plane.get("/meshes/default/meshservices/backend").await?;
 

@@ -8,7 +8,7 @@ use crate::application::Application;
 use crate::services::Services;
 
 #[tokio::test]
-async fn by_default_no_response_is_retried_and_an_unsent_post_is() -> Result<()> {
+async fn smoke_by_default_no_response_is_retried_and_an_unsent_post_is() -> Result<()> {
     let application = Application::start("app", None).await?;
     let mesh = Services::start(&[("app", &application)]).await?;
     for method in ["GET", "POST"] {

@@ -37,7 +37,7 @@ async fn certificates_are_renewed_before_they_expire_without_a_failed_request() 
 }
 
 #[tokio::test]
-async fn the_ca_of_a_standalone_zone_is_rotated_without_a_failed_request() -> Result<()> {
+async fn smoke_the_ca_of_a_standalone_zone_is_rotated_without_a_failed_request() -> Result<()> {
     let world = World::permitted("24h").await?;
     let kumactl = Kumactl::for_control_plane(&world.sandbox, &world.control_plane).await?;
     let trust = async || world.control_plane.get("/meshes/default/meshtrusts/identity").await;

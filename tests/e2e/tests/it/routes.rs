@@ -24,7 +24,7 @@ fn rule(prefix: &str, default: Value) -> Value {
 }
 
 #[tokio::test]
-async fn paths_ports_and_weights_are_taken_at_their_word() -> Result<()> {
+async fn smoke_paths_ports_and_weights_are_taken_at_their_word() -> Result<()> {
     let application = Application::start("app", None).await?;
     let mesh = Services::start(&[("app", &application)]).await?;
     let port = mesh.proxies[0].inbound_port();

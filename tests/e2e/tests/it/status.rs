@@ -43,7 +43,7 @@ pub(crate) fn route(from: &str, to: &str, port: u16) -> Value {
 }
 
 #[tokio::test]
-async fn a_route_with_a_typo_shows_everywhere_until_it_is_fixed() -> Result<()> {
+async fn smoke_a_route_with_a_typo_shows_everywhere_until_it_is_fixed() -> Result<()> {
     let world = World::permitted("24h").await?;
     let control_plane = &world.control_plane;
     let port = world.backend.inbound_port();

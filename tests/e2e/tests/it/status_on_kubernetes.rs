@@ -102,6 +102,7 @@ async fn only_replicas_may_ask(cluster: &TestCluster) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn replicas_on_kubernetes_report_on_each_others_proxies() -> Result<()> {
     let Some(cluster) = TestCluster::start_or_skip().await else { return Ok(()) };
     let sandbox = Sandbox::new().await?;

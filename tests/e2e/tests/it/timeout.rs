@@ -7,7 +7,7 @@ use test_support::poll;
 use crate::world::{SOON, World};
 
 #[tokio::test]
-async fn a_request_timeout_ends_slow_requests_and_its_removal_lets_them_through() -> Result<()> {
+async fn smoke_a_request_timeout_ends_slow_requests_and_its_removal_lets_them_through() -> Result<()> {
     let world = World::permitted("24h").await?;
     assert_eq!(world.client.call("/after/600").await?.0, 200);
     let timeout = json!({

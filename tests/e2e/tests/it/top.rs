@@ -194,6 +194,7 @@ batch > db: {connections: 5, errors: 0, denied: 5}";
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_global_control_plane_counts_calls_across_zones_once() -> Result<()> {
     const TOTALS: &str = "
 orders@west: {requests: 15, denied: 10, errors: 0}

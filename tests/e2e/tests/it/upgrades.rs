@@ -7,7 +7,7 @@ use crate::application::{Application, echo, exchange, upgrade};
 use crate::services::{Services, service};
 
 #[tokio::test]
-async fn upgrades_pass_both_proxies_and_outlive_the_timeouts_of_requests() -> Result<()> {
+async fn smoke_upgrades_pass_both_proxies_and_outlive_the_timeouts_of_requests() -> Result<()> {
     let application = Application::start("app", None).await?;
     let mesh = Services::start(&[("app", &application)]).await?;
     let short = json!({"http": {"requestTimeout": "300ms"}});

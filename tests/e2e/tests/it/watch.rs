@@ -90,6 +90,7 @@ async fn a_store_that_starts_empty_is_listed_again() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn replicas_continue_a_watch_until_they_lose_their_quorum() -> Result<()> {
     let sandbox = Sandbox::for_control_planes()?;
     let mut replicas = Replicas::start_three(&sandbox, &[("KUMA_API_SERVER_IDLE_TIMEOUT", "3s".to_owned())]).await?;
@@ -116,6 +117,7 @@ async fn replicas_continue_a_watch_until_they_lose_their_quorum() -> Result<()> 
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn replicas_on_kubernetes_do_not_share_revisions() -> Result<()> {
     let Some(cluster) = TestCluster::start_or_skip().await else { return Ok(()) };
     let sandbox = Sandbox::for_control_planes()?;
@@ -138,6 +140,7 @@ async fn replicas_on_kubernetes_do_not_share_revisions() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn replicas_on_postgres_report_a_lost_database() -> Result<()> {
     if !test_support::has_program("postgres") {
         return Ok(());

@@ -66,6 +66,7 @@ async fn a_zone_with_a_wrong_token_is_told_so_and_connects_with_the_right_one() 
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn the_quickstart_shows_one_zone_to_its_end() -> Result<()> {
     let steps = [
         "with the default permission: 200",
@@ -79,6 +80,7 @@ async fn the_quickstart_shows_one_zone_to_its_end() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn the_quickstart_shows_two_zones_to_its_end() -> Result<()> {
     let steps = [
         "holds in both",

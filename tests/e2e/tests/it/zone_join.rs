@@ -24,7 +24,7 @@ async fn until_zone_is(kumactl: &Kumactl, status: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_zone_that_has_joined_is_online_until_it_is_revoked() -> Result<()> {
+async fn smoke_a_zone_that_has_joined_is_online_until_it_is_revoked() -> Result<()> {
     let sandbox = Sandbox::new().await?;
     let (_global, kumactl, settings) = global(&sandbox).await?;
     let _east = ControlPlaneProcess::start(&sandbox, "east", settings).await?;
@@ -35,6 +35,7 @@ async fn a_zone_that_has_joined_is_online_until_it_is_revoked() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn replicas_on_kubernetes_share_one_use_of_a_join_token() -> Result<()> {
     let Some(cluster) = TestCluster::start_or_skip().await else { return Ok(()) };
     let sandbox = Sandbox::new().await?;

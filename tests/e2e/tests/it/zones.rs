@@ -58,7 +58,7 @@ pub(crate) fn finish(calls: Calls) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_cross_zones_and_follow_localities_and_addresses() -> Result<()> {
+async fn smoke_requests_cross_zones_and_follow_localities_and_addresses() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
     let mut global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let mut zones = TwoZones::start(sandbox, &global, global.zone_port(), "24h", |_| ()).await?;

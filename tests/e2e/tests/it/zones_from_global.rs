@@ -33,6 +33,7 @@ fn cells<'a>(shown: &'a str, zone: &str) -> Vec<&'a str> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn every_replica_of_the_global_control_plane_shows_proxies_of_all_zones() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
     let group = Replicas::start_three(sandbox, &global_settings().variables).await?;

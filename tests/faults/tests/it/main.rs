@@ -23,6 +23,7 @@ async fn no_promise_is_broken_under_all_faults() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn no_promise_is_broken_when_what_is_cut_is_lost_without_a_word() -> anyhow::Result<()> {
     if let Err(why) = faults::namespaces_are_possible() {
         test_support::skip(format!("{why:#}"));

@@ -17,6 +17,7 @@ fn assert_change_arrives(operator: &FleetMachine, proxy: &FleetMachine, value: &
 }
 
 #[test]
+#[ignore = "long"]
 fn all_clients_use_the_next_address_of_a_name_after_a_power_failure() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.global(3, "");
@@ -43,6 +44,7 @@ fn all_clients_use_the_next_address_of_a_name_after_a_power_failure() {
 }
 
 #[test]
+#[ignore = "long"]
 fn clients_with_a_list_leave_a_replica_that_is_cut_off_or_hangs() {
     let Some(fleet) = Fleet::new() else { return };
     let names = ["cp", "cp2", "cp3"];
@@ -86,6 +88,7 @@ fn clients_with_a_list_leave_a_replica_that_is_cut_off_or_hangs() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_zone_leaves_a_global_replica_that_is_cut_off_and_both_sides_report_an_outage() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.global(3, "");
@@ -115,6 +118,7 @@ fn a_zone_leaves_a_global_replica_that_is_cut_off_and_both_sides_report_an_outag
 }
 
 #[test]
+#[ignore = "long"]
 fn a_sidecar_without_a_control_plane_forwards_dns_and_waits() {
     let Some(fleet) = Fleet::new() else { return };
     let control_plane = fleet.control_plane("cp", 1, "");
@@ -132,6 +136,7 @@ fn a_sidecar_without_a_control_plane_forwards_dns_and_waits() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_zone_that_restarts_while_dns_fails_keeps_the_ingress_of_another() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.zones(&["east", "west"]);

@@ -33,6 +33,7 @@ fn assert_only_new_ca(file: &str, before: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn all_replicas_are_trusted_under_shared_names_also_without_a_quorum_and_after_a_restore() {
     let Some(fleet) = Fleet::new() else { return };
     let first = fleet.control_plane("cp", 3, "");
@@ -62,6 +63,7 @@ fn all_replicas_are_trusted_under_shared_names_also_without_a_quorum_and_after_a
 }
 
 #[test]
+#[ignore = "long"]
 fn rotations_reach_zones_and_proxies_lose_no_call_and_name_who_cannot_follow() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.global(1, "");
@@ -109,6 +111,7 @@ fn write_self_signed(fleet: &Fleet, name: &str) -> String {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_inherited_certificate_is_served_until_the_clients_have_the_ca_of_the_group() {
     let Some(fleet) = Fleet::new() else { return };
     let old = write_self_signed(&fleet, "east");
@@ -145,6 +148,7 @@ fn an_inherited_certificate_is_served_until_the_clients_have_the_ca_of_the_group
 }
 
 #[test]
+#[ignore = "long"]
 fn a_certificate_of_the_operator_is_served_and_not_rotated() {
     let Some(fleet) = Fleet::new() else { return };
     write_self_signed(&fleet, "cp");

@@ -45,6 +45,7 @@ fn apply_instance(fleet: &Fleet, name: &str) -> String {
 }
 
 #[test]
+#[ignore = "long"]
 fn dead_machines_stop_being_endpoints_also_across_a_restart_and_return() {
     let Some(fleet) = Fleet::new() else { return };
     let (east, caller) = zone(&fleet, 1);
@@ -75,6 +76,7 @@ fn dead_machines_stop_being_endpoints_also_across_a_restart_and_return() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_machine_that_dies_with_its_replica_stops_being_an_endpoint() {
     let Some(fleet) = Fleet::new() else { return };
     let (east, caller) = zone(&fleet, 3);
@@ -89,6 +91,7 @@ fn a_machine_that_dies_with_its_replica_stops_being_an_endpoint() {
 }
 
 #[test]
+#[ignore = "long"]
 fn instances_and_an_ingress_that_lose_only_their_control_plane_keep_their_calls() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.zones(&["east", "west"]);
@@ -121,6 +124,7 @@ fn instances_and_an_ingress_that_lose_only_their_control_plane_keep_their_calls(
 }
 
 #[test]
+#[ignore = "long"]
 fn an_instance_that_stops_and_returns_loses_no_call_even_without_retries() {
     let Some(fleet) = Fleet::new() else { return };
     let (east, caller) = zone(&fleet, 1);

@@ -88,6 +88,7 @@ impl Example {
 }
 
 #[test]
+#[ignore = "long"]
 fn each_policy_has_an_example() {
     let examples = examples();
     for kind in model::registry::KINDS.iter().filter(|kind| kind.is_policy) {
@@ -97,6 +98,7 @@ fn each_policy_has_an_example() {
 }
 
 #[test]
+#[ignore = "long"]
 fn each_example_prints_the_documented_output() {
     let Some(fleet) = Fleet::new() else { return };
     mesh::start(&fleet);

@@ -90,6 +90,7 @@ fn calls_leave_silent_instances_in_this_zone_and_behind_an_ingress() {
 }
 
 #[test]
+#[ignore = "long"]
 fn calls_leave_a_silent_address_of_a_zone_and_silent_connections_without_any_default_policy() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.zones(&["east", "west"]).sh("kumactl delete meshretry mesh-retry-all-default
@@ -113,6 +114,7 @@ fn calls_leave_a_silent_address_of_a_zone_and_silent_connections_without_any_def
 }
 
 #[test]
+#[ignore = "long"]
 fn calls_leave_a_silent_egress_and_a_silent_address_of_an_external_service() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.zones(&["east"]);
@@ -137,6 +139,7 @@ fn calls_leave_a_silent_egress_and_a_silent_address_of_an_external_service() {
 }
 
 #[test]
+#[ignore = "long"]
 fn new_instances_behind_an_ingress_get_calls_and_no_call_is_cut() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.zones(&["east", "west"]);
@@ -160,6 +163,7 @@ fn new_instances_behind_an_ingress_get_calls_and_no_call_is_cut() {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_upload_over_a_slow_link_between_zones_is_not_taken_for_silence() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.zones(&["east", "west"]);
@@ -172,6 +176,7 @@ fn an_upload_over_a_slow_link_between_zones_is_not_taken_for_silence() {
 }
 
 #[test]
+#[ignore = "long"]
 fn errors_and_denials_eject_nothing_and_an_only_instance_is_called_while_ejected() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.zones(&["east"]);

@@ -94,6 +94,7 @@ fn replace(fleet: &Fleet, names: &[&str], clients: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn zones_and_then_the_global_control_plane_move_without_a_lost_call_and_only_old_tokens_keep_their_roles() {
     let Some(fleet) = Fleet::new() else { return };
     start_kuma(&fleet, &[]);
@@ -135,6 +136,7 @@ fn zones_and_then_the_global_control_plane_move_without_a_lost_call_and_only_old
 }
 
 #[test]
+#[ignore = "long"]
 fn a_zone_and_the_kumactl_of_kuma_work_with_our_control_planes() {
     let Ok(kuma) = std::env::var("KUMA_BIN") else {
         return test_support::skip_optional("KUMA_BIN does not name the programs of Kuma");

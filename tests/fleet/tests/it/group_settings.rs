@@ -5,6 +5,7 @@ use fleet::{CallKind, Fleet, seconds, until};
 use tokio::time::Instant;
 
 #[test]
+#[ignore = "long"]
 fn replicas_that_raft_add_starts_keep_the_zones_when_they_lead() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.global(1, &format!("KUMA_STORE_RAFT_LISTEN={}:5684", fleet.machine("global").ip()));

@@ -24,6 +24,7 @@ fn assert_logs_once(machine: &FleetMachine, text: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn expiry_is_announced_and_a_new_token_file_ends_a_lockout() {
     let Some(fleet) = Fleet::new() else { return };
     let control_plane = fleet.control_plane("cp", 1, "");
@@ -52,6 +53,7 @@ fn expiry_is_announced_and_a_new_token_file_ends_a_lockout() {
 }
 
 #[test]
+#[ignore = "long"]
 fn kuma_dp_names_each_wrong_credential_once() {
     let Some(fleet) = Fleet::new() else { return };
     let control_plane = fleet.control_plane("cp", 1, "");
@@ -89,6 +91,7 @@ fn kuma_dp_names_each_wrong_credential_once() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_proxy_is_reported_although_its_first_request_is_too_long_to_be_read() {
     let Some(fleet) = Fleet::new() else { return };
     let control_plane = fleet.control_plane("cp", 1, "KUMA_CLIENT_LIMITS_MESSAGE_BYTES=5000");
@@ -105,6 +108,7 @@ fn a_proxy_is_reported_although_its_first_request_is_too_long_to_be_read() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_new_control_plane_takes_no_token_in_plaintext_from_another_machine() {
     let Some(fleet) = Fleet::new() else { return };
     let control_plane = fleet.control_plane("cp", 1, "KUMA_ACCESS_ANONYMOUS=read");
@@ -120,6 +124,7 @@ fn a_new_control_plane_takes_no_token_in_plaintext_from_another_machine() {
 }
 
 #[test]
+#[ignore = "long"]
 fn both_sides_report_the_expired_token_of_a_zone() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.zones(&["east"]);

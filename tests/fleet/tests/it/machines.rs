@@ -89,6 +89,7 @@ fn assert_refused(machine: &FleetMachine, command: &str, reason: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_machine_joins_returns_with_another_address_and_leaves() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -127,6 +128,7 @@ fn a_machine_joins_returns_with_another_address_and_leaves() {
 }
 
 #[test]
+#[ignore = "long"]
 fn bad_input_is_explained_and_does_not_use_up_the_token() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -186,6 +188,7 @@ fn bad_input_is_explained_and_does_not_use_up_the_token() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_token_is_renewed_until_the_machine_is_revoked() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -216,6 +219,7 @@ fn a_token_is_renewed_until_the_machine_is_revoked() {
 }
 
 #[test]
+#[ignore = "long"]
 fn redirecting_all_traffic_keeps_ssh_and_is_removed_by_leave() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -253,6 +257,7 @@ fn redirecting_all_traffic_keeps_ssh_and_is_removed_by_leave() {
 }
 
 #[test]
+#[ignore = "long"]
 fn each_ingress_that_joins_publishes_its_address() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.zones(&["east", "west"]);
@@ -281,6 +286,7 @@ fn each_ingress_that_joins_publishes_its_address() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_machine_is_told_when_its_service_has_another_port() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);

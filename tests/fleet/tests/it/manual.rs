@@ -29,6 +29,7 @@ fn a_user_without_root_gets_mtls_and_a_canary_and_cleans_up() {
 }
 
 #[test]
+#[ignore = "long"]
 fn teams_get_their_roles_and_other_local_users_nothing() {
     let Some(fleet) = Fleet::new() else { return };
     let machine = fleet.machine("shared");
@@ -50,6 +51,7 @@ fn assert_check_fails(global: &FleetMachine, reason: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_manual_leads_from_nothing_to_a_call_between_two_zones_and_check_notices_its_end() {
     let Some(fleet) = Fleet::new() else { return };
     let scripts = manual::code_blocks(ZONES, "sh");

@@ -40,6 +40,7 @@ fn until_issued_by(fleet: &Fleet, identity: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn identities_are_replaced_by_hand_without_a_failed_call() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.zones(&["east", "west"]);
@@ -72,6 +73,7 @@ fn identities_are_replaced_by_hand_without_a_failed_call() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_rotation_waits_for_a_proxy_and_survives_restarts_of_the_leaders() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.zones(&["east", "west"]);
@@ -97,6 +99,7 @@ fn a_rotation_waits_for_a_proxy_and_survives_restarts_of_the_leaders() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_dead_zone_is_skipped_on_request_and_rotates_when_it_returns() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.zones(&["east", "west", "north"]);
@@ -118,6 +121,7 @@ fn a_dead_zone_is_skipped_on_request_and_rotates_when_it_returns() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_zone_is_trusted_only_for_the_domain_of_its_current_name() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.zones(&["east", "west"]);

@@ -19,6 +19,7 @@ pub(crate) fn add_two_replicas(fleet: &Fleet, first: &FleetMachine) {
 }
 
 #[test]
+#[ignore = "long"]
 fn members_outlive_the_only_replica_that_they_joined() {
     let Some(fleet) = Fleet::new() else { return };
     let listen = |name| format!("KUMA_STORE_RAFT_LISTEN={}:5684", fleet.machine(name).ip());

@@ -26,6 +26,7 @@ fn join(machine: &FleetMachine, command: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn joined_machines_and_zones_follow_a_new_ca_of_the_operator_or_are_repaired() {
     let Some(fleet) = Fleet::new() else { return };
     let title = "Replace your own control plane CA";

@@ -73,6 +73,7 @@ fn a_restore_fails_no_call_to_instances_services_and_zones_that_are_newer_than_t
 }
 
 #[test]
+#[ignore = "long"]
 fn a_rolled_back_disk_fails_no_call_to_an_instance_that_was_replaced_since() {
     let Some(fleet) = Fleet::new() else { return };
     let zone = fleet.machine("east");

@@ -19,6 +19,7 @@ fn assert_refused(machine: &FleetMachine, command: &str, expected: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_zone_outlives_its_first_token_and_the_replicas_that_made_it_until_it_is_revoked() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.global(3, "");
@@ -44,6 +45,7 @@ fn a_zone_outlives_its_first_token_and_the_replicas_that_made_it_until_it_is_rev
 }
 
 #[test]
+#[ignore = "long"]
 fn a_refused_join_says_why_and_can_be_repeated() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.global(1, "");
@@ -77,6 +79,7 @@ fn a_refused_join_says_why_and_can_be_repeated() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_standalone_zone_keeps_its_name_and_its_meshes() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.global(1, "");

@@ -49,6 +49,7 @@ async fn two_processes_notice_each_others_writes(fixture: &Fixture) {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn the_store_outlives_its_api_server() {
     let Some(mut cluster) = TestCluster::start_or_skip().await else { return };
     cluster.create_namespace(SYSTEM, json!({})).await.unwrap();

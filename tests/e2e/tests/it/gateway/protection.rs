@@ -38,7 +38,7 @@ fn select_app(section: &str) -> Value {
 }
 
 #[tokio::test]
-async fn no_spelling_of_a_request_avoids_the_authorization_of_its_route() -> Result<()> {
+async fn smoke_no_spelling_of_a_request_avoids_the_authorization_of_its_route() -> Result<()> {
     let application = Application::start("app", None).await?;
     let mut mesh = Services::start(&[("app", &application)]).await?;
     let [port] = free_ports()?;

@@ -59,6 +59,7 @@ fn timeout(duration: &str) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn only_stored_writes_are_recorded_and_kubectl_applies_the_rollback() -> Result<()> {
     let Some(cluster) = &TestCluster::start_or_skip().await else { return Ok(()) };
     let sandbox = &Sandbox::new().await?;

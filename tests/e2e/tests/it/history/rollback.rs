@@ -110,6 +110,7 @@ async fn a_mesh_takes_its_policies_along_only_on_request_and_a_rollback_restores
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_global_control_plane_lists_the_writes_of_zones_and_names_a_silent_one() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
     let global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
@@ -139,6 +140,7 @@ async fn the_global_control_plane_lists_the_writes_of_zones_and_names_a_silent_o
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn replicas_on_postgres_share_a_history_that_survives_other_programs() -> Result<()> {
     if !test_support::has_program("postgres") {
         return Ok(());

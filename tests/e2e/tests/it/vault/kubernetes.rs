@@ -15,6 +15,7 @@ use crate::status_on_kubernetes::{OBJECTS, start};
 const TRUST: &str = "/meshes/default/meshtrusts/identity.kuma-system";
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_service_account_logs_in_and_the_next_leader_keeps_the_ca() -> Result<()> {
     let Some(cluster) = TestCluster::start_or_skip().await else { return Ok(()) };
     let sandbox = Sandbox::new().await?;

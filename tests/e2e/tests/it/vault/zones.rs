@@ -13,6 +13,7 @@ use crate::world::SOON;
 use crate::zones::{allow_both, calls, finish};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn each_zone_moves_to_its_own_intermediate_without_a_failed_call() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
     let Some(vault) = Vault::start(sandbox).await? else { return Ok(()) };

@@ -23,6 +23,7 @@ const IDLE: [Case; 2] = [
 ];
 
 #[test]
+#[ignore = "long"]
 fn open_streams_survive_30_seconds_without_packets() {
     let Some(applications) = Applications::start() else { return };
     let fleet = &applications.fleet;
@@ -35,6 +36,7 @@ fn open_streams_survive_30_seconds_without_packets() {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_upload_over_a_slow_link_is_only_slow_and_a_dead_caller_loses_its_session() {
     let Some(applications) = Applications::start() else { return };
     let fleet = &applications.fleet;
@@ -58,6 +60,7 @@ fn an_upload_over_a_slow_link_is_only_slow_and_a_dead_caller_loses_its_session()
 }
 
 #[test]
+#[ignore = "long"]
 fn restarting_an_application_loses_no_request_in_its_zone_or_from_another() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.zones(&["east", "west"]);
@@ -84,6 +87,7 @@ fn restarting_an_application_loses_no_request_in_its_zone_or_from_another() {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_egress_does_not_multiply_attempts() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.zones(&["east"]);

@@ -22,6 +22,7 @@ const VAULT_PAGE: &str = include_str!("../../../../../docs/security/vault.md");
 const HTTPS_CALL: &str = "curl -sSf --cacert ../ca/acme-root.pem -d order https://edge.example:8443/sleep/0";
 
 #[test]
+#[ignore = "long"]
 fn no_call_fails_and_no_connection_closes_during_daily_work() {
     let Some(fleet) = create_fleet() else { return };
     let minutes: u64 = std::env::var("SOAK_MINUTES").map_or(0, |text| text.parse().expect("SOAK_MINUTES is a number"));
@@ -54,9 +55,7 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
     until("all callers were seen", || {
         global.run("kumactl generate permissions").stdout.matches("type: Exact").count() == 4
     });
-    operate(
-        "kumactl generate permissions | kumactl apply --wait -f -; kumactl delete meshtrafficpermission allow-all --wait",
-    );
+    operate("kumactl generate permissions | kumactl apply --wait -f -");
     // Up to "Move the mesh to Vault".
     operate(&code_blocks(VAULT_PAGE, "sh")[..4].join("\n"));
 
@@ -85,6 +84,8 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
             "memory has doubled"
         );
     }
+    // The connections are older than the narrow permissions.
+    operate("kumactl delete meshtrafficpermission allow-all --wait");
     assert_lossless(&client);
     assert_lossless(&visitor);
 }

@@ -25,6 +25,7 @@ const CALLERS: [(&str, &str); 3] =
 const AT_GATEWAY: &str = "websocket/edge.example:8080";
 
 #[test]
+#[ignore = "long"]
 fn an_upgrade_and_its_rollback_lose_no_request_and_close_no_stream() {
     let Some(previous) = std::env::var_os("PREVIOUS_BIN").map(PathBuf::from) else {
         return test_support::skip_optional("PREVIOUS_BIN does not name the programs of the previous release");

@@ -12,6 +12,7 @@ fn is_cached(machine: &FleetMachine) -> bool {
 }
 
 #[test]
+#[ignore = "long"]
 fn joined_machines_reboot_while_the_control_plane_is_silent() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -48,6 +49,7 @@ fn joined_machines_reboot_while_the_control_plane_is_silent() {
 }
 
 #[test]
+#[ignore = "long"]
 fn default_directories_survive_a_restart_and_a_new_pod_address_does_not() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -79,6 +81,7 @@ fn default_directories_survive_a_restart_and_a_new_pod_address_does_not() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_full_disk_stops_no_change_and_keeps_no_removed_permission() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);

@@ -21,6 +21,7 @@ fn build_service(without_sidecar: &[&FleetMachine]) -> Value {
 }
 
 #[test]
+#[ignore = "long"]
 fn listed_instances_get_their_share_until_they_join() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -70,6 +71,7 @@ fn listed_instances_get_their_share_until_they_join() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_service_works_before_any_instance_has_joined() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -88,6 +90,7 @@ fn a_service_works_before_any_instance_has_joined() {
 }
 
 #[test]
+#[ignore = "long"]
 fn check_names_callers_without_mtls_until_they_join() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);

@@ -26,6 +26,7 @@ fn post_as_machine(machine: &FleetMachine, path: &str) -> String {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_drained_instance_gets_no_calls_until_it_is_undrained() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -80,6 +81,7 @@ fn a_drained_instance_gets_no_calls_until_it_is_undrained() {
 }
 
 #[test]
+#[ignore = "long"]
 fn instances_that_restart_in_turn_lose_no_call() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -104,6 +106,7 @@ fn instances_that_restart_in_turn_lose_no_call() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_drain_waits_for_an_open_connection_and_does_not_close_it() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -143,6 +146,7 @@ fn a_drain_waits_for_an_open_connection_and_does_not_close_it() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_drain_finds_connections_from_before_the_join_and_from_before_a_reload() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);

@@ -5,6 +5,7 @@ use fleet::{Fleet, until};
 use super::{SERVER, TRANSPARENT, join, share_programs, standalone, token};
 
 #[test]
+#[ignore = "long"]
 fn a_ready_proxy_is_in_service_unless_its_application_is_missing() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -28,6 +29,7 @@ fn a_ready_proxy_is_in_service_unless_its_application_is_missing() {
 }
 
 #[test]
+#[ignore = "long"]
 fn join_says_that_names_do_not_resolve_if_applications_ask_systemd_resolved() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);

@@ -50,6 +50,7 @@ fn client_of_orders(fleet: &Fleet) -> (Rc<FleetMachine>, Rc<FleetMachine>) {
 }
 
 #[test]
+#[ignore = "long"]
 fn names_resolve_as_without_a_proxy_while_the_name_servers_change() {
     let Some(fleet) = Fleet::new() else { return };
     let (_, vm) = client_of_orders(&fleet);
@@ -92,6 +93,7 @@ fn names_resolve_as_without_a_proxy_while_the_name_servers_change() {
 }
 
 #[test]
+#[ignore = "long"]
 fn only_the_mesh_is_redirected_also_after_its_ranges_become_ipv6() {
     let Some(fleet) = Fleet::new() else { return };
     let (cp, vm) = client_of_orders(&fleet);

@@ -62,6 +62,7 @@ fn no_call_fails_whether_the_new_version_works_or_not() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_draining_envoy_gets_changes_from_any_replica_and_ends_with_the_proxy() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = fleet.control_plane("cp", 3, "");
@@ -93,6 +94,7 @@ fn a_draining_envoy_gets_changes_from_any_replica_and_ends_with_the_proxy() {
 }
 
 #[test]
+#[ignore = "long"]
 fn connections_are_closed_and_counted_after_the_drain_time() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -109,6 +111,7 @@ fn connections_are_closed_and_counted_after_the_drain_time() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_transparent_proxy_keeps_dns_metrics_and_access_logs_also_without_a_control_plane() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);

@@ -5,6 +5,7 @@ use fleet::{Fleet, until};
 use super::{TRANSPARENT, assert_refused, join, share_programs, standalone, token};
 
 #[test]
+#[ignore = "long"]
 fn a_join_with_only_a_new_label_keeps_the_application_protected() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -32,6 +33,7 @@ fn a_join_with_only_a_new_label_keeps_the_application_protected() {
 }
 
 #[test]
+#[ignore = "long"]
 fn no_command_uses_or_changes_the_settings_of_a_newer_release() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);

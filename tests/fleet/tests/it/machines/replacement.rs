@@ -8,6 +8,7 @@ use super::{SERVER, assert_refused, join, standalone, token};
 use crate::lockouts::check_says;
 
 #[test]
+#[ignore = "long"]
 fn a_new_machine_takes_the_name_of_a_dead_one_and_check_names_a_twin_and_a_clone() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
@@ -34,6 +35,7 @@ fn a_new_machine_takes_the_name_of_a_dead_one_and_check_names_a_twin_and_a_clone
 }
 
 #[test]
+#[ignore = "long"]
 fn proxies_restart_while_one_replica_of_three_is_left() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = fleet.control_plane("cp", 3, "");
@@ -62,6 +64,7 @@ fn proxies_restart_while_one_replica_of_three_is_left() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_proxy_restarts_on_a_full_disk() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);

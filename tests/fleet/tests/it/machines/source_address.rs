@@ -46,11 +46,13 @@ fn get(machine: &FleetMachine, url: &str) -> String {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_application_sees_the_addresses_of_its_callers() {
     check_source_addresses("--service-port 8081/http,8082 --transparent-proxy --binary-path /run/envoy");
 }
 
 #[test]
+#[ignore = "long"]
 fn an_application_sees_its_callers_when_all_traffic_is_redirected() {
     check_source_addresses(&format!("{SERVER} --redirect-all"));
 }
@@ -109,6 +111,7 @@ fn check_source_addresses(server: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_proxy_that_could_not_preserve_source_addresses_does_not_start() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);

@@ -17,6 +17,7 @@ while True: print(server.accept()[0].recv(14), flush=True)
 "#;
 
 #[test]
+#[ignore = "long"]
 fn envoy_talks_only_to_an_agent_of_a_trusted_user() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = fleet.control_plane("cp", 1, "KUMA_RUNTIME_UNIVERSAL_SPIRE_SOCKET_PATH=/run/shared/api.sock");

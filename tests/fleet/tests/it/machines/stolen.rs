@@ -73,6 +73,7 @@ fn one_command_cuts_off_a_machine_in_all_zones_and_spares_its_sibling() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_command_names_a_proxy_that_has_not_got_the_revocation_and_fails_none_of_its_calls() {
     let Some(fleet) = Fleet::new() else { return };
     let stolen = start_zones(&fleet);
@@ -94,6 +95,7 @@ fn the_command_names_a_proxy_that_has_not_got_the_revocation_and_fails_none_of_i
 }
 
 #[test]
+#[ignore = "long"]
 fn a_reloaded_proxy_exits_with_the_code_that_keeps_systemd_from_restarting_it() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.zones(&["east"]);

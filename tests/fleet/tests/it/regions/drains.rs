@@ -115,6 +115,7 @@ fn a_drain_to_a_broken_standby_is_refused_or_taken_back() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_zone_drains_another_and_suspends_a_policy_without_the_global_control_plane() {
     let Some(fleet) = Fleet::new() else { return };
     let global = start_zones(&fleet, &["east", "west", "north"]);

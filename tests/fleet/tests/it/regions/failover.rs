@@ -70,6 +70,7 @@ fn crashes_send_calls_to_another_zone_but_a_deployment_does_not() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_share_of_a_weighted_route_fails_over() {
     let Some(fleet) = Fleet::new() else { return };
     let global = start_zones(&fleet, &["east", "west"]);
@@ -91,6 +92,7 @@ fn the_share_of_a_weighted_route_fails_over() {
 }
 
 #[test]
+#[ignore = "long"]
 fn calls_leave_a_sick_zone_with_the_policy_of_the_manual_and_return() {
     let Some(fleet) = Fleet::new() else { return };
     let global = start_zones(&fleet, &["east", "west"]);
@@ -114,6 +116,7 @@ fn calls_leave_a_sick_zone_with_the_policy_of_the_manual_and_return() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_new_instance_is_warmed_up() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.zones(&["east"]);

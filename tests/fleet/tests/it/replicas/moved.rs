@@ -44,6 +44,7 @@ fn assert_connects(control_plane: &FleetMachine) {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_machine_joins_again_after_a_move_and_then_follows_the_names() {
     let Some(fleet) = Fleet::new() else { return };
     let scripts = manual::code_blocks(PAGE, "sh");
@@ -58,6 +59,7 @@ fn a_machine_joins_again_after_a_move_and_then_follows_the_names() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_zone_gets_the_addresses_after_a_move_and_then_follows_the_names() {
     let Some(fleet) = Fleet::new() else { return };
     let scripts = manual::code_blocks(PAGE, "sh");
@@ -73,6 +75,7 @@ fn a_zone_gets_the_addresses_after_a_move_and_then_follows_the_names() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_machine_learns_the_names_before_a_move() {
     let Some(fleet) = Fleet::new() else { return };
     let scripts = manual::code_blocks(PAGE, "sh");
@@ -90,6 +93,7 @@ fn a_machine_learns_the_names_before_a_move() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_replica_joins_over_ipv6_with_the_printed_command() {
     let Some(fleet) = Fleet::new() else { return };
     let [first, second] = [1, 2].map(|number| {

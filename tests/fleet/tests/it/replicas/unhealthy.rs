@@ -42,6 +42,7 @@ fn wait_for_roles(fleet: &Fleet) -> [Rc<FleetMachine>; 3] {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_replica_that_stalls_or_lags_is_no_redundancy() {
     let Some(fleet) = Fleet::new() else { return };
     if fleet.router().run("strace -V").code != 0 {
@@ -79,6 +80,7 @@ fn a_replica_that_stalls_or_lags_is_no_redundancy() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_global_control_plane_warns_of_low_disk_space_in_a_zone() {
     let Some(fleet) = Fleet::new() else { return };
     fleet.machine("east").sh("mkdir .kuma; mount -t tmpfs -o size=100m,mode=700 disk .kuma");

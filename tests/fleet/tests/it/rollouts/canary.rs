@@ -23,6 +23,7 @@ fn start_version(fleet: &Fleet, name: &'static str, status: StatusCode, latency_
 }
 
 #[test]
+#[ignore = "long"]
 fn only_a_good_version_gets_all_calls() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = &fleet.control_plane("cp", 1, "");

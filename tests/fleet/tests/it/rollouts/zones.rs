@@ -129,11 +129,13 @@ fn bad_changes_stop_at_the_first_stage() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_new_leader_stops_them_too() {
     stop_bad_changes(true);
 }
 
 #[test]
+#[ignore = "long"]
 fn a_zone_takes_a_stage_back_without_its_global_control_plane() {
     let Some(fleet) = Fleet::new() else { return };
     let load = start(&fleet, 1);
@@ -160,6 +162,7 @@ fn a_zone_takes_a_stage_back_without_its_global_control_plane() {
 }
 
 #[test]
+#[ignore = "long"]
 fn twenty_harmless_changes_finish_despite_errors_rare_callers_and_a_deployment() {
     let Some(fleet) = Fleet::new() else { return };
     let load = start(&fleet, 1);

@@ -7,6 +7,7 @@ use serde_json::json;
 use super::observe::{Fault, Switch, await_findings, await_green};
 
 #[test]
+#[ignore = "long"]
 fn the_instance_or_the_ingress_of_another_zone_is_named_and_gaps_are_admitted() {
     let Some(fleet) = Fleet::new() else { return };
     let global = fleet.zones(&["east"]);

@@ -64,6 +64,7 @@ async fn wrong_credentials_are_fatal(sandbox: &Sandbox, cluster: &TestCluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_slow_api_server_kills_nothing_and_fails_the_check() {
     let Some(cluster) = TestCluster::start_or_skip().await else { return };
     let sandbox = Sandbox::for_control_planes().unwrap();
