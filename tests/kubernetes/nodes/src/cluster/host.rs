@@ -53,7 +53,7 @@ pub(crate) async fn run(cases: &[&Case], clusters: NonZeroUsize, keep: bool) -> 
     };
     // An error does not drop the other clusters, which must remove their control groups.
     let results: Vec<Result<bool>> =
-        stream::iter(groups).map(|cases| run_group(cases)).buffer_unordered(clusters.get()).collect().await;
+        stream::iter(groups).map(&run_group).buffer_unordered(clusters.get()).collect().await;
     let has_passed = results.into_iter().collect::<Result<Vec<_>>>()?.into_iter().all(|has_passed| has_passed);
     ensure!(has_passed, "some cases failed, see above");
     println!("{} cases passed", cases.len());
