@@ -6,7 +6,7 @@ target=${CARGO_TARGET_DIR:-target}
 source deploy/sandbox/prerequisites.sh
 check_prerequisites
 deploy/sandbox/fetch-envoy.sh "$target/debug"
-[ -x "$target/debug/quickstart" ] || echo "Building the programs. The first build takes about 15 minutes on two cores."
+[ -x "$target/debug/quickstart" ] || echo "Building the programs. The first build takes about 8 minutes on two cores."
 # The same options as in ./test.sh, which explains them and reuses this build.
 compgen -G "$target/debug/incremental/*" >/dev/null || export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
 cargo build --workspace --bin kuma-cp --bin kuma-dp --bin kumactl --bin quickstart
