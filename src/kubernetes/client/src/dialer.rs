@@ -1,5 +1,6 @@
 //! Opens the connections to the API server: directly, or through the proxy of the kubeconfig.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use http::Uri;
@@ -26,7 +27,7 @@ pub(crate) fn build_dialer(config: &Config, tls: &ClientConfig) -> Result<Dialer
     tcp.enforce_http(false);
     tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
     tcp.set_nodelay(true);
-    let Some(url) = &config.proxy_url else {
+    let Some(url) = choose_proxy(config, |name| std::env::var(name).ok()) else {
         return Ok(Dialer::new(tcp.map_response(MaybeHttpsStream::Http).map_err(BoxError::from)));
     };
     // The URL may have a password, so the error does not repeat it.
@@ -51,6 +52,16 @@ pub(crate) fn build_dialer(config: &Config, tls: &ClientConfig) -> Result<Dialer
         }
         _ => Err(unsupported()),
     }
+}
+
+/// Like kubectl, and unlike `kube`, this keeps a cluster on this machine from the proxy of the environment.
+fn choose_proxy(config: &Config, read_variable: impl Fn(&str) -> Option<String>) -> Option<&Uri> {
+    let url = config.proxy_url.as_ref()?;
+    let host = config.cluster_url.host().unwrap_or_default().trim_matches(['[', ']']);
+    let is_local = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+    let mut of_environment = ["HTTPS_PROXY", "https_proxy"].into_iter().filter_map(read_variable);
+    let is_bypassed = is_local && of_environment.any(|text| text.parse::<Uri>().is_ok_and(|parsed| parsed == *url));
+    (!is_bypassed).then_some(url)
 }
 
 #[cfg(test)]
@@ -90,6 +101,22 @@ mod tests {
         let (head, version) = tokio::join!(proxy, api.get::<Value>("/version"));
         assert!(head.starts_with("CONNECT api.invalid:6443 ") && head.contains("Basic YW5uOnBAc3M="), "{head}");
         assert_eq!(version.unwrap(), json!({}));
+    }
+
+    #[test]
+    fn only_the_kubeconfig_sends_a_local_cluster_through_a_proxy() {
+        const PROXY: &str = "http://proxy.invalid:3128";
+        for (server, variable, expected) in [
+            ("https://127.0.0.1:6443", Some(PROXY), false),
+            ("https://[::1]:6443", Some(PROXY), false),
+            ("https://localhost:6443", Some(PROXY), false),
+            ("https://localhost:6443", None, true),
+            ("https://api.invalid", Some(PROXY), true),
+        ] {
+            let mut config = configure(PROXY);
+            config.cluster_url = Uri::from_static(server);
+            assert_eq!(choose_proxy(&config, |_| variable.map(str::to_owned)).is_some(), expected, "{server}");
+        }
     }
 
     #[tokio::test]
