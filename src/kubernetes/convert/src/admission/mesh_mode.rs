@@ -11,7 +11,7 @@ use super::review::{AdmissionRequest, WriteOperation};
 pub const DEFAULTS_GENERATED: &str = "k8s.kuma.io/mesh-defaults-generated";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// What the annotations of a Mesh say about its past.
+/// The past of a Mesh, as its annotations record it.
 #[derive(Debug)]
 pub struct MeshOrigin {
     /// Whether a control plane has given it its defaults.

@@ -28,15 +28,15 @@ pub enum ReplacedPolicies {
     InUse(Vec<Key>),
 }
 
-/// What a write does to a Mesh.
+/// The effect of a write on a Mesh.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MeshChange {
-    /// It creates a mesh that no control plane has served.
+    /// The write creates a mesh that no control plane has served.
     Created,
     Updated {
         was_encrypted: bool,
     },
-    /// It applies the export of a mesh, which brings its own policies and identities.
+    /// The write applies the export of a mesh, which brings its own policies and identities.
     Imported {
         was_encrypted: bool,
     },
